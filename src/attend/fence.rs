@@ -1,6 +1,7 @@
 //! The messages with which an agent has `quorate attend` run the fence (PROTOCOL P3).
 
 use crate::base::ids::Boot;
+use crate::base::limits::FENCE_FAILURE_CHARS_MAX;
 use serde::{Deserialize, Serialize};
 
 /// Identifies one run of the fence, so that a late result never counts for another one.
@@ -33,4 +34,22 @@ pub(crate) struct FenceResult {
     pub(crate) id: FenceId,
     /// The error is one line for people.
     pub(crate) outcome: Result<(), String>,
+}
+
+/// Returns a text as one short line that is safe for logs, terminals and XML.
+pub(crate) fn failure_line(text: &str) -> String {
+    let separates = |character: char| !character.is_ascii_graphic() && !character.is_alphanumeric();
+    let words: Vec<&str> = text.split(separates).filter(|word| !word.is_empty()).collect();
+    words.join(" ").chars().take(FENCE_FAILURE_CHARS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_is_one_short_line() {
+        assert_eq!(failure_line("\nno\r\n\tGerät\0\u{202e}\u{ffff}<1>\n"), "no Gerät <1>");
+        assert_eq!(failure_line(&"ä".repeat(1_000)), "ä".repeat(FENCE_FAILURE_CHARS_MAX));
+    }
 }

@@ -2,6 +2,7 @@
 
 use crate::agent::event::EndCause;
 use crate::attend::FAREWELL;
+use crate::attend::fence::{FenceOrder, FenceResult, failure_line};
 use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
 use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 const SILENCE: Duration = Duration::from_millis(ATTEND_SILENCE_MS);
 
-/// Passes reports to the agent, and its permits back.
+/// Passes reports to the agent, and its permits and orders back.
 #[derive(Clone)]
 pub(crate) struct AttendService {
     sessions: SessionService,
@@ -48,17 +49,23 @@ impl AttendService {
                 .held
                 .iter_mut()
                 .for_each(|held| held.retain(|it| it == ' ' || it.is_ascii_graphic()));
+            let result = report.fence.as_mut().and_then(|fence| fence.last.as_mut());
+            if let Some(FenceResult { outcome: Err(why), .. }) = result {
+                *why = failure_line(why);
+            }
             let is_stopping = self.shutdown.is_requested();
             report.trouble = is_stopping.then_some(AttendTrouble::Absent).or(report.trouble);
             let is_last = is_stopping && report.held.is_none();
             let mut gone = std::mem::replace(held, report.addresses());
             gone.retain(|it| !held.contains(it));
             self.sessions.addresses.abandon(&gone);
-            let Some(permit_ms) = self.sessions.attend(Some(report)).await else { return Ok(()) };
+            let Some((permit_ms, fence)) = self.sessions.attend(Some(report)).await else {
+                return Ok(());
+            };
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;
             }
-            let line = serde_json::to_string(&self.answer(permit_ms))? + "\n";
+            let line = serde_json::to_string(&self.answer(permit_ms, fence))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
             if is_last {
                 return Ok(());
@@ -66,11 +73,11 @@ impl AttendService {
         }
     }
 
-    fn answer(&self, permit_ms: u64) -> AttendAnswer {
+    fn answer(&self, permit_ms: u64, fence: Option<FenceOrder>) -> AttendAnswer {
         let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
         let (node, leader) = (cluster.node_name.clone(), cluster.leader.clone());
         let (term, revision) = (cluster.term, cluster.revision);
-        AttendAnswer { permit_ms, serves, node, leader, term, revision }
+        AttendAnswer { permit_ms, serves, node, leader, term, revision, fence }
     }
 }
 

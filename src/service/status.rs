@@ -3,6 +3,7 @@
 use super::SessionService;
 use crate::agent::event::{Answer, SessionEvent};
 use crate::attend::AttendReport;
+use crate::attend::fence::FenceOrder;
 use crate::base::host_keys::HostKeys;
 use crate::management::error::RequestError;
 use crate::management::metrics::{MetricKind, MetricsPage, add_state};
@@ -68,10 +69,14 @@ impl SessionService {
         self.agent.view().host_keys.clone()
     }
 
-    /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its permit.
-    pub(crate) async fn attend(&self, report: Option<AttendReport>) -> Option<u64> {
+    /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its
+    /// permit, and the order for the fence.
+    pub(crate) async fn attend(
+        &self,
+        report: Option<AttendReport>,
+    ) -> Option<(u64, Option<FenceOrder>)> {
         match self.agent.ask(SessionEvent::Attend(report)).await? {
-            Answer::Permit(permit_ms) => Some(permit_ms),
+            Answer::Permit(permit_ms, fence) => Some((permit_ms, fence)),
             _ => None,
         }
     }

@@ -24,3 +24,15 @@ pub(crate) const PAIR_REPORT_MS: u64 = 100;
 
 /// Milliseconds after which a leader proposes `Paired` again, if a card is still not armed.
 pub(crate) const PAIR_AGAIN_MS: u64 = 1_000;
+
+/// Seconds that the fence may take by default. A power switch needs several.
+pub(crate) const FENCE_TIMEOUT_S: u64 = 60;
+
+/// The highest setting for that time.
+pub(crate) const FENCE_TIMEOUT_S_MAX: u64 = 600;
+
+/// Bytes at the end of the standard error of a fence that explain its failure.
+pub(crate) const FENCE_STDERR_BYTES_MAX: usize = 300;
+
+/// Characters of the whole reason for a failure.
+pub(crate) const FENCE_FAILURE_CHARS_MAX: usize = 400;

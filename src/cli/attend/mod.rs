@@ -1,9 +1,10 @@
-//! `quorate attend`: holds virtual addresses for the leader, and runs hooks and a health check.
+//! `quorate attend`: holds virtual addresses, and runs hooks, a health check and the fence.
 
 mod process;
 
 use crate::attend::packets::VirtualAddress;
-use crate::cli::attend::process::{AttendSettings, attend};
+use crate::base::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX};
+use crate::cli::attend::process::{AttendSettings, FenceSettings, attend};
 use crate::daemon::configuration::value::{LogFormat, LogLevel};
 use crate::daemon::configuration::{DEFAULT_SOCKET, LogSettings, socket_beside};
 use crate::daemon::logging;
@@ -12,10 +13,11 @@ use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Hold virtual addresses while this member leads, and run hooks and a health check.
+/// Hold virtual addresses while this member leads, and run hooks, a health check and the fence.
 ///
 /// Run it as root beside each agent that may lead, and set `attended = true` under `[cluster]` in the
 /// configuration files of these agents. It needs only the capabilities CAP_NET_ADMIN and CAP_NET_RAW.
+/// Without an address, it needs none, and can also run under the account of the agent.
 /// The service quorate-attend runs it with the variables in /etc/quorate/attend.env.
 #[derive(Debug, Args)]
 pub(super) struct AttendArguments {
@@ -39,6 +41,20 @@ pub(super) struct AttendArguments {
     /// leading until the check succeeds.
     #[arg(long, value_name = "PROGRAM", env = "QUORATE_CHECK", hide_env_values = true)]
     check: Option<PathBuf>,
+    /// A program that resets the other card of a pair, whose name is its argument. It must end with
+    /// status 0 only if that card was reset or is off.
+    #[arg(long, value_name = "PROGRAM", env = "QUORATE_FENCE", hide_env_values = true)]
+    fence: Option<PathBuf>,
+    /// The time after which the fence is killed, and has failed.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        env = "QUORATE_FENCE_TIMEOUT_S",
+        hide_env_values = true,
+        default_value_t = FENCE_TIMEOUT_S,
+        value_parser = clap::value_parser!(u64).range(1..=FENCE_TIMEOUT_S_MAX)
+    )]
+    fence_timeout_s: u64,
     /// The programs in this directory run when the state changes, with QUORATE_EVENT set to ready,
     /// leader, follower, no-majority or stopped.
     #[arg(
@@ -53,9 +69,11 @@ pub(super) struct AttendArguments {
 
 impl AttendArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { socket, address: addresses, interface, check, hooks } = self;
+        let Self { socket, address: addresses, interface, check, fence, fence_timeout_s, hooks } =
+            self;
         let socket = socket_beside(&socket, "attend");
-        let settings = AttendSettings { socket, addresses, interface, hooks, check };
+        let fence = fence.map(|program| FenceSettings { program, timeout_s: fence_timeout_s });
+        let settings = AttendSettings { socket, addresses, interface, hooks, check, fence };
         logging::start(LogSettings { level: LogLevel::Info, format: LogFormat::Text })?;
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             let mut signals = Signals::catch()?;

@@ -3,13 +3,13 @@
 use super::{Attending, REPORT_PAUSE};
 use crate::base::limits::{CHECK_FAILURES, CHECK_INTERVAL_S, HOOK_TIMEOUT_S};
 use crate::runtime::clock;
-use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, geteuid, kill_process_group, waitid};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -83,7 +83,22 @@ pub(super) async fn check_health(check: Option<&Path>, shared: &Attending) {
 }
 
 /// A program that is killed, with the processes that it has started, unless it has ended by itself.
-struct RunningProgram(Child);
+pub(super) struct RunningProgram(pub(super) Child);
+
+impl RunningProgram {
+    /// Returns the status if the program has ended, and then kills the processes that it has left.
+    pub(super) fn try_wait_and_end_group(&mut self) -> io::Result<Option<ExitStatus>> {
+        let pid = Pid::from_child(&self.0);
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        if waitid(WaitId::Pid(pid), options)?.is_none() {
+            return Ok(None);
+        }
+
+        // `NOWAIT` has kept its id reserved, so no other group can have it.
+        kill_process_group(pid, Signal::KILL).ok();
+        self.0.try_wait()
+    }
+}
 
 impl Drop for RunningProgram {
     fn drop(&mut self) {
@@ -99,10 +114,18 @@ impl Drop for RunningProgram {
     }
 }
 
-async fn run(program: &Path, environment: &[(&str, String)], limit: Duration) -> io::Result<()> {
+/// Returns the command that runs a program in a process group of its own, if its owner is trusted.
+pub(super) fn command_for(program: &Path) -> io::Result<Command> {
     check_owner(program)?;
+
     let mut command = Command::new(std::path::absolute(program)?);
-    command.envs(environment.iter().cloned()).stdin(Stdio::null()).process_group(0);
+    command.stdin(Stdio::null()).process_group(0);
+    Ok(command)
+}
+
+async fn run(program: &Path, environment: &[(&str, String)], limit: Duration) -> io::Result<()> {
+    let mut command = command_for(program)?;
+    command.envs(environment.iter().cloned());
     let mut running = RunningProgram(command.spawn()?);
     let ended = async {
         loop {

@@ -93,11 +93,13 @@ enum Loss {
     AttendHangs,
     /// Both processes are killed, and no packet leaves the machine.
     MachineDies,
+    /// Both processes are paused, and the kernel goes on.
+    BothHang,
     CutOff,
     CablePulled,
 }
 
-const LOSSES: [Loss; 10] = [
+const LOSSES: [Loss; 11] = [
     Loss::Handover,
     Loss::AgentStops,
     Loss::AttendStops,
@@ -106,6 +108,7 @@ const LOSSES: [Loss; 10] = [
     Loss::AgentHangs,
     Loss::AttendHangs,
     Loss::MachineDies,
+    Loss::BothHang,
     Loss::CutOff,
     Loss::CablePulled,
 ];
@@ -152,6 +155,14 @@ impl Site {
         })
     }
 
+    /// Runs a command in the namespace of a member, and returns its output.
+    #[track_caller]
+    fn shell(&self, node: usize, line: &str) -> String {
+        let output = self.bridge.command(node, "sh").args(["-c", line]).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
     /// Takes the address from its holder, and repairs that member afterwards. Returns the seconds until
     /// the client has reached the next holder.
     fn change(&mut self, loss: Loss) -> f64 {
@@ -178,6 +189,10 @@ impl Site {
                 self.bridge.plug(node, false);
                 member.agent.kill();
             }
+            Loss::BothHang => {
+                attend.signal(Signal::STOP);
+                member.pause();
+            }
             Loss::CutOff => self.bridge.network.isolate(&[node]),
             Loss::CablePulled => self.bridge.plug(node, false),
         }
@@ -202,7 +217,17 @@ impl Site {
 fn the_address_follows_the_leader() {
     let Some(mut site) = Site::start("10.77.0.100/24") else { return };
     site.change(Loss::Handover);
-    site.change(Loss::MachineDies);
+
+    // A busy machine may delay one election, but without the gate every change takes over 3 s.
+    assert!((0..3).any(|_| site.change(Loss::MachineDies) < 2.5));
+
+    let (holder, _) = site.holder(None);
+    site.shell(holder, "nft flush ruleset");
+    eventually("new rules", || {
+        site.shell(holder, "nft list ruleset").contains("10.77.0.100").then_some(())
+    });
+    site.change(Loss::BothHang);
+
     let (_, status) = site.cluster.nodes[site.holder(None).0].status_text();
     assert!(
         status.contains("\nAddress    10.77.0.100/24 on eth0\n") && status.contains(", leader, "),
@@ -215,6 +240,57 @@ fn the_address_follows_the_leader() {
         .status()
         .unwrap();
     await_alarm(&site.cluster.nodes[other].agent, "unattended", "major *: * set and remove *\n*");
+}
+
+#[test]
+fn the_next_leader_outlasts_a_holder_without_a_gate() {
+    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+
+    // The rules cannot be installed while a set of another type has their name.
+    let rules = "flush ruleset; add table arp quorate; add set arp quorate guarded { type mark; }";
+    for node in 0..3 {
+        site.attends[node].await_output("nftables rules installed");
+        site.shell(node, &format!("nft '{rules}'"));
+    }
+    eventually("a holder without a gate", || {
+        let output = site.attends[site.holder(None).0].output();
+        output.split_once("cannot use nftables")?.1.contains("address set").then_some(())
+    });
+
+    assert!(site.change(Loss::BothHang) > 2.0);
+}
+
+#[test]
+fn the_kernel_mutes_the_addresses_of_a_paused_process() {
+    let Some(bridge) = Bridge::new(1) else { return };
+    let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
+    let flags = ["--address", "10.77.0.100/24", "--address", "fd77::100/64"];
+    let attend = attend(bridge.command(0, program()), &agent, &flags);
+    attend.await_output("event=\"leader\"");
+
+    let succeeds = |node: usize, line: &str| {
+        bridge.command(node, "bash").args(["-c", line]).status().unwrap().success()
+    };
+    let await_neighbours = |count: usize| {
+        let line = format!(
+            "ip neighbour flush all; echo >/dev/udp/10.77.0.100/9; echo >/dev/udp/fd77::100/9; \
+             test $(ip neighbour | grep -c '100 .*lladdr') = {count}"
+        );
+        eventually(&line, || succeeds(bridge.outside, &line).then_some(()));
+    };
+    await_neighbours(2);
+
+    // A ruleset that was saved meanwhile can be loaded again.
+    assert!(succeeds(0, "(echo flush ruleset; nft list ruleset) | nft -f -"));
+
+    // Without a lifetime, only the gate can stop the answers.
+    attend.signal(Signal::STOP);
+    assert!(succeeds(0, "ip address replace 10.77.0.100/32 dev eth0"));
+    assert!(succeeds(0, "ip address replace fd77::100/64 dev eth0 nodad"));
+    await_neighbours(0);
+
+    // Rules that are left behind block nothing for long.
+    await_neighbours(2);
 }
 
 #[test]
@@ -434,7 +510,7 @@ mod long {
     #[ignore = "takes long: `tools/check --long` runs it"]
     fn an_ipv6_address_follows_the_leader() {
         let Some(mut site) = Site::start("fd77::100/64") else { return };
-        for loss in [Loss::Handover, Loss::MachineDies] {
+        for loss in [Loss::Handover, Loss::MachineDies, Loss::BothHang] {
             eprintln!("{loss:?} with IPv6: {:.2} s", site.change(loss));
         }
     }

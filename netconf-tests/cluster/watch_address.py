@@ -1,6 +1,6 @@
 """Watches a virtual address from outside. Usage: watch_address.py ADDRESS PORT NAMESPACE...
 
-Asks the kernel of each namespace every 2 ms whether it has the address, and connects to the address every 50 ms.
+Asks the kernel of each namespace every 2 ms whether it sends from the address, and connects to the address every 50 ms.
 Prints a line with the time whenever one of the two results changes: `holders N...`, `reached` or `unreached`.
 """
 import ctypes
@@ -30,6 +30,8 @@ def has_address(place):
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:
             probe.bind((address, 0))
+            # The gate refuses this for an address that is still set after its permit.
+            probe.sendto(b"", probe.getsockname())
             return True
         except OSError:
             return False

@@ -65,7 +65,14 @@ impl Agent {
                 around.heard_hello(from, boot, you_acked)
             }
             PeerMessage::Keepalive(keepalive) => self.heard_keepalive(from, &keepalive),
-            PeerMessage::KeepaliveOk(ok) => around.heard_keepalive_ok(&ok),
+            PeerMessage::KeepaliveOk(ok) => {
+                around.support_ungated(&ok);
+                around.heard_keepalive_ok(&ok);
+            }
+            PeerMessage::GatedKeepaliveOk { ok, is_cleared } => {
+                around.support_gated(&ok, is_cleared);
+                around.heard_keepalive_ok(&ok);
+            }
             PeerMessage::Applied { index } => {
                 if around.heard_applied(from, index) {
                     self.leader.look_after_acks(around);
@@ -127,6 +134,8 @@ impl Agent {
             PeerMessage::Restored => around.accused(RESTORED),
             PeerMessage::Quarantined { token } => self.session.replace_member(around, from, token),
             PeerMessage::Vacated { term } => around.heard_vacated(term),
+            PeerMessage::ExpiryQuery { term } => around.expiry_queried(from, term),
+            PeerMessage::ExpiryIs { term, within_ms } => around.heard_expiry(from, term, within_ms),
             PeerMessage::Settings(settings) => around.peers.settings.heard(from, settings),
             PeerMessage::Offer { boot, offer } => {
                 around.view_is_stale |= around.switchover.hear(from, boot, offer)

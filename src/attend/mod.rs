@@ -4,6 +4,7 @@
 //! This module has the messages and the decisions of that process. `io::attend` carries them out.
 
 pub(crate) mod fence;
+pub(crate) mod gate;
 pub(crate) mod holder;
 pub(crate) mod hooks;
 pub(crate) mod packets;
@@ -24,6 +25,9 @@ pub(crate) struct AttendReport {
     /// All configured addresses, sorted. Earlier versions do not report them.
     pub(crate) configured: Option<String>,
     pub(crate) fence: Option<FenceReport>,
+    /// True promises that the answer is used only behind a working gate (VA8).
+    #[serde(default)]
+    pub(crate) has_gate: bool,
 }
 
 impl AttendReport {

@@ -6,6 +6,7 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::fmt;
 use std::str::FromStr;
 
+const NLMSG_ERROR: u16 = 2;
 const RTM_NEWADDR: u16 = 20;
 const RTM_DELADDR: u16 = 21;
 const RTM_NEWROUTE: u16 = 24;
@@ -123,23 +124,30 @@ impl VirtualAddress {
 }
 
 /// Returns the error number in the answer of the kernel to a request. It is 0 for success.
+/// An answer with data has none.
 pub(crate) fn error_number(answer: &[u8]) -> Option<i32> {
+    if answer.get(4..6)? != NLMSG_ERROR.to_ne_bytes() {
+        return None;
+    }
+
     i32::from_ne_bytes(*answer.get(NETLINK_HEADER_BYTES..)?.first_chunk()?).checked_neg()
 }
 
-fn netlink_message(kind: u16, flags: u16, body: &[u8]) -> Vec<u8> {
+pub(super) fn netlink_message(kind: u16, flags: u16, body: &[u8]) -> Vec<u8> {
     let length = u32::try_from(NETLINK_HEADER_BYTES + body.len()).unwrap_or(u32::MAX);
     [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8], body].concat()
 }
 
-/// Returns an attribute. The length of `value` must be a multiple of 4.
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+/// Returns an attribute, padded to a multiple of 4 bytes.
+pub(super) fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
-    [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat()
+    let mut bytes = [&length.to_ne_bytes()[..], &kind.to_ne_bytes(), value].concat();
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
 }
 
 /// Returns an ARP packet whose sender and target are the same address (RFC 5227, 3).
-fn gratuitous_arp(ip: Ipv4Addr, mac: [u8; 6], operation: u8) -> Vec<u8> {
+pub(super) fn gratuitous_arp(ip: Ipv4Addr, mac: [u8; 6], operation: u8) -> Vec<u8> {
     let ethernet = [&[0xff; 6][..], &mac, &[0x08, 0x06]].concat();
     let (header, ip) = ([0, 1, 0x08, 0x00, 6, 4, 0, operation], ip.octets());
     let target = if operation == 1 { [0; 6] } else { mac };
@@ -158,7 +166,7 @@ fn neighbour_advertisement(ip: Ipv6Addr, mac: [u8; 6]) -> Vec<u8> {
 }
 
 /// Returns the checksum of RFC 1071 for an even number of bytes.
-fn checksum(bytes: &[u8]) -> u16 {
+pub(super) fn checksum(bytes: &[u8]) -> u16 {
     let words = bytes.as_chunks().0.iter().copied().map(u16::from_be_bytes);
     !words.fold(0_u16, |sum, word| {
         let (sum, carry) = sum.overflowing_add(word);

@@ -1,6 +1,7 @@
 //! The limits of everything that can grow. If the configuration file has a setting for a limit, the
 //! value here is the default.
 
+mod address;
 mod applications;
 mod audit;
 mod events;
@@ -18,8 +19,8 @@ mod upgrades;
 use super::LOW_LIMITS;
 
 pub(crate) use {
-    applications::*, audit::*, events::*, http::*, logins::*, netconf::*, operators::*, pair::*,
-    recovery::*, revoked_keys::*, sharing::*, telemetry::*, upgrades::*,
+    address::*, applications::*, audit::*, events::*, http::*, logins::*, netconf::*, operators::*,
+    pair::*, recovery::*, revoked_keys::*, sharing::*, telemetry::*, upgrades::*,
 };
 
 /// Bytes of the key values of a new list entry in the configuration. Applications get them again in

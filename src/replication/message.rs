@@ -134,6 +134,14 @@ pub(crate) enum PeerMessage {
     DryRun(DryRunOrder),
     /// To the other card of a pair. From the feature level `PAIRS` on.
     Pair(PairReport),
+    /// A `KeepaliveOk` that supports only virtual addresses behind a gate (PROTOCOL VA9).
+    /// `is_cleared` says that those of earlier terms are gone. From the feature level `PAIRS` on.
+    GatedKeepaliveOk { ok: KeepaliveOk, is_cleared: bool },
+    /// From the leader of `term`: a question when the virtual addresses of earlier terms expire
+    /// (PROTOCOL VA9). From the feature level `PAIRS` on.
+    ExpiryQuery { term: Term },
+    /// The answer to `ExpiryQuery`.
+    ExpiryIs { term: Term, within_ms: u64 },
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -538,6 +546,9 @@ impl PeerMessage {
             | Self::TriedOffer { .. }
             | Self::DryRun(_)
             | Self::Pair(_)
+            | Self::GatedKeepaliveOk { .. }
+            | Self::ExpiryQuery { .. }
+            | Self::ExpiryIs { .. }
             | Self::Prefers(_)
             | Self::Follow(_)
             | Self::Quarantined { .. } => Lane::Prompt,

@@ -1,14 +1,17 @@
 //! Runs in which a virtual address changes its holder again and again (PROTOCOL VA). Each node has a
-//! simulated `quorate attend`, and a kernel that removes an address that is not renewed.
+//! simulated `quorate attend`, and a kernel that mutes and removes an address that is not renewed.
 
 use super::faults::Faults;
 use super::node::NodeInput;
 use super::oracle::{Violation, ensure};
 use super::world::{MS, World, WorldEvent};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
+use crate::attend::gate::opening_ms;
 use crate::attend::holder::{AddressHolder, AddressStep};
 use crate::attend::{AttendReport, AttendTrouble};
-use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_LIFETIME_S, ATTEND_REPORT_MS};
+use crate::base::limits::{
+    ADDRESS_GONE_MS, ADDRESS_LIFETIME_S, ATTEND_REPORT_MS, GATE_CLOSED_MS, GATE_STEP_MS,
+};
 use crate::base::time::Timestamp;
 
 /// The disturbances of one run.
@@ -25,6 +28,8 @@ pub(super) struct SimAttendant {
     life: Option<u64>,
     /// The report that it has sent, with the time of its clock.
     asked: Option<(ReplyTo, Timestamp)>,
+    /// True if that report has promised a gate.
+    promised_gate: bool,
     /// The answer, until it is read.
     permit_ms: Option<u64>,
     trouble: Option<AttendTrouble>,
@@ -33,6 +38,16 @@ pub(super) struct SimAttendant {
     away_until: u64,
     /// The time at which the kernel removes the address.
     pub(super) gone_at: u64,
+    /// True if the kernel has no gate, or the program is too old for it.
+    lacks_gate: bool,
+    /// The time at which the gate closes, if there is one.
+    muted_at: Option<u64>,
+}
+
+impl SimAttendant {
+    fn answers_at(&self, time: u64) -> bool {
+        time < self.gone_at && self.muted_at.is_none_or(|muted_at| time < muted_at)
+    }
 }
 
 impl World {
@@ -55,7 +70,7 @@ impl World {
         self.wait_for_holder().map(drop)
     }
 
-    fn wait_for_holder(&mut self) -> Result<usize, Violation> {
+    pub(super) fn wait_for_holder(&mut self) -> Result<usize, Violation> {
         let end = self.time + RETURN_US;
         loop {
             let works = |it: &SimAttendant| it.holder.holds() && it.away_until <= self.time;
@@ -67,8 +82,11 @@ impl World {
         }
     }
 
-    fn disturb(&mut self, holder: usize) -> Result<(), Violation> {
-        let (kind, until) = (self.chance.below(20), self.time + self.chance.below(4_000 * MS));
+    pub(super) fn disturb(&mut self, holder: usize) -> Result<(), Violation> {
+        let changed = self.chance.place(self.attendants.len());
+        self.attendants[changed].lacks_gate = self.chance.below(4) == 0;
+
+        let (kind, until) = (self.chance.below(22), self.time + self.chance.below(4_000 * MS));
         let attendant = &mut self.attendants[holder];
         match kind {
             0..4 => return self.cause_fault(),
@@ -84,9 +102,15 @@ impl World {
             6 => {
                 // The process is killed. The next one waits until the address is gone.
                 let (gone_at, away_until) = (attendant.gone_at, until.max(attendant.gone_at));
-                *attendant = SimAttendant { gone_at, away_until, ..SimAttendant::default() };
+                *attendant = SimAttendant {
+                    gone_at,
+                    away_until,
+                    muted_at: attendant.muted_at,
+                    ..SimAttendant::default()
+                };
                 self.send_report(holder, None);
             }
+            20.. => return self.freeze_after_cut(holder),
             _ => {
                 let trouble =
                     if kind < 12 { AttendTrouble::Absent } else { AttendTrouble::CheckFails };
@@ -94,6 +118,20 @@ impl World {
                     (Some(trouble), self.time + 150 * MS);
             }
         }
+        Ok(())
+    }
+
+    /// Pauses both processes of the holder, after one member has lost contact with it. That member
+    /// does not know of the last proofs, and may be elected.
+    fn freeze_after_cut(&mut self, holder: usize) -> Result<(), Violation> {
+        let other = self.chance.place(self.nodes.len());
+        if other != holder {
+            self.cut(&[(holder, other), (other, holder)], 2_000 * MS, false);
+        }
+
+        self.run_until(self.time + 600 * MS)?;
+        self.nodes[holder].paused_until = self.time + 4_000 * MS;
+        self.attendants[holder].away_until = self.time + 4_000 * MS;
         Ok(())
     }
 
@@ -114,7 +152,16 @@ impl World {
         if life.is_some() && attendant.asked.is_none() {
             let trouble = attendant.trouble.filter(|_| self.time < attendant.trouble_until);
             let held = attendant.holder.report().then(String::new);
-            let reply = self.send_report(n, Some(AttendReport { held, trouble, configured: None }));
+            let has_gate = attendant.holder.has_gate();
+            attendant.promised_gate = has_gate;
+            let report = AttendReport {
+                held,
+                trouble,
+                configured: None,
+                fence: self.fence_report(n),
+                has_gate,
+            };
+            let reply = self.send_report(n, Some(report));
             self.attendants[n].asked = Some((reply, self.nodes[n].clock.now(self.time).monotonic));
         }
         Ok(())
@@ -134,10 +181,14 @@ impl World {
         reply: ReplyTo,
         answer: &Answer,
     ) -> Result<bool, Violation> {
-        let Answer::Permit(permit_ms) = *answer else { return Ok(false) };
+        let Answer::Permit(permit_ms, order) = answer else { return Ok(false) };
+        if let Some(order) = order {
+            self.begin_fence(n, order)?;
+        }
+
         let attendant = &mut self.attendants[n];
         if attendant.asked.is_some_and(|(asked, _)| asked == reply) {
-            attendant.permit_ms = Some(permit_ms);
+            attendant.permit_ms = Some(*permit_ms);
             if attendant.away_until <= self.time {
                 self.change_address(n)?;
             }
@@ -151,10 +202,11 @@ impl World {
         if let Some(permit_ms) = attendant.permit_ms.take()
             && let Some((_, sent)) = attendant.asked.take()
         {
-            attendant.holder.permit(sent, permit_ms);
+            attendant.holder.permit(sent, permit_ms, attendant.promised_gate);
         }
         while let Some(step) = self.attendants[n].holder.next_step(now.monotonic) {
             match step {
+                AddressStep::OpenGate(end) => self.open_gate(n, end)?,
                 AddressStep::Set => self.set_address(n)?,
                 AddressStep::Remove => self.attendants[n].gone_at = 0,
                 AddressStep::Announce => {}
@@ -163,11 +215,28 @@ impl World {
         Ok(())
     }
 
-    fn set_address(&mut self, n: usize) -> Result<(), Violation> {
+    fn open_gate(&mut self, n: usize, end: Timestamp) -> Result<(), Violation> {
+        let clock = self.nodes[n].clock;
+        let now = clock.now(self.time).monotonic;
+        let delay_ms = self.chance.below(GATE_CLOSED_MS - GATE_STEP_MS);
+        let muted_at = clock.when(now.plus_ms(opening_ms(end.ms_since(now)) + delay_ms));
+
+        let attendant = &mut self.attendants[n];
+        attendant.muted_at = (!attendant.lacks_gate).then_some(muted_at);
+        attendant.holder.gate_opened(!attendant.lacks_gate);
+        self.check_only_holder(n)
+    }
+
+    fn check_only_holder(&self, n: usize) -> Result<(), Violation> {
         for (other, attendant) in self.attendants.iter().enumerate() {
-            let is_alone = other == n || attendant.gone_at <= self.time;
+            let is_alone = other == n || !attendant.answers_at(self.time) || self.has_lying_fence();
             ensure("S30", is_alone, || format!("{n} sets the address while {other} has it"))?;
         }
+        Ok(())
+    }
+
+    fn set_address(&mut self, n: usize) -> Result<(), Violation> {
+        self.check_only_holder(n)?;
         if self.last_holder.replace(n) != Some(n) {
             self.oracle.counts.address_changes += 1;
             self.say(format_args!("{n} has the address"));

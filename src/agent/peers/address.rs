@@ -1,19 +1,18 @@
 //! Decides when `quorate attend` may set the virtual addresses on this machine (PROTOCOL VA).
 
+mod expiry;
+
+use self::expiry::{AddressExpiry, UNGATED_MS};
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::surroundings::{Phase, Surroundings};
 use crate::attend::{AttendReport, AttendTrouble};
 use crate::base::ids::{Incarnation, Term};
 use crate::base::level::ADDRESSES;
-use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS};
+use crate::base::limits::{ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS};
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::replication::message::PeerMessage;
-
-/// Milliseconds after an election until no earlier leader has an address. The clocks may differ by
-/// one percent.
-const EARLIER_HOLDERS_MS: u64 = (ADDRESS_PERMIT_MS + ADDRESS_GONE_MS) * 101 / 100 + 1;
 
 /// The state of the virtual addresses, as far as this member knows it.
 #[derive(Debug, Default)]
@@ -32,6 +31,7 @@ pub(in crate::agent) struct AddressState {
     has_passed_on: bool,
     /// True if this card of a pair has supported no other leader since its last permit as the leader.
     is_unrivalled: bool,
+    expiry: AddressExpiry,
 }
 
 impl AddressState {
@@ -59,18 +59,24 @@ impl Surroundings {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
     pub(in crate::agent) fn attend(&mut self, reply: ReplyTo, report: Option<AttendReport>) {
         let fence = self.attend_fence(report.as_ref().and_then(|report| report.fence.as_ref()));
-        let permit_ms = address_permit_ms(self);
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
+        self.view_is_stale |= self.peers.address.report != report;
+        self.peers.address.report = report;
+
+        let permit_ms = address_permit_ms(self);
         let permit_ms = if stays { permit_ms } else { 0 };
+        let has_gate = self.has_gate();
         let address = &mut self.peers.address;
-        if let Some(report) = &report {
+        if let Some(term) = address.cleared.filter(|_| permit_ms > 0) {
+            address.expiry.permitted(term, self.now.monotonic.plus_ms(permit_ms), has_gate);
+        }
+
+        if let Some(report) = &address.report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
             if report.trouble.is_none_or(|it| it == AttendTrouble::CheckFails) {
                 (address.able_at, address.has_passed_on) = (self.now.monotonic, false);
             }
         }
-        self.view_is_stale |= address.report != report;
-        address.report = report;
         self.vacate_address();
         self.answer(reply, Answer::Permit(permit_ms, fence));
     }
@@ -142,7 +148,7 @@ impl Surroundings {
     }
 }
 
-/// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7).
+/// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7, VA9).
 fn address_permit_ms(around: &mut Surroundings) -> u64 {
     if around.phase != Phase::Ready
         || around.switchover.is_decided()
@@ -163,8 +169,11 @@ fn address_permit_ms(around: &mut Surroundings) -> u64 {
     let is_vacated = around.peers.address.vacated.is_some_and(|vacated| {
         vacated.0.saturating_add(1) >= term.0 || !around.rules.hold(Rule::EachTermVacates)
     });
-    let is_outlasted = around.now.monotonic.ms_since(around.head.since()) >= EARLIER_HOLDERS_MS;
+    let is_outlasted = around.peers.address.cleared == Some(term)
+        || around.now.monotonic.ms_since(around.head.since()) >= UNGATED_MS
+        || around.have_addresses_expired(term);
     if !is_vacated && !is_outlasted && around.rules.hold(Rule::AddressOutlasted) {
+        around.query_expiry(term);
         return 0;
     }
     around.peers.address.cleared = Some(term);
@@ -172,6 +181,8 @@ fn address_permit_ms(around: &mut Surroundings) -> u64 {
     let proven = around.proven().filter(|_| around.rules.hold(Rule::AddressIsProven));
     let proven =
         proven.or((!around.rules.hold(Rule::AddressIsProven)).then_some(around.now.monotonic));
+    let proven =
+        proven.filter(|at| around.has_gate() || !around.peers.address.expiry.needs_gate(*at));
     proven.map_or(0, |at| {
         at.min(around.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(around.now.monotonic)
     })

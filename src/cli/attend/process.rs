@@ -1,15 +1,22 @@
 //! The process `quorate attend`. Each message to or from the agent is one line of JSON.
 
 use crate::attend::{AttendAnswer, AttendReport, AttendTrouble, FAREWELL};
+mod fence;
+mod gate;
 mod network;
 mod programs;
 
+pub(crate) use self::fence::FenceSettings;
+
+use self::fence::FenceRunner;
+use self::gate::KernelGates;
 use self::network::AddressedNetwork;
 use crate::attend::holder::{AddressHolder, AddressStep};
 use crate::attend::hooks::HookQueue;
 use crate::attend::packets::VirtualAddress;
 use crate::attend::probation::Probation;
 use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS};
+use crate::base::time::Timestamp;
 use crate::runtime::clock;
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -31,6 +38,7 @@ pub(crate) struct AttendSettings {
     pub(crate) interface: Option<String>,
     pub(crate) hooks: PathBuf,
     pub(crate) check: Option<PathBuf>,
+    pub(crate) fence: Option<FenceSettings>,
 }
 
 /// The state that the parts of the process share. They run on one thread.
@@ -47,13 +55,22 @@ struct Attending {
 /// Holds the addresses and runs the hooks until `stop` completes.
 ///
 /// # Errors
-/// If the process lacks a capability, if an address belongs to somebody else, or if others could
-/// change the program of the check.
+/// If the process lacks a capability, if an address belongs to somebody else, if others could
+/// change the program of the check, or if the fence cannot be run.
 pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::Result<()> {
     settings.check.iter().try_for_each(|check| programs::check_owner(check))?;
+    let fence = FenceRunner::new(settings.fence.clone())?;
     let network = AddressedNetwork::open(settings).await?;
     let shared = Attending::default();
-    let mut link = AgentLink { shared: &shared, network, holder: AddressHolder::default() };
+    let gates = KernelGates::new(&settings.addresses);
+    let mut link =
+        AgentLink { shared: &shared, network, gates, holder: AddressHolder::default(), fence };
+
+    // The kernel may have to load modules for the rules, which should not delay a failover.
+    if link.network.is_usable() {
+        link.open_gates(clock::now());
+    }
+
     let follow = async {
         {
             let mut following = pin!(link.follow(settings));
@@ -76,7 +93,9 @@ pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::
 struct AgentLink<'a> {
     shared: &'a Attending,
     network: AddressedNetwork,
+    gates: KernelGates,
     holder: AddressHolder,
+    fence: FenceRunner,
 }
 
 impl AgentLink<'_> {
@@ -120,7 +139,8 @@ impl AgentLink<'_> {
                 self.act(last_answer.as_ref().filter(|_| !is_silent));
             };
             let answer: AttendAnswer = serde_json::from_str(&line)?;
-            self.holder.permit(sent, answer.permit_ms);
+            self.holder.permit(sent, answer.permit_ms, report.has_gate);
+            self.fence.follow(&answer, sent);
             if last_answer.replace(answer).is_none() {
                 *is_reported = false;
                 tracing::info!("connected to the agent");
@@ -149,6 +169,8 @@ impl AgentLink<'_> {
             held: may_hold.then(|| self.network.describe()),
             trouble,
             configured: Some(self.network.configured()),
+            fence: self.fence.report(),
+            has_gate: self.holder.has_gate(),
         }
     }
 
@@ -156,6 +178,7 @@ impl AgentLink<'_> {
     fn act(&mut self, last_answer: Option<&AttendAnswer>) {
         while let Some(step) = self.holder.next_step(clock::now()) {
             match step {
+                AddressStep::OpenGate(end) => self.open_gates(end),
                 AddressStep::Set => self.network.set(),
                 AddressStep::Announce => self.network.announce(),
                 AddressStep::Remove => self.network.remove(),
@@ -163,6 +186,15 @@ impl AgentLink<'_> {
         }
         let holds = self.holder.holds() && self.network.are_all_set();
         self.shared.hooks.borrow_mut().observe(clock::now(), last_answer, holds);
+
+        match last_answer {
+            Some(_) => self.fence.watch(),
+            None => self.fence.lose_agent(),
+        }
+    }
+
+    fn open_gates(&mut self, end: Timestamp) {
+        self.holder.gate_opened(self.gates.open_until(end));
     }
 
     fn lose_agent(&mut self) {

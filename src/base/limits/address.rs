@@ -1,0 +1,12 @@
+//! The times of the gate, which mutes a virtual address when its permit ends.
+
+/// The gate opens for a multiple of these milliseconds.
+pub(crate) const GATE_STEP_MS: u64 = 50;
+
+/// Milliseconds after the end of a permit until the gate is closed: one step, a tick of the kernel,
+/// and a delay between reading the clock and opening the gate.
+pub(crate) const GATE_CLOSED_MS: u64 = 125;
+
+/// Milliseconds after its last opening for which the gate applies to an address. The kernel has
+/// removed the address by then.
+pub(crate) const GATE_GUARD_MS: u64 = 4_000;

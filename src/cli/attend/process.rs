@@ -136,7 +136,11 @@ impl AgentLink<'_> {
                     break line?.ok_or(io::ErrorKind::UnexpectedEof)?;
                 }
                 let is_silent = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;
-                self.act(last_answer.as_ref().filter(|_| !is_silent));
+
+                // An agent whose first answer is only slow has not stopped.
+                if is_silent || last_answer.is_some() {
+                    self.act(last_answer.as_ref().filter(|_| !is_silent));
+                }
             };
             let answer: AttendAnswer = serde_json::from_str(&line)?;
             self.holder.permit(sent, answer.permit_ms, report.has_gate);

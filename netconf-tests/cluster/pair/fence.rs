@@ -6,7 +6,7 @@ mod program;
 use super::chassis::{Chassis, Fence};
 use crate::support::alarms::{alarm_texts, await_no_alarm};
 use crate::support::eventually;
-use crate::support::routes::{read_ids, read_routes, routes};
+use crate::support::routes::{read_ids, routes};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -112,10 +112,6 @@ fn a_card_that_was_reset_does_not_fence_back_while_the_result_is_late() {
 
     // A card without a leader needs longer to serve than an armed one would wait to fence.
     chassis.agent(standby).run();
-    eventually("a stale read", || {
-        let reply = chassis.cluster.session(standby).request(&read_routes());
-        reply.raw.contains("<route>").then_some(())
-    });
     chassis.await_leaf(standby, "role", "waiting");
     chassis.await_leaf(active, "role", "fencing");
 

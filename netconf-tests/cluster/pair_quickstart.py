@@ -71,9 +71,9 @@ def check(pair):
     assert "reset by" not in pair.output.read_text()
 
     with pair.connect("card-a") as session:
+        assert "after the stop" in session.get_config("running").data_xml
         pair.run("--crash card-b")
         pair.await_line("card-b: reset by the fence")
-        assert "after the stop" in session.get_config("running").data_xml
         describe(session, "after the crash")
     pair.await_line(PAIRED)
 

@@ -16,15 +16,17 @@ attended = true'
 }
 
 # `quorate attend` refuses a fence below a directory that a group can write, as in many clones. So
-# the fence is a temporary file.
+# the fence is in a temporary directory.
 write_fence() {
-    ln --symbolic --force "$(mktemp --tmpdir quorate-fence.XXXXXX)" "$data/fence"
+    local place
+    place=$(mktemp --directory --tmpdir quorate-fence.XXXXXX)
+    ln --symbolic --force "$place/fence" "$data/fence"
     cat >"$data/fence" <<FENCE
 #!/usr/bin/env bash
 # The fence of both cards. In a real chassis, it pulls the reset line of the card that it is given.
 QUICKSTART_PAIR_DIR=${data@Q} exec ${root@Q}/tools/quickstart --reset "\$1"
 FENCE
-    chmod u+x "$data/fence"
+    chmod 700 "$data/fence"
 }
 
 attend_runs() {
@@ -42,6 +44,11 @@ start_card() {
     echo $! >"$data/$1/attend.pid"
     # Otherwise, bash would report each process that a fence has killed.
     disown -a
+}
+
+await_card() {
+    await_member "$1"
+    attend_runs "$1" || die "quorate attend has stopped: $(tail -n 1 "$data/$1/attend.log")"
 }
 
 # Ends the processes of card $1 with signal $2. A fence must not return before they are gone.
@@ -62,9 +69,13 @@ end_card() {
 }
 
 end_pair() {
+    local fence
     end_card card-b TERM
     end_card card-a TERM
-    rm -f "$(readlink "$data/fence")" "$data/fence"
+
+    fence=$(readlink "$data/fence") || return 0
+    rm -f "$fence" "$data/fence"
+    rmdir "${fence%/*}"
 }
 
 # Carries out --stop, --start, --crash or --reset ($1) for card $2.
@@ -78,7 +89,7 @@ operate_card() {
             ;;
         --start)
             start_card "$2"
-            await_member "$2"
+            await_card "$2"
             echo "$2 serves again."
             ;;
         --crash)
@@ -118,7 +129,7 @@ describe_card() {
 # Plays the chassis: starts a card after its reset, and prints each change of the roles.
 watch_pair() {
     local card line shown=
-    while sleep 0.5; do
+    while sleep 1; do
         line=$(printf 'card-a: %-30s card-b: %s' "$(describe_card card-a)" "$(describe_card card-b)")
         [[ $line == "$shown" ]] || printf '%(%T)T  %s\n' -1 "$line"
         shown=$line
@@ -174,8 +185,8 @@ run_pair() {
     trap 'exit 0' INT TERM HUP
     start_card card-a
     start_card card-b
-    await_member card-a
-    await_member card-b
+    await_card card-a
+    await_card card-b
 
     watch_pair
 }

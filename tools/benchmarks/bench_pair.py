@@ -105,10 +105,13 @@ class PairBench(Rows):
 
     def run_failure(self, failure: Failure, role: str) -> None:
         """Lets a card fail, brings it back, and checks what has happened to its partner."""
+        active = self.chassis.cards.get(self.cards[0].state().get("active", ""))
+        if not active:
+            raise Failed("no card is active, although both were well")
+
         # The failures must not keep step with the timers of the agents.
         time.sleep(random.uniform(0, 0.1))
         self.await_writes(*self.writers)
-        active = self.active
         card = active if role == "active" else self.chassis.partner(active)
         sessions = {address: writer.sessions for address, writer in self.writers.items()}
         errors = {address: writer.errors for address, writer in self.writers.items()}
@@ -196,31 +199,29 @@ class PairBench(Rows):
         self.recover()
         pause = self.writers[survivor.address].longest_pause(booted_at, time.monotonic())
         self.times["pause while the partner returns"].append(pause)
-        if failure not in CUTS:
-            self.times["from its start to a possible failover"].append(self.paired_at - booted_at)
+        if watch.changes[-1][0] > taken_at:
+            raise Failed(f"{survivor.name} has lost the address while its partner returned")
 
     def recover(self) -> None:
-        """Waits until all clients write, and either card may fail."""
+        """Boots cards that are off, until all clients write and either card may fail."""
+        began = time.monotonic()
 
-        def is_paired() -> bool:
+        def has_recovered() -> bool:
             self.chassis.boot()
-            states = [card.state() for card in self.cards]
-            holders = self.chassis.watch.holders()
-            for state in states:
-                if state.get("failover-possible") != "true" or [state.get("active")] != holders:
-                    return False
+            since = max([began, *(reset.ended for reset in self.chassis.resets)])
+            all_write = all(writer.sent_at > since for writer in self.writers.values())
+            return all_write and self.is_paired()
 
-            self.active = self.chassis.cards[holders[0]]
-            return True
+        self.wait_for("all clients and a possible failover", has_recovered)
 
-        self.wait_for("a possible failover", is_paired)
-        self.paired_at = time.monotonic()
-
-        # After a race, the state may have been from just before the fence.
-        self.wait_for("all clients", lambda: is_paired() and self.all_wrote(self.paired_at))
-
-    def all_wrote(self, since: float) -> bool:
-        return all(writer.sent_at > since for writer in self.writers.values())
+    def is_paired(self) -> bool:
+        """Returns whether both cards allow a failover, and name the holder of the address as active."""
+        holders = self.chassis.watch.holders()
+        for card in self.cards:
+            state = card.state()
+            if state.get("failover-possible") != "true" or [state.get("active")] != holders:
+                return False
+        return True
 
     def take_reset(self, failure: Failure) -> Reset | None:
         resets = self.chassis.resets
@@ -244,7 +245,7 @@ class PairBench(Rows):
 
             if self.check_card(self.cards[0]) != self.check_card(self.cards[1]):
                 raise Failed("the cards have different routes")
-            self.active.request(edit_routes("delete", self.ledger.take_oldest()), "<ok")
+            self.cards[0].request(edit_routes("delete", self.ledger.take_oldest()), "<ok")
 
     def check_card(self, card: Card) -> set[str]:
         reply = card.request(READ_RUNNING, "<data")

@@ -5,7 +5,7 @@ use crate::base::ids::Term;
 use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange};
 use crate::replication::entry::{Body, Entry, Seat};
 use crate::sim::oracle::{Violation, ensure};
-use crate::sim::world::{World, WorldPhase};
+use crate::sim::world::{MS, World, WorldPhase};
 
 /// The part of a card in its pair, as it was last seen.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +43,7 @@ impl World {
         if is_step {
             self.crash_at_step();
         }
+        self.strike_at_commit(n);
 
         // An armed card is checked like one that is alone, because one crash would make it so.
         let standing = self.nodes[n].card.standing;
@@ -105,6 +106,29 @@ impl World {
                 request.txid.incarnation == self.nodes[n].incarnation
             }
             _ => false,
+        }
+    }
+
+    /// Sometimes causes a failover at a moment when only the leader knows of a commit.
+    fn strike_at_commit(&mut self, n: usize) {
+        let Some(life) = &self.nodes[n].life else { return };
+        let is_first = life.agent.applied().0 > self.oracle.history.len();
+        if !is_first || self.phase != WorldPhase::Faults {
+            return;
+        }
+
+        let partner = self.partner_of(n);
+        if !self.nodes[partner].card.standing.is_armed || self.chance.below(10) != 0 {
+            return;
+        }
+
+        let takes = 400 * MS + self.chance.below(2_000 * MS);
+        match self.chance.below(6) {
+            0 => self.cut(&[(n, partner)], takes, false),
+            1 => self.cut(&[(partner, n)], takes, false),
+            2 => self.cut(&[(n, partner), (partner, n)], takes, true),
+            3 => self.nodes[n].paused_until = self.time + takes,
+            _ => self.doom(n),
         }
     }
 

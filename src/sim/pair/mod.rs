@@ -125,7 +125,7 @@ impl World {
         self.habits.has_roles = false;
         self.habits.operations = self.habits.operations.clamp(2, 10);
         self.habits.pace = 1 + self.chance.below(4);
-        self.faults.every_us = 300 * MS + self.chance.below(1_500 * MS);
+        self.faults.every_us = 300 * MS + self.chance.below(3_000 * MS);
 
         for n in self.members() {
             self.equip_card(n);
@@ -155,7 +155,7 @@ impl World {
     fn suffer_faults(&mut self) -> Result<(), Violation> {
         self.after(0, WorldEvent::Fault);
         self.after(0, WorldEvent::Pair(PairEvent::Fault));
-        let trouble = 8_000 * MS + self.chance.below(12_000 * MS);
+        let trouble = 10_000 * MS + self.chance.below(20_000 * MS);
         self.run_until(self.time + trouble)?;
 
         self.phase = WorldPhase::Quiet;

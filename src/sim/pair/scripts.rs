@@ -81,7 +81,7 @@ impl World {
         self.await_that("S48", "the removal ends the split", HEALED_US, |world| {
             world.nodes[loser].is_gone && !world.shows_split(winner)
         })?;
-        self.insert_spare(loser, winner)?;
+        self.insert_spare(loser)?;
 
         let has_passed = self.command(winner, Action::Operate(ClusterRequest::TestFence))?;
         ensure("S48", !has_passed, || "a fence that lies passes its test".to_owned())?;

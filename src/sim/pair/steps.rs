@@ -5,6 +5,7 @@ use crate::agent::event::SessionEvent;
 use crate::base::policy::Policy;
 use crate::management::request::ClusterRequest;
 use crate::replication::message::Invitee;
+use crate::sim::node::Node;
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
@@ -98,23 +99,24 @@ impl World {
 
     /// Destroys a card with its disk. An empty one takes its place (P5).
     fn replace_card(&mut self, n: usize) -> Result<(), Violation> {
-        let survivor = self.partner_of(n);
         self.crash_card(n)?;
         self.nodes[n].is_gone = true;
-        self.insert_spare(n, survivor)
+        self.insert_spare(n)
     }
 
-    pub(super) fn insert_spare(&mut self, lost: usize, survivor: usize) -> Result<(), Violation> {
+    pub(super) fn insert_spare(&mut self, lost: usize) -> Result<(), Violation> {
         let name = self.nodes[lost].name.clone();
-        let is_admitted = self.try_to_join(&name, survivor)?;
+        let is_admitted = self.try_to_join(&name)?;
         ensure("V25", is_admitted, || "the spare card is not admitted".to_owned())?;
         self.await_armed()
     }
 
-    /// Lets an empty seed ask a member for a place (G2). Returns whether it gets one.
-    fn try_to_join(&mut self, name: &str, member: usize) -> Result<bool, Violation> {
+    /// Lets an empty seed ask the leader for a place (G2). Returns whether it gets one.
+    fn try_to_join(&mut self, name: &str) -> Result<bool, Violation> {
         let n = self.nodes.len();
         for _ in 0..JOIN_ATTEMPTS {
+            // The wall clocks differ by years, so a token of another member may have expired.
+            let member = self.nodes.iter().position(Node::decides).unwrap_or_default();
             let secret = u128::from(self.chance.next()).to_le_bytes();
             let address = format!("node-{n}:1");
             let invitee = Invitee { name: name.to_owned(), address, is_seed: true };
@@ -148,6 +150,7 @@ impl World {
             self.await_that("V24", "the card with space decides alone", PROBE_US, |world| {
                 world.decides_alone(partner)
             })?;
+            self.await_write()?;
         }
         self.nodes[n].disk.limit(None);
         Ok(())
@@ -206,12 +209,11 @@ impl World {
     /// Makes the pair a cluster of three, and any two of these a pair again.
     fn grow_and_shrink(&mut self) -> Result<(), Violation> {
         self.pair.forbids_fence = true;
-        let member = self.any_card();
-        let is_admitted = self.try_to_join("third", member)?;
+        let is_admitted = self.try_to_join("third")?;
         ensure("S18", !is_admitted, || "a pair admits a third member".to_owned())?;
 
         self.restart_with_setting(false)?;
-        self.try_to_join("third", member)?;
+        self.try_to_join("third")?;
         self.await_that("V25", "three members vote", QUIET_US, |world| world.all_vote(3))?;
 
         let leaver = self.any_card();

@@ -83,6 +83,8 @@ pub(crate) struct Agent {
     sharing: Sharing,
     /// The term and the leader that `look_around` has seen last.
     watched: (Term, Option<Incarnation>),
+    /// True if the last effects have applied stored entries, before any leader was known.
+    has_replayed: bool,
 }
 
 impl Agent {
@@ -109,6 +111,7 @@ impl Agent {
             member: MemberRole::new(participants, conversion),
             sharing: Sharing::with_copies(copies),
             watched: (Term(0), None),
+            has_replayed: false,
             around,
         })
     }
@@ -182,6 +185,7 @@ impl Agent {
     pub(crate) fn take_effects(&mut self, now: Now) -> Effects {
         self.around.now = now;
         debug_assert!(self.around.notices.is_empty(), "each input passes its notices on");
+        self.wait_for_leader_after_replay();
         if self.around.parameters.seeds.is_pair() {
             self.around.look_after_pair(self.member.condition(&self.around));
             self.look_around();
@@ -269,6 +273,7 @@ impl Agent {
         }
 
         self.apply_all(&ready.committed);
+        self.has_replayed |= !ready.committed.is_empty() && self.around.facts.last_leader.is_none();
         for read in &ready.read_states {
             self.session.read_index_came(&mut self.around, &read.context, read.index);
             self.leader.leadership_proven(&self.around, &read.context);

@@ -31,6 +31,17 @@ impl Agent {
         self.announce();
     }
 
+    /// Counts the time without a leader from the end of the replay, during which this member could
+    /// hear nobody (PROTOCOL U0).
+    pub(super) fn wait_for_leader_after_replay(&mut self) {
+        if std::mem::take(&mut self.has_replayed)
+            && !self.around.is_open
+            && let Some(since) = &mut self.around.leaderless_since
+        {
+            *since = self.around.now.monotonic;
+        }
+    }
+
     /// Requests the `NodeUp` of this boot.
     pub(super) fn announce(&mut self) {
         let body = Control::NodeUp {

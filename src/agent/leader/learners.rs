@@ -90,7 +90,14 @@ fn may_vote(around: &Surroundings, learner: Incarnation) -> bool {
     let last_keepalive = around.peers.heard_at(learner);
     let member = around.head.state().and_then(|head| head.member(learner));
     let matched = around.node.matched(learner).map_or(0, |matched| matched.0);
+
+    // In a pair, each commit needs this card from then on, and a long silence resets it.
+    let applied = around.peers.applied_by(learner).0;
+    let is_busy = around.parameters.seeds.is_pair()
+        && applied.saturating_add(CAUGHT_UP_ENTRIES) <= around.applied.0;
+
     member.is_some_and(|member| member.up)
+        && !is_busy
         && around.peers.connected().contains(&learner)
         && !around.withholds_vote()
         && matched > 0

@@ -3,7 +3,7 @@
 use crate::agent::peers::MemberCondition;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, LogIndex, Term};
-use crate::base::limits::{FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, TICK_MS};
+use crate::base::limits::{FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, TICK_MS};
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::raft::{MembershipChange, RoleChange};
@@ -98,10 +98,27 @@ impl Surroundings {
         failover.silent_ms = failover.silent_ms.saturating_add(passed_ms.min(SILENCE_AT_ONCE_MS));
 
         match failover.stage {
-            FailoverStage::Watching => self.fence_when_due(),
+            FailoverStage::Watching => {
+                self.lead_until_fence();
+                self.fence_when_due();
+            }
             FailoverStage::Fencing(began) => self.await_fence(began),
             FailoverStage::Fenced => self.go_on_alone(),
             FailoverStage::Applying(_) => self.finish_failover(),
+        }
+    }
+
+    /// Keeps a leader from stepping down for a silence that is too short for the fence. An election
+    /// could move the virtual addresses to the card that has just stalled.
+    fn lead_until_fence(&mut self) {
+        // A partner that talks, but does not follow, must still end the leadership.
+        let is_stalled =
+            (PAIR_REPORT_MS * 3 / 2..self.fence_after_ms()).contains(&self.pair.failover.silent_ms);
+        if let Some(partner) = self.pair.partner
+            && is_stalled
+            && self.node.is_leader()
+        {
+            self.node.is_at_work(partner);
         }
     }
 

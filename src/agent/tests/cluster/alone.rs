@@ -280,3 +280,20 @@ fn the_id_of_a_closed_session_is_not_reused_while_its_connection_exists() {
     });
     assert!(last.into_iter().any(|id| id == closed.1.id), "the id is free again");
 }
+
+#[test]
+fn the_wait_for_a_leader_begins_after_a_slow_replay() {
+    let mut cluster = Cluster::with_participant();
+    let mut logs = cluster.cut_power();
+    cluster.restart(1, 2, logs.remove(&1).unwrap());
+
+    let now = cluster.now();
+    drop(cluster.nodes.get_mut(&1).unwrap().agent.take_effects(now));
+    cluster.clock_ms += 2 * START_WAIT_MS;
+    cluster.settle();
+
+    cluster.wait(START_WAIT_MS - 20);
+    assert!(!cluster.nodes[&1].ready);
+    cluster.wait(40);
+    assert!(cluster.nodes[&1].ready);
+}

@@ -22,7 +22,8 @@ fn split_pair() -> (Chassis, usize) {
     let standby = 1 - active;
     chassis.cluster.session(active).edit("running", &routes([SHARED_ROUTE])).ok();
 
-    // A card is silent while its fence runs. For the partner, that is like a broken link.
+    // The cards pause in turn, which is like a broken link. The first fence lasts until the
+    // connection is closed, because the paused card would otherwise read of its result later.
     let hold = chassis.card(active).agent.path("hold");
     let script = format!("while test -e {hold:?}; do sleep 0.05; done; exit 0");
     fs::write(&hold, "").unwrap();
@@ -30,11 +31,17 @@ fn split_pair() -> (Chassis, usize) {
     chassis.set_fence(standby, Fence::Lies);
 
     chassis.card(standby).pause();
+    eventually("the end of the connection", || {
+        (chassis.card(active).status()["member"][standby]["connected"] == false).then_some(())
+    });
     chassis.await_leaf(active, "role", "fencing");
-    chassis.card(standby).resume();
-    chassis.await_leaf(standby, "role", "active");
     fs::remove_file(hold).unwrap();
     chassis.await_leaf(active, "role", "active");
+
+    chassis.card(active).pause();
+    chassis.card(standby).resume();
+    chassis.await_leaf(standby, "role", "active");
+    chassis.card(active).resume();
 
     for (card, route) in OWN_ROUTES.into_iter().enumerate() {
         chassis.cluster.session(card).edit("running", &routes([route])).ok();

@@ -14,7 +14,7 @@ use crate::api::hook::HookCall;
 use crate::base::ids::Incarnation;
 use crate::daemon::migration::set_aside::forget_served_again;
 use crate::daemon::recovery::{diverged, rejoin};
-use crate::management::view::View;
+use crate::management::view::{NodePhase, View};
 use crate::notification::event::StreamEvent;
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, ReadyNumber};
@@ -231,5 +231,8 @@ impl Environment for Engine {
 
 /// Returns the command that lets a card write, once it serves clients without its partner.
 fn way_to_writes(view: &View) -> Option<String> {
-    view.cluster.pair.as_ref().filter(|_| view.is_open)?.takeover_command()
+    let command = view.cluster.pair.as_ref()?.takeover_command()?;
+
+    // An agent that ends for a restart has no leader either.
+    (view.cluster.phase == NodePhase::Stale).then_some(command)
 }

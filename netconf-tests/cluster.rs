@@ -15,6 +15,7 @@ mod local;
 mod models;
 mod one_device;
 mod pages;
+pub(crate) mod pair;
 mod participants;
 mod partition;
 mod policies;

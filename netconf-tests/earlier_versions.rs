@@ -5,7 +5,9 @@
 
 mod format2;
 
+use crate::cluster::pair::chassis::Chassis;
 use crate::support::agent::{Agent, Settings, program, root};
+use crate::support::cluster::free_address;
 use crate::support::http;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,6 +53,9 @@ fn data_of_earlier_versions_can_be_opened() {
         }
         let mut agent = agent();
         copy(&directory, &agent.path("data"));
+        if directory.join("member.pem").exists() {
+            agent.add_arguments(&["--peer", &free_address()]);
+        }
         agent.run();
         let mut session = agent.session();
         session.holds("running", CONTENT);
@@ -77,11 +82,27 @@ fn sign_in_and_out(agent: &Agent) {
     assert_eq!(page.user("").request("DELETE", "/session", &[&cookie], "").status, 204);
 }
 
+/// Gives an agent the data of a card whose partner has stopped, was fenced, and was removed.
+fn begin_as_card(agent: &mut Agent) {
+    let mut chassis = Chassis::start_like(agent.settings());
+    assert!(chassis.agent(1).terminate().success());
+    chassis.bring_back(1);
+
+    chassis.agent(1).kill();
+    chassis.card(0).agent.await_log("going on alone");
+    chassis.card(0).cluster_command(&["remove", "node-1"]);
+    assert!(chassis.agent(0).terminate().success());
+
+    copy(&chassis.card(0).agent.path("data"), &agent.path("data"));
+    agent.add_arguments(&["--node-name", "node-0", "--peer", &free_address()]);
+}
+
 #[test]
 #[ignore = "writes into the source tree"]
 fn write_data() {
     let mut agent = agent();
     agent.settings().file += "[datastores]\ncandidate-scope = 'cluster'\n";
+    begin_as_card(&mut agent);
     agent.settings().file += &http::settings().file;
     agent.run();
     let mut session = agent.session();
@@ -100,6 +121,14 @@ fn write_data() {
     for name in ["data/https.pem", "data/https.crt"] {
         fs::remove_file(agent.path(name)).expect("a file");
     }
+
+    // Without snapshots, a start must read every entry of the log.
+    for file in fs::read_dir(agent.path("data")).expect("a directory").flatten() {
+        if file.file_name().to_string_lossy().starts_with("snapshot") {
+            fs::remove_file(file.path()).expect("a file");
+        }
+    }
+
     let level = state.expect("a feature level");
     copy(&agent.path("data"), &directories().join(format!("level-{level}")));
 }

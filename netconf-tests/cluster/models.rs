@@ -18,9 +18,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-const OLD: &str = "leaf a { type string; }";
+pub(super) const OLD: &str = "leaf a { type string; }";
 /// The new leaf comes first, so that the numbers of the nodes change.
-const NEW: &str = "leaf b { type string; } leaf a { type string; }";
+pub(super) const NEW: &str = "leaf b { type string; } leaf a { type string; }";
 const NEEDS_NEW: &str = "<c xmlns='urn:added'><b>1</b></c>";
 
 fn write_module(directory: &Path, leafs: &str) {
@@ -30,7 +30,7 @@ fn write_module(directory: &Path, leafs: &str) {
     fs::write(directory.join("added.yang"), text).unwrap();
 }
 
-fn install(node: &Node, leafs: &str) {
+pub(super) fn install(node: &Node, leafs: &str) {
     write_module(&node.agent.path("models"), leafs);
 }
 
@@ -70,7 +70,7 @@ fn serves_new(socket: &Path) -> bool {
 }
 
 #[track_caller]
-fn await_new(cluster: &Cluster) {
+pub(super) fn await_new(cluster: &Cluster) {
     for node in cluster.running() {
         eventually("the new models", || {
             serves_new(&cluster.nodes[node].agent.socket()).then_some(())

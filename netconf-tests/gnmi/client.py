@@ -111,16 +111,18 @@ class Client:
     def user(self, name=None, password=sys.argv[1]):
         self.metadata = [("username", name), ("password", password)] if name else []
 
-    def call(self, name, request):
+    def stub(self, name):
         method = self.methods[name]
         message, response = map(
             message_factory.GetMessageClass, (method.input_type, method.output_type)
         )
         kind = self.channel.stream_stream if name == "Subscribe" else self.channel.unary_unary
-        stub = kind(
+        return kind(
             f"/gnmi.gNMI/{name}", lambda it: message(**it).SerializeToString(), response.FromString
         )
-        return stub(request, metadata=self.metadata)
+
+    def call(self, name, request):
+        return self.stub(name)(request, metadata=self.metadata)
 
     def raw(self, name, fields):
         request = json.loads(fields)
@@ -135,6 +137,12 @@ class Client:
 
     def get(self, *paths, **options):
         return [word for it in self.notifications(paths, **options) for word in show(it)]
+
+    def trailers(self, path):
+        """Sends a Get, and returns its trailing metadata."""
+        request = {"path": [parse_path(path)], "encoding": "JSON_IETF"}
+        call = self.stub("Get").future(request, metadata=self.metadata)
+        return [f"{name}={value}" for name, value in call.trailing_metadata()]
 
     def results(self, *arguments, prefix="/", target="", seconds=None, **actions):
         """Sends a Set. Another option is an action of the extension commit, with the id."""

@@ -9,7 +9,7 @@ use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, Node, free_address};
 use crate::support::eventually;
 use crate::support::routes::routes;
-use crate::support::socket::Socket;
+use crate::support::socket::{Socket, command};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -132,6 +132,17 @@ fn the_founder_serves_nobody_alone() {
         cluster.session(0).edit("running", &routes([1])).error().app_tag.unwrap(),
         "quorate:not-ready"
     );
+}
+
+#[test]
+fn a_factory_reset_says_that_the_seed_has_joined_again() {
+    let cluster = formed(300);
+
+    let (status, text) = command(&cluster.nodes[2].agent, &["factory-reset", "--yes"]);
+
+    assert_eq!(status, 0);
+    assert!(text.contains("It has joined again through its seeds."), "{text}");
+    await_members(&cluster, 3);
 }
 
 #[test]

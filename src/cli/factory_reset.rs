@@ -91,7 +91,11 @@ fn with_agent(socket: &Path, yes: bool) -> anyhow::Result<String> {
             .map(|fate| format!("Deleted the data of {name}. {fate}"));
     }
 
-    await_restart(socket, &before, |_| true)?;
+    let after = await_restart(socket, &before, |_| true)?;
+    if after.lineage == before.lineage {
+        return Ok(format!("Deleted the data of {name}. It has joined again through its seeds."));
+    }
+
     let left =
         cluster.map(|cluster| format!("has left the cluster {cluster}, and ")).unwrap_or_default();
     Ok(format!("{name} {left}runs with its factory settings."))

@@ -125,7 +125,10 @@ pub(in crate::cli) fn await_restart(
             writeln!(std::io::stderr(), "{notice}")?;
         }
         let state = NetconfClient::connect(socket).and_then(|mut client| status(&mut client)).ok();
-        Ok(state.filter(|state| state.lineage != before.lineage && is_ready(state)))
+        let is_new = |state: &ClusterStatus| {
+            state.lineage != before.lineage || state.incarnation != before.incarnation
+        };
+        Ok(state.filter(|state| is_new(state) && is_ready(state)))
     })
 }
 

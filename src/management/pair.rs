@@ -58,6 +58,8 @@ pub(crate) enum FailoverObstacle {
     NotArmed(SmolStr),
     NoFence(SmolStr),
     FenceFailed(SmolStr),
+    /// The policy needs both cards for each change.
+    FullySynchronous,
 }
 
 impl PairState {
@@ -122,6 +124,7 @@ impl fmt::Display for FailoverObstacle {
             Self::TooManyMembers => f.write_str("the cluster has more than two members"),
             Self::NoPartner => f.write_str("there is no contact with a partner"),
             Self::PartnerIsNoPair => f.write_str("the partner does not act as a card of a pair"),
+            Self::FullySynchronous => f.write_str("the policy fully-synchronous needs both cards"),
             Self::Split => f.write_str("both cards have gone on alone"),
             Self::NoVote(card) => write!(f, "{card} has no vote"),
             Self::NotSound(card) => write!(f, "{card} has diverged, or its disk is full"),

@@ -129,6 +129,14 @@ fn a_card_without_a_fence_or_a_vote_prevents_a_failover() {
     check_unsafe_to_stop(chassis.agent(0), "node-1 has no vote");
     chassis.card(0).cluster_command(&["set", "node-1", "--role", "voter"]);
     await_no_alarm(chassis.agent(0), "no-failover");
+
+    chassis.card(0).cluster_command(&["policy", "fully-synchronous"]);
+    let text = "minor cluster: No failover is possible, because the policy fully-synchronous \
+                needs both cards.\n\
+                To let one card take changes alone: quorate cluster policy synchronous";
+    await_alarm(chassis.agent(0), "no-failover", text);
+    chassis.card(0).cluster_command(&["policy", "synchronous"]);
+    await_no_alarm(chassis.agent(0), "no-failover");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use crate::agent::pair::other_member;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::level::PAIRS;
+use crate::base::policy::Policy;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
 use crate::replication::pair::{CardState, FenceHealth};
 use smol_str::SmolStr;
@@ -76,7 +77,12 @@ impl Surroundings {
 
         let card = self.partner_card().ok_or(FailoverObstacle::PartnerIsNoPair)?;
         check_card(self.own_card(), self.state.name_of(own))?;
-        check_card(card, self.state.name_of(partner))
+        check_card(card, self.state.name_of(partner))?;
+
+        if self.state.policy == Policy::FullySynchronous {
+            return Err(FailoverObstacle::FullySynchronous);
+        }
+        Ok(())
     }
 }
 

@@ -118,6 +118,9 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         FailoverObstacle::TooManyMembers => {
             (Major, "Stop and remove all members but two, or start all without the setting pair.")
         }
+        FailoverObstacle::FullySynchronous => {
+            (Minor, "To let one card take changes alone: quorate cluster policy synchronous")
+        }
         FailoverObstacle::PartnerIsNoPair => {
             (Major, "Start it with pair = true under [cluster]. If it has that, see its status.")
         }

@@ -105,9 +105,12 @@ fn all_members_are_connected(around: &Surroundings) -> Result<(), RequestError> 
 pub(super) fn absent_member<'a>(around: &Surroundings, head: &'a State) -> Option<&'a Member> {
     let own = around.parameters.incarnation;
     head.members.iter().find(|member| {
+        // The connection to a fenced card may not have timed out yet.
+        let is_fenced = !member.up && around.partner_in_pair().is_some();
         member.incarnation != own
             && (!around.peers.contact_is_fresh(member.incarnation)
-                || around.peers.has_diverged(member.incarnation))
+                || around.peers.has_diverged(member.incarnation)
+                || is_fenced)
     })
 }
 

@@ -414,7 +414,9 @@ fn planted_bugs_of_virtual_addresses_are_detected() {
 fn a_pair_keeps_its_guarantees() {
     let model = Model::new();
     let mut sum = Counts::default();
-    for seed in 0..4 {
+
+    // 490 has a change right after a fence, and 1241 a read lease for an earlier boot.
+    for seed in (0..4).chain([490, 1241]) {
         let report = simulate(seed, Options::pair(), &model, None);
         assert!(report.violation.is_none(), "seed {seed}: {report:?}");
         sum += report.counts;

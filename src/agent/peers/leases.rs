@@ -120,7 +120,9 @@ impl Surroundings {
 
     /// Handles the answer of the leader to a keepalive.
     pub(in crate::agent) fn heard_keepalive_ok(&mut self, ok: &KeepaliveOk) {
-        if ok.term != self.node.term() || self.node.is_leader() {
+        // The clock of an earlier boot may have been far ahead of this one.
+        let is_for_earlier_boot = ok.sent > self.now.monotonic;
+        if ok.term != self.node.term() || self.node.is_leader() || is_for_earlier_boot {
             return;
         }
 

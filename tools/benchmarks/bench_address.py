@@ -285,7 +285,8 @@ def install_keepalived() -> str:
     if not shutil.which("keepalived"):
         install = "apt-get install -qq --no-install-recommends keepalived"
         command = f"{install} || (apt-get update -qq && {install})"
-        if subprocess.run(command, shell=True, stdout=subprocess.DEVNULL).returncode != 0:
+        result = subprocess.run(command, check=False, shell=True, stdout=subprocess.DEVNULL)
+        if result.returncode != 0:
             raise Failed("cannot install keepalived")
 
     text = subprocess.check_output(["keepalived", "--version"], stderr=subprocess.STDOUT, text=True)

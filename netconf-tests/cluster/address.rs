@@ -428,6 +428,33 @@ fn the_sessions_on_the_address_end_before_it_may_move() {
     });
 }
 
+/// The gate would drop the last packets of a connection that is closed any later.
+#[test]
+fn the_sessions_on_the_address_end_before_its_permit_runs_out() {
+    let file = format!(
+        "{ATTENDED}round-trip-ms = 200\n[[users]]\nname = 'pass'\npassword-hash = {:?}\n",
+        crate::support::agent::PASSWORD_HASH
+    );
+    let cluster = Cluster::start_like(2, &Settings { file, ssh: Ssh::On, ..Settings::default() });
+    let leader = cluster.leader();
+    let agent = &cluster.nodes[leader].agent;
+    let (mut session, _connection) =
+        crate::accounts::log_in(agent, "pass", crate::support::agent::PASSWORD);
+
+    let mut attend = BufReader::new(UnixStream::connect(agent.path("attend.sock")).unwrap());
+    let mut permit_ms = |report: &str| {
+        writeln!(attend.get_ref(), "{report}").unwrap();
+        let mut answer = String::new();
+        attend.read_line(&mut answer).unwrap();
+        serde_json::from_str::<serde_json::Value>(&answer).unwrap()["permit_ms"].as_u64().unwrap()
+    };
+    eventually("a permit", || (permit_ms("{}") > 0).then_some(()));
+
+    cluster.nodes[1 - leader].pause();
+    while permit_ms(r#"{"held":"127.0.0.1/8 on lo"}"#) > 100 {}
+    session.wire.rest();
+}
+
 #[test]
 fn an_endless_report_or_silence_ends_the_connection() {
     let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });

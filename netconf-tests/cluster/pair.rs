@@ -4,6 +4,7 @@ mod alone;
 pub(crate) mod chassis;
 mod fence;
 mod long;
+mod overlaps;
 mod status;
 
 use self::chassis::{Chassis, Fence};

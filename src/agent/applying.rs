@@ -83,7 +83,7 @@ impl Agent {
     /// committed, answers them.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) {
         // The entries that it replaces may have taken the vote of this card for a while.
-        self.around.pair.disarm();
+        self.around.disarm();
 
         let was_diverged = self.around.is_diverged;
         let Some(previous) = self.member.replace_state(&mut self.around, meta) else {

@@ -74,6 +74,14 @@ impl RequestContent {
         matches!(self, Self::Control(body) if matches!(**body, Control::NodeUp { .. }))
     }
 
+    /// Returns whether this command asks for nothing but the switch to new models.
+    pub(super) fn switches_models(&self, state: &State) -> bool {
+        let Self::Control(body) = self else { return false };
+        let has_last_level = state.members.iter().all(|member| member.newest_level <= state.level);
+        matches!(**body, Control::SwitchModels(_))
+            || matches!(**body, Control::FinishUpgrade) && has_last_level
+    }
+
     /// Returns whether this is the request for more session-ids.
     pub(super) fn asks_session_ids(&self) -> bool {
         matches!(self, Self::Control(body) if matches!(**body, Control::SessionIds { .. }))

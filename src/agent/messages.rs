@@ -265,6 +265,7 @@ impl Agent {
 
         self.member.abort_prepared(&mut self.around);
         self.around.stop_deciding();
+        self.around.disarm();
         self.around.phase = Phase::Quarantined;
         self.around.view_is_stale = true;
         self.session.answer_open_requests(&mut self.around);

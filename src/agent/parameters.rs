@@ -2,6 +2,7 @@
 
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::participants::LocalParticipant;
+use crate::agent::pair::KeptArming;
 use crate::agent::sharing::KeptCopy;
 use crate::api::hook::RequiredApplication;
 use crate::base::host_keys::HostKeys;
@@ -103,6 +104,7 @@ pub(crate) struct KeptAcrossSwitch {
     pub(crate) copies: Vec<KeptCopy>,
     /// True if the candidate of this node had changes.
     pub(crate) had_edits: bool,
+    pub(crate) arming: Option<KeptArming>,
 }
 
 /// The consequences of the setting `seeds`. The default is for a node without it.

@@ -74,6 +74,8 @@ pub(in crate::agent) struct Peers {
     disks_full: Vec<Incarnation>,
     /// The time since when full disks prevent that a majority stores anything.
     pub(in crate::agent) stuck_since: Option<Timestamp>,
+    /// A committed entry for which the disk of this member had no room, until it is applied.
+    missed: Option<LogIndex>,
 }
 
 /// The present ability of this member to write, to lead and to answer reads.
@@ -84,6 +86,8 @@ pub(super) struct MemberCondition {
     /// True if this member should not lead.
     pub(super) is_overloaded: bool,
     pub(super) may_answer_reads: bool,
+    /// True if a required application is away.
+    pub(super) lacks_application: bool,
 }
 
 /// The state of a member, as the leader knows it.
@@ -132,6 +136,7 @@ impl Peers {
             said_applied: LogIndex(0),
             disks_full: Vec::new(),
             stuck_since: None,
+            missed: None,
         }
     }
 
@@ -155,6 +160,11 @@ impl Peers {
     /// Returns the latest time that was received of the clock of the leader of `term`.
     pub(in crate::agent) fn heard_in(&self, term: Term) -> Option<Timestamp> {
         self.heard.filter(|(of, _)| *of == term).map(|(_, at)| at)
+    }
+
+    /// Returns whether the cluster has committed entries for which this member had no room (M5).
+    pub(in crate::agent) fn misses_commits(&self) -> bool {
+        self.missed.is_some()
     }
 
     pub(super) fn stranger_came(&mut self) {
@@ -247,6 +257,7 @@ impl Surroundings {
     /// Begins a new connection with `Hello`.
     pub(super) fn greet(&mut self, peer: Incarnation) {
         self.peers.connected.insert(peer);
+        self.meet_partner();
         if self.rules.hold(Rule::SettingsAgain) {
             self.peers.settings.tell_again(peer);
         }
@@ -328,6 +339,9 @@ impl Surroundings {
         {
             self.peers.shown_authority = true;
             self.effects.authority = Some(cluster_identity.authority.clone());
+        }
+        if self.peers.missed.take_if(|missed| self.applied >= *missed).is_some() {
+            self.view_is_stale = true;
         }
         self.look_after_disks();
         if self.peers.alone {

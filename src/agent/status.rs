@@ -95,6 +95,7 @@ impl Agent {
             startup: None,
             web_origin: None,
             is_open: self.around.is_open,
+            misses_commits: self.around.peers.misses_commits(),
             // Without a leader, readers may see another revision.
             versions: self
                 .member

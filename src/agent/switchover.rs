@@ -247,6 +247,7 @@ impl Agent {
         KeptAcrossSwitch {
             copies: self.sharing.kept_copies(now),
             had_edits: is_modified || self.around.switchover.own_edits != LostEdits::None,
+            arming: self.around.kept_arming(now),
         }
     }
 

@@ -192,6 +192,11 @@ impl Agent {
                 "This node is a learner, so the voters may have gone on without it for a long time.",
             ),
             (
+                self.around.parameters.models.offer.is_some(),
+                "The files of this node have other YANG modules than those in force. Once it is \
+                 alone, it can switch to them: update its firmware first if they are older.",
+            ),
+            (
                 self.around.state.members.iter().any(is_old),
                 "Members with an earlier version of Quorate do not stop by themselves: never start \
                  them with their data.",

@@ -28,6 +28,7 @@ pub(crate) struct AddressHolder {
     /// True if the permit answers a report that has promised a gate.
     needs_gate: bool,
     lacks_gate: bool,
+    connected: usize,
     held: Option<HeldAddresses>,
 }
 
@@ -66,6 +67,16 @@ impl AddressHolder {
     /// Takes the result of the step `OpenGate`.
     pub(crate) fn gate_opened(&mut self, has_worked: bool) {
         self.lacks_gate = !has_worked;
+    }
+
+    /// Takes the number of connected members. One that returns may have announced the addresses
+    /// too, if a fence has lied.
+    pub(crate) fn count_members(&mut self, connected: usize) {
+        let has_met_member = connected > std::mem::replace(&mut self.connected, connected);
+        if let Some(held) = self.held.as_mut().filter(|_| has_met_member) {
+            held.announce_at = Timestamp::default();
+            held.announcements = 0;
+        }
     }
 
     /// Ends the permit.
@@ -139,6 +150,17 @@ mod tests {
             steps(&mut holder, s * 1000).contains(&Announce)
         });
         assert_eq!(seconds.collect::<Vec<_>>(), [0, 1, 5, 65, 125]);
+    }
+
+    #[test]
+    fn the_announcements_begin_again_when_a_member_returns() {
+        let mut holder = AddressHolder::default();
+        let seconds = (0..40).filter(|s| {
+            holder.count_members(if (10..20).contains(s) { 1 } else { 2 });
+            holder.permit(Timestamp(s * 1000), 700, true);
+            steps(&mut holder, s * 1000).contains(&Announce)
+        });
+        assert_eq!(seconds.collect::<Vec<_>>(), [0, 1, 5, 20, 21, 25]);
     }
 
     #[test]

@@ -60,6 +60,9 @@ pub(crate) struct AttendAnswer {
     pub(crate) term: u64,
     pub(crate) revision: u64,
     pub(crate) fence: Option<FenceOrder>,
+    /// The number of connected members.
+    #[serde(default)]
+    pub(crate) connected: usize,
 }
 
 /// The time for the last report, when one of the two processes ends.

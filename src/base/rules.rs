@@ -240,8 +240,10 @@ pub(crate) enum Rule {
     FenceResets,
     /// A card that goes on alone commits its whole log (P4).
     AloneKeepsLog,
-    /// A switch of models disarms the follower first (P7).
-    SwitchDisarms,
+    /// Before a switch of models, the follower becomes patient (P7).
+    SwitchIsAwaited,
+    /// A card stays armed while it starts again with new models (P7).
+    ArmedAcrossSwitch,
     /// The only voter of a pair follows no other leader (P8).
     SplitKeepsLogs,
 }
@@ -392,7 +394,8 @@ impl Rule {
         (Rule::NoVoteDisarms, "no-vote-disarms"),
         (Rule::FenceResets, "fence-resets"),
         (Rule::AloneKeepsLog, "alone-keeps-log"),
-        (Rule::SwitchDisarms, "switch-disarms"),
+        (Rule::SwitchIsAwaited, "switch-is-awaited"),
+        (Rule::ArmedAcrossSwitch, "armed-across-switch"),
         (Rule::SplitKeepsLogs, "split-keeps-logs"),
     ];
 }

@@ -1,7 +1,7 @@
 //! `quorate factory-reset`: gives up the membership of this node, and deletes all its data.
 
 use super::client::{AgentRefusal, NetconfClient};
-use super::cluster::state::{ClusterStatus, status};
+use super::cluster::state::{ClusterStatus, has_other_models, status};
 use super::cluster::{MAY_BE_STORED, await_restart, call, wait_for};
 use crate::daemon::configuration::value::UnixListen;
 use crate::daemon::configuration::{Overrides, Settings};
@@ -16,6 +16,8 @@ const DELETES: &str =
     "its configuration, history, events and keys, including an SSH host key in the data directory";
 const REFUSED: &str = "no data were deleted. To delete them without leaving the cluster, stop the agent and \
                        repeat this command with --data-dir";
+const OTHER_MODELS: &str = "! The files of this node have other YANG modules than those in force. If \
+                            it founds a new cluster, that cluster uses them.\n";
 const NOT_YET: &str = "Nothing has been changed yet. To do it, run the same command with --yes";
 
 /// Return this node to its factory settings.
@@ -75,6 +77,17 @@ impl FactoryResetArguments {
 fn with_agent(socket: &Path, yes: bool) -> anyhow::Result<String> {
     let mut client = NetconfClient::connect(socket)?;
     let before = status(&mut client)?;
+    let warning = if has_other_models(&mut client, &before)? { OTHER_MODELS } else { "" };
+    let result = reset_agent(client, socket, &before, yes)?;
+    Ok(format!("{warning}{result}"))
+}
+
+fn reset_agent(
+    mut client: NetconfClient,
+    socket: &Path,
+    before: &ClusterStatus,
+    yes: bool,
+) -> anyhow::Result<String> {
     let name = before.member_name.as_deref().unwrap_or("This node");
     let cluster = before.cluster_name.as_ref().filter(|_| before.members.len() > 1);
     if !yes {
@@ -87,11 +100,11 @@ fn with_agent(socket: &Path, yes: bool) -> anyhow::Result<String> {
         error.context(if is_refused { REFUSED } else { MAY_BE_STORED })
     })?;
     if before.pair.is_some() {
-        return await_card(socket, &before)
+        return await_card(socket, before)
             .map(|fate| format!("Deleted the data of {name}. {fate}"));
     }
 
-    let after = await_restart(socket, &before, |_| true)?;
+    let after = await_restart(socket, before, |_| true)?;
     if after.lineage == before.lineage {
         return Ok(format!("Deleted the data of {name}. It has joined again through its seeds."));
     }

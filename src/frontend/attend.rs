@@ -4,7 +4,7 @@ use crate::agent::event::EndCause;
 use crate::attend::FAREWELL;
 use crate::attend::fence::{FenceOrder, FenceResult, failure_line};
 use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
-use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
+use crate::base::limits::{ADDRESS_LAST_CALL_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
@@ -64,6 +64,9 @@ impl AttendService {
             };
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;
+            } else if permit_ms <= ADDRESS_LAST_CALL_MS {
+                // Once the permit has run out, the gate drops the packets that tell the clients.
+                self.sessions.addresses.abandon(held);
             }
             let line = serde_json::to_string(&self.answer(permit_ms, fence))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
@@ -77,7 +80,8 @@ impl AttendService {
         let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
         let (node, leader) = (cluster.node_name.clone(), cluster.leader.clone());
         let (term, revision) = (cluster.term, cluster.revision);
-        AttendAnswer { permit_ms, serves, node, leader, term, revision, fence }
+        let connected = cluster.members.iter().filter(|member| member.connected).count();
+        AttendAnswer { permit_ms, serves, node, leader, term, revision, fence, connected }
     }
 }
 

@@ -56,8 +56,14 @@ pub(crate) enum FailoverObstacle {
     NotSound(SmolStr),
     /// The card has just started, or the cluster switches to new models.
     NotArmed(SmolStr),
+    /// The process `quorate attend` of the card does not run.
+    Unattended(SmolStr),
     NoFence(SmolStr),
     FenceFailed(SmolStr),
+    /// The card cannot set the virtual addresses.
+    NoInterface(SmolStr),
+    /// A required application of the card is away.
+    NoApplication(SmolStr),
     /// The policy needs both cards for each change.
     FullySynchronous,
 }
@@ -129,6 +135,9 @@ impl fmt::Display for FailoverObstacle {
             Self::NoVote(card) => write!(f, "{card} has no vote"),
             Self::NotSound(card) => write!(f, "{card} has diverged, or its disk is full"),
             Self::NotArmed(card) => write!(f, "{card} is starting, or switches to new models"),
+            Self::Unattended(card) => write!(f, "quorate attend does not run on {card}"),
+            Self::NoInterface(card) => write!(f, "{card} cannot set the virtual addresses"),
+            Self::NoApplication(card) => write!(f, "{card} lacks a required application"),
             Self::NoFence(card) => write!(f, "{card} has no fence"),
             Self::FenceFailed(card) => write!(f, "the fence on {card} has failed"),
         }

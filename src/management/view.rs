@@ -47,6 +47,9 @@ pub(crate) struct View {
     pub(crate) partial_locks: PartialLocks,
     /// True if the start is complete, so that the agent accepts changes.
     pub(crate) is_open: bool,
+    /// True if the cluster has committed changes for which the disk of this member had no room.
+    /// They may have ended any login.
+    pub(crate) misses_commits: bool,
     /// True if the rules in `/nacm` of running apply.
     pub(crate) has_access_control: bool,
     /// The open sessions, sorted by id.

@@ -19,6 +19,10 @@ pub(crate) struct CardState {
     /// True if the card has sound data, and room for the next log entry.
     pub(crate) is_sound: bool,
     pub(crate) fence: FenceHealth,
+    /// True if a required application of the card is away.
+    pub(crate) lacks_application: bool,
+    /// True if the card cannot set the virtual addresses.
+    pub(crate) lacks_interface: bool,
     /// Exists if the card wants to give up its vote.
     pub(crate) yields: Option<YieldReason>,
     /// True if the card leads as the only voter.
@@ -38,7 +42,9 @@ pub(crate) struct CardState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FenceHealth {
     Ready,
-    /// `quorate attend` does not run, or has no fence.
+    /// `quorate attend` does not run.
+    Unattended,
+    /// `quorate attend` has no fence.
     Missing,
     /// The last run has failed.
     Failed,

@@ -21,6 +21,8 @@ pub(crate) struct HttpFault {
     pub(crate) status: u16,
     /// There is at least one.
     pub(crate) errors: Vec<RequestError>,
+    /// True if the error rests on data that may be old.
+    pub(crate) is_stale: bool,
 }
 
 impl HttpFault {
@@ -273,7 +275,7 @@ fn status_of_app_tag(app_tag: &str) -> Option<u16> {
 
 impl From<Vec<RequestError>> for HttpFault {
     fn from(errors: Vec<RequestError>) -> Self {
-        Self { status: errors.first().map_or(500, status_of), errors }
+        Self { status: errors.first().map_or(500, status_of), errors, is_stale: false }
     }
 }
 

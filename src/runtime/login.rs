@@ -50,6 +50,11 @@ impl Login {
         Self { id, check: Some(Arc::new(check)) }
     }
 
+    /// Returns whether a change of the accounts can end this login.
+    pub(crate) fn can_end(&self) -> bool {
+        self.check.is_some()
+    }
+
     /// Does what `LoginCheck::state` does.
     pub(crate) async fn state(&self, own_hash: Option<&str>) -> LoginState {
         match &self.check {

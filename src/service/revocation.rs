@@ -6,13 +6,14 @@
 use super::{ClientSession, SessionService};
 use crate::agent::event::EndCause;
 use crate::base::ids::Revision;
-use crate::base::limits::{ACCESS_CHECK_MS, LAST_REPLY_MS};
+use crate::base::limits::{ACCESS_CHECK_MS, DOUBTFUL_CHECKS_MAX, LAST_REPLY_MS};
 use crate::base::time::Timestamp;
 use crate::management::access::{check_operation, operation_denied};
 use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::management::error::RequestError;
 use crate::runtime::login::LoginState;
 use crate::runtime::{clock, lock};
+use crate::service::read::consistency::disk_full;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -64,10 +65,16 @@ impl ClientSession {
     /// Checks that the login still permits an operation. `None` stands for an operation of the
     /// device, or a relayed request.
     pub(super) async fn check_login(&self, operation: Option<&str>) -> Result<(), RequestError> {
+        // A client may always release what it holds.
+        if matches!(operation, Some("close-session" | "unlock")) {
+            return Ok(());
+        }
+        if self.is_login_doubtful() {
+            return Err(disk_full());
+        }
+
         let is_permitted = match (self.login_state().await, operation) {
             (LoginState::Valid, _) => true,
-            // A client may always release what it holds.
-            (_, Some("close-session" | "unlock")) => true,
             // A user must be able to finish the confirmed commit that has ended its login.
             (LoginState::EndedByCommit, Some("commit" | "cancel-commit")) => {
                 let cluster = self.service.cluster();
@@ -106,7 +113,7 @@ impl ClientSession {
         if !has_login {
             lock(&self.access_watch).has_lost_login = true;
         }
-        let is_permitted = has_right && has_login;
+        let is_permitted = has_right && has_login && !self.is_login_doubtful();
 
         // A withdrawal is final. If the right returns, a new subscription gets a new permit.
         if !is_permitted && withdrawal.set(()).is_ok() {
@@ -144,11 +151,19 @@ impl ClientSession {
         if self.is_recovery() {
             return std::future::pending().await;
         }
+
+        let mut doubtful_checks = 0;
         loop {
             // With fixed times, all sessions wake together, and a caller that begins again delays
             // no check.
             let pause_ms = ACCESS_CHECK_MS - clock::now().0 % ACCESS_CHECK_MS;
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+
+            // Until then, a new client learns the reason from the reply to its first request.
+            doubtful_checks = if self.is_login_doubtful() { doubtful_checks + 1 } else { 0 };
+            if doubtful_checks >= DOUBTFUL_CHECKS_MAX {
+                return;
+            }
 
             match self.login_state().await {
                 LoginState::Valid => {}
@@ -169,6 +184,11 @@ impl ClientSession {
     async fn login_state(&self) -> LoginState {
         let own_hash = lock(&self.access_watch).own_hash.clone();
         self.client.login.state(own_hash.as_deref()).await
+    }
+
+    /// Returns whether changes that this member could not store may have ended the login.
+    fn is_login_doubtful(&self) -> bool {
+        self.client.login.can_end() && self.service.agent.view().misses_commits
     }
 
     fn is_answering(&self) -> bool {

@@ -44,6 +44,8 @@ pub(crate) struct ClientSession {
     pub(super) ends_with_logout: AtomicBool,
     /// Counts the denials and other failures that have an audit line.
     pub(super) logged_failures: AtomicU32,
+    /// Counts the reads that were answered from data that may be old.
+    pub(super) stale_reads: AtomicU32,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -69,6 +71,7 @@ impl ClientSession {
             is_relayed: false,
             ends_with_logout: AtomicBool::new(false),
             logged_failures: AtomicU32::new(0),
+            stale_reads: AtomicU32::new(0),
             access_watch: Mutex::default(),
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::NotOpened),

@@ -92,6 +92,9 @@ impl World {
         let node = &mut self.nodes[n];
         node.lives += 1;
         node.models.resumes = false;
+        if std::mem::take(&mut node.models.kept).arming.is_some() {
+            node.card.stay_in_process();
+        }
         node.life = Some(Life {
             number: node.lives,
             agent,
@@ -515,6 +518,7 @@ impl World {
 
     /// Crashes a node.
     pub(super) fn kill(&mut self, n: usize, death: Death) -> Result<(), Violation> {
+        self.nodes[n].models.kept = Default::default();
         let Some(life) = self.nodes[n].life.take() else { return Ok(()) };
         self.note_end(n);
         self.oracle.counts.crashes += 1;

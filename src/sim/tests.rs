@@ -434,7 +434,8 @@ fn planted_bugs_of_pairs_are_detected() {
         ("no-vote-disarms", 0, "S45"),
         ("fence-resets", 4, "S45"),
         ("alone-keeps-log", 2, "S46"),
-        ("switch-disarms", 12, "S47"),
+        ("switch-is-awaited", 12, "S47"),
+        ("armed-across-switch", 0, "V24"),
     ] {
         notices_in(Options::pair(), rule, (hint, 300), &[by]);
     }

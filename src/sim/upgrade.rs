@@ -6,10 +6,10 @@ use super::node::{Death, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World, WorldEvent, WorldPhase};
-use crate::agent::ModelParameters;
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::start::Conversion;
 use crate::agent::replay::replay;
+use crate::agent::{KeptAcrossSwitch, ModelParameters};
 use crate::base::models::{DryRunResult, ModelOffer, OnLoss};
 use crate::base::rules::Rule;
 use crate::management::request::ClusterRequest;
@@ -17,6 +17,7 @@ use crate::raft::RecoveredLog;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
 use crate::storage::simulated_disk::Unsynced;
+use crate::storage::write_commit_index;
 use crate::yang::schema::Schema;
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub(super) struct SimModels {
     may_lose: bool,
     /// True if its agent ends for a start with other models.
     pub(super) resumes: bool,
+    /// The memory of a card between its two agents.
+    pub(super) kept: KeptAcrossSwitch,
 }
 
 /// A dry run in progress.
@@ -89,6 +92,11 @@ impl World {
         if is_next { next } else { &self.model.schema }
     }
 
+    /// Returns whether a node has ended, or is about to end, for a start with the new models.
+    pub(super) fn has_switched(&self, n: usize) -> bool {
+        self.schema_of(n).schema_id == self.model.next_schema.schema_id
+    }
+
     /// Decodes the state from a snapshot, as a node does.
     pub(super) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
         let mut decoder = SnapshotDecoder::new(self.schema_of(n));
@@ -105,7 +113,8 @@ impl World {
             modules: "m".to_owned(),
             prospect: None,
         });
-        ModelParameters { offer, note, ..ModelParameters::default() }
+        let kept = self.nodes[n].models.kept.clone();
+        ModelParameters { offer, note, kept, ..ModelParameters::default() }
     }
 
     /// Returns the conversion of a node that has switched. All data fit both models.
@@ -158,7 +167,29 @@ impl World {
         // The conversion on a card often takes longer than its partner would wait.
         let down_us = if self.pair.is_on { self.chance.below(2 * REBOOT_US) } else { 50 * MS };
         let death = Death { unsynced: Unsynced::Kept, power: false, down_us };
-        if self.lives(n, life) { self.kill(n, death) } else { Ok(()) }
+        if !self.lives(n, life) {
+            return Ok(());
+        }
+
+        let kept = self.end_for_switch(n);
+        self.kill(n, death)?;
+        self.nodes[n].models.kept = kept;
+        Ok(())
+    }
+
+    /// Ends the agent of a card as the engine does, and returns what stays in its process.
+    fn end_for_switch(&mut self, n: usize) -> KeptAcrossSwitch {
+        let node = &mut self.nodes[n];
+        let Some(life) = node.life.as_mut().filter(|_| self.pair.is_on && node.models.resumes)
+        else {
+            return KeptAcrossSwitch::default();
+        };
+
+        let applied = life.agent.inspect().applied;
+        write_commit_index(&node.disk, applied).unwrap_or_default();
+
+        let arming = life.agent.kept_across_switch(node.clock.now(self.time).monotonic).arming;
+        KeptAcrossSwitch { arming, ..KeptAcrossSwitch::default() }
     }
 
     /// Returns whether two running nodes serve the same models. If not, the one that must yield learns of that.

@@ -29,6 +29,8 @@ fn check_front_ends(agent: &Agent) {
             let client = http::Client::at(agent);
             let path = format!("/restconf/data{ROUTES}");
             assert_eq!(client.get(&path).header("Quorate-Stale"), Some("true"));
+            let missing = client.get(&format!("{path}/route=0000002"));
+            assert_eq!((missing.status, missing.header("Quorate-Stale")), (404, Some("true")));
             let refusal = client.request("DELETE", &path, &[], "").body;
             assert!(refusal.contains(&advice), "{refusal}");
         });

@@ -22,6 +22,8 @@ pub(crate) struct Chassis {
 pub(crate) enum Fence {
     /// Kills the agent of the partner.
     Resets,
+    /// Takes longer than a member that is cut off keeps its subscriptions.
+    IsSlow,
     Fails,
     Hangs,
     /// Reports success, and does nothing.
@@ -69,6 +71,13 @@ impl Chassis {
     /// Starts all four processes, and waits until a failover is possible.
     #[track_caller]
     pub(crate) fn start_both(&mut self) {
+        self.spawn_both();
+        self.await_armed();
+    }
+
+    /// Starts all four processes.
+    #[track_caller]
+    pub(crate) fn spawn_both(&mut self) {
         for card in 0..2 {
             self.agent(card).spawn();
         }
@@ -76,7 +85,6 @@ impl Chassis {
             self.cluster.ready(card);
             self.attend(card, &[]);
         }
-        self.await_armed();
     }
 
     /// Starts `quorate attend` with these further flags, after killing the one that runs.
@@ -109,6 +117,7 @@ impl Chassis {
                 partner.path("pid"),
                 partner.path("quorate.toml")
             ),
+            Fence::IsSlow => "sleep 5".to_owned(),
             Fence::Fails => "echo the reset line is stuck >&2; exit 1".to_owned(),
             Fence::Hangs => {
                 format!("while test -e {:?}; do sleep 0.2; done; exit 1", own.path("fence"))

@@ -3,6 +3,7 @@
 use super::chassis::Chassis;
 use super::{LONG_LEASE, await_write, check_fence_runs, with_file};
 use crate::cluster::restored::copy;
+use crate::monitor::health;
 use crate::support::agent::{Settings, instead};
 use crate::support::alarms::await_alarm;
 use crate::support::routes::{read_ids, routes};
@@ -168,7 +169,8 @@ fn a_card_with_linked_code_stops_without_a_fence_also_right_after_its_start() {
 fn the_required_application_of_a_card_that_is_away_blocks_nothing() {
     let path = "/bench-routes:routes";
     let file = format!("{LONG_LEASE}[[applications.required]]\nname = 'r'\npaths = ['{path}']\n");
-    let mut chassis = Chassis::start_like(&with_file(&file));
+    let mut chassis = Chassis::stopped(&with_file(&file));
+    chassis.spawn_both();
     let wishes = json!({ "phases": ["validate"], "subscriptions": [{ "path": path }] });
     let attach = |chassis: &Chassis, card: usize| {
         let mut application = Socket::attach(&chassis.card(card).agent, "r", wishes.clone());
@@ -182,7 +184,12 @@ fn the_required_application_of_a_card_that_is_away_blocks_nothing() {
         });
     };
     attach(&chassis, 0);
+    chassis.await_leaf(0, "obstacle", "node-1 lacks a required application");
+    let (is_safe, reason) = health(&chassis.card(0).agent, &["--safe-to-stop"]);
+    assert!(!is_safe && reason.contains("application r"), "{reason}");
+
     attach(&chassis, 1);
+    chassis.await_armed();
     await_write(&chassis, 0, 1);
 
     // No write may be refused while the card stops.
@@ -196,14 +203,16 @@ fn the_required_application_of_a_card_that_is_away_blocks_nothing() {
         }
     }
 
-    chassis.bring_back(0);
+    chassis.agent(0).run();
     attach(&chassis, 0);
+    chassis.await_armed();
     await_write(&chassis, 0, 2);
     chassis.agent(1).kill();
     await_write(&chassis, 0, 3);
 
     // Applications stay until the agent has ended, so the partner must end their locks.
-    chassis.bring_back(1);
+    chassis.agent(1).run();
+    await_vote(&chassis, 1);
     let mut holder = Socket::attach(&chassis.card(1).agent, "holder", json!({}));
     let input = json!({ "target": { "running": [null] } });
     holder.request("call", json!({ "path": "/ietf-netconf:lock", "input": input })).unwrap();
@@ -295,7 +304,6 @@ fn a_factory_reset_needs_no_fence_and_leaves_a_lone_card_waiting_for_init() {
     assert_eq!(read_ids(&mut chassis.cluster.session(0)), [1].into());
 
     assert!(chassis.agent(1).terminate().success());
-    chassis.card(0).cluster_command(&["remove", "node-1"]);
     assert_eq!(reset(&chassis), 0);
     chassis.card(0).cluster_command(&["init", "--name", "lab"]);
     assert!(read_ids(&mut chassis.cluster.session(0)).is_empty());

@@ -115,8 +115,9 @@ fn a_card_without_a_fence_or_a_vote_prevents_a_failover() {
     let mut chassis = Chassis::start();
 
     chassis.kill_attend(1);
-    let text = "major cluster: No failover is possible, because node-1 has no fence.\n\
-                On that card, set QUORATE_FENCE and restart the service quorate-attend.";
+    let text = "major cluster: No failover is possible, because quorate attend does not run on \
+                node-1.\n\
+                On that card, start the service quorate-attend. If it runs, see its log.";
     await_alarm(chassis.agent(0), "no-failover", text);
     await_safe_to_stop(chassis.agent(0));
     chassis.attend(1, &[]);

@@ -160,6 +160,11 @@ impl Applications {
 }
 
 impl MemberRole {
+    /// Returns whether a required application takes no part.
+    pub(super) fn lacks_application(&self) -> bool {
+        self.participants.applications.missing().next().is_some()
+    }
+
     /// Adds an application, in place of an earlier connection with its name.
     pub(in crate::agent) fn application_came(
         &mut self,

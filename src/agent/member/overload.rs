@@ -176,8 +176,11 @@ impl MemberRole {
             return true;
         }
         let since = Timestamp(around.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
-        let is_fit =
-            |voter| around.peers.is_fit_to_lead(voter, since) && !around.peers.has_diverged(voter);
+        let is_fit = |voter| {
+            around.peers.is_fit_to_lead(voter, since)
+                && !around.peers.has_diverged(voter)
+                && !around.partner_yields()
+        };
         let best =
             around.node.best_voter_of(is_fit).or(partner).or_else(|| around.take_last_resort());
         let why = self.why_strained(around).unwrap_or_default();
@@ -204,6 +207,7 @@ impl MemberRole {
             writes_long: self.writes_long(),
             is_overloaded: self.is_overloaded(around),
             may_answer_reads: self.may_answer_reads(),
+            lacks_application: self.lacks_application(),
         }
     }
 }

@@ -77,8 +77,9 @@ impl Surroundings {
     /// Returns whether this card leads again soon, if its partner stays silent.
     pub(in crate::agent) fn expects_failover(&self) -> bool {
         let failover = &self.pair.failover;
-        let has_fence = self.pair.fence.health() != FenceHealth::Missing;
-        self.is_armed() && self.is_sound() && has_fence && failover.failures == 0
+        let has_fence =
+            matches!(self.pair.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
+        self.may_go_alone() && self.is_sound() && has_fence && failover.failures == 0
     }
 
     /// Returns the boot of the partner that was fenced or has stopped, once.
@@ -127,14 +128,14 @@ impl Surroundings {
 
         // If only the link is broken, the active card wins.
         let turn = if self.was_last_leader() { 1 } else { 2 };
+        let wait_ms = self.fence_after_ms().saturating_mul(turn).saturating_add(self.patience_ms());
         let failover = &self.pair.failover;
-        let is_due = failover.silent_ms >= self.fence_after_ms().saturating_mul(turn)
-            && self.now.monotonic >= failover.retry_at;
+        let is_due = failover.silent_ms >= wait_ms && self.now.monotonic >= failover.retry_at;
         if !is_due || self.node.is_only_voter() || self.pair.stops {
             return;
         }
 
-        if self.is_armed() && self.is_sound() && self.pair.fence.is_free() {
+        if self.may_go_alone() && self.is_sound() && self.pair.fence.is_free() {
             tracing::warn!(
                 partner = self.state.name_of(partner),
                 "the partner is silent, fencing it"
@@ -148,6 +149,7 @@ impl Surroundings {
         match self.pair.fence.take_outcome(self.now.monotonic) {
             None => {}
             Some(Ok(())) => {
+                self.pair.fence.note_success();
                 self.pair.failover.stage = FailoverStage::Fenced;
                 self.go_on_alone();
             }
@@ -164,7 +166,8 @@ impl Surroundings {
     /// Makes this card the only voter, as soon as its log is durable.
     fn go_on_alone(&mut self) {
         // Entries that had arrived before the silence may have disarmed this card since.
-        let Some(partner) = self.pair.partner.filter(|_| self.is_armed() && self.is_sound()) else {
+        let Some(partner) = self.pair.partner.filter(|_| self.may_go_alone() && self.is_sound())
+        else {
             return self.pair.failover.pause(self.now.monotonic, self.now.monotonic);
         };
         let Some(term) = self.node.term_to_force() else { return };

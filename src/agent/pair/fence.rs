@@ -1,6 +1,7 @@
 //! The runs of the fence, which `quorate attend` carries out (PROTOCOL P3).
 
 use crate::agent::surroundings::Surroundings;
+use crate::attend::AttendReport;
 use crate::attend::fence::{FenceId, FenceOrder, FenceReport};
 use crate::base::ids::Incarnation;
 use crate::base::limits::FENCE_RESULT_MS;
@@ -11,6 +12,8 @@ use smol_str::SmolStr;
 /// The fence of this card.
 #[derive(Debug, Default)]
 pub(super) struct Fence {
+    /// True while `quorate attend` is connected.
+    is_attended: bool,
     /// `None` while `quorate attend` is not connected, or has no fence.
     timeout_ms: Option<u64>,
     attempts: u64,
@@ -31,6 +34,7 @@ struct FenceRun {
 impl Fence {
     pub(super) fn health(&self) -> FenceHealth {
         match (self.timeout_ms, &self.failure) {
+            (None, _) if !self.is_attended => FenceHealth::Unattended,
             (None, _) => FenceHealth::Missing,
             (Some(_), Some(_)) => FenceHealth::Failed,
             (Some(_), None) => FenceHealth::Ready,
@@ -47,10 +51,20 @@ impl Fence {
         let run = self.run.take_if(|run| run.outcome.is_some() || now >= run.deadline)?;
         let outcome = run.outcome.unwrap_or_else(|| Err("it did not end in time".into()));
 
-        let count = if outcome.is_ok() { &mut self.succeeded } else { &mut self.failed };
-        *count = count.saturating_add(1);
+        self.failed = self.failed.saturating_add(outcome.is_err().into());
         self.failure = outcome.clone().err();
         Some(outcome)
+    }
+
+    /// Counts a run after which the partner has not answered.
+    pub(super) fn note_success(&mut self) {
+        self.succeeded = self.succeeded.saturating_add(1);
+    }
+
+    /// Counts a run that the partner has survived.
+    pub(super) fn note_lie(&mut self) {
+        self.failed = self.failed.saturating_add(1);
+        self.failure = Some("it reported success, but the partner kept running".into());
     }
 
     /// Takes the result out of a report. Returns the order, if it is still open.
@@ -76,8 +90,11 @@ impl Surroundings {
     /// Handles the part of a report of `quorate attend` about the fence, and returns its order.
     pub(in crate::agent) fn attend_fence(
         &mut self,
-        report: Option<&FenceReport>,
+        report: Option<&AttendReport>,
     ) -> Option<FenceOrder> {
+        self.pair.fence.is_attended = report.is_some();
+        let report = report.and_then(|report| report.fence.as_ref());
+
         // An operator who has repaired the fence starts `quorate attend` again.
         if report.is_some() && self.pair.fence.timeout_ms.is_none() {
             self.pair.fence.failure = None;

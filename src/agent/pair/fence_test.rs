@@ -85,6 +85,7 @@ impl Surroundings {
             FenceTestStage::Listens(until) => match &self.pair.fence.failure {
                 Some(why) => Err(format!("the fence is not safe: {why}")),
                 None if now >= until => {
+                    self.pair.fence.note_success();
                     self.lose_tested_boot();
                     Ok(FenceTestStage::Passed)
                 }

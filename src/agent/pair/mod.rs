@@ -4,6 +4,7 @@
 //! its partner has not done so and cannot. The partner agrees to that (`votes.rs`), or is reset
 //! (`failover.rs`).
 
+mod arming;
 mod failover;
 mod fence;
 mod fence_test;
@@ -11,6 +12,9 @@ mod reports;
 mod status;
 mod votes;
 
+pub(crate) use arming::KeptArming;
+
+use crate::agent::pair::arming::Arming;
 use crate::agent::pair::failover::Failover;
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::fence_test::FenceTest;
@@ -22,19 +26,19 @@ use crate::base::level::PAIRS;
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::management::pair::PairState;
-use crate::raft::MembershipChange;
-use crate::replication::entry::Seat;
 
 /// The part of this member in a pair. Nothing of it is stored.
 ///
-/// Invariant: while `Surroundings::is_armed` holds, the log has every committed entry, and the
+/// Invariant: while `Surroundings::may_go_alone` holds, the log has every committed entry, and the
 /// partner is not the only voter in its own log.
 #[derive(Debug, Default)]
 pub(super) struct Pairing {
     /// The other one of two members. A member without the setting `pair` knows it too, and lets it
     /// give up its vote.
     partner: Option<Incarnation>,
-    was_armed: bool,
+    arming: Arming,
+    /// True if a required application of this card is away.
+    lacks_application: bool,
     /// True if the process was asked to end.
     stops: bool,
     /// The last time at which the disk was full.
@@ -52,10 +56,6 @@ impl Pairing {
         self.partner
     }
 
-    pub(super) fn disarm(&mut self) {
-        self.was_armed = false;
-    }
-
     pub(super) fn prepare_to_end(&mut self) {
         self.stops = true;
     }
@@ -67,58 +67,29 @@ impl Surroundings {
         self.pair.partner.filter(|_| self.parameters.seeds.is_pair())
     }
 
+    /// Returns whether this member is a card whose partner is not connected.
+    pub(super) fn lacks_partner(&self) -> bool {
+        self.partner_in_pair().is_some_and(|partner| !self.reaches(partner))
+    }
+
     /// Handles a change of the members, of their votes or of the feature level.
     pub(super) fn follow_partner(&mut self) {
         let partner = other_member(self).filter(|_| self.state.level >= PAIRS);
         if partner != self.pair.partner {
             self.pair.partner = partner;
             self.pair.reports.forget_partner();
-            self.pair.disarm();
+            self.disarm();
         }
 
         if !self.node.is_voter() && self.rules.hold(Rule::NoVoteDisarms) {
-            self.pair.disarm();
+            self.disarm();
         }
-    }
-
-    /// Arms this card, if the applied entry names its present boot (P2).
-    pub(super) fn arm_by(&mut self, change: &Seat) {
-        let own = (self.parameters.incarnation, self.parameters.boot);
-        if let Seat::Paired { boots } = change {
-            self.pair.was_armed |= boots.contains(&own) || !self.rules.hold(Rule::ArmedForOneBoot);
-        }
-
-        if let Seat::Promoted { .. } = change
-            && !self.rules.hold(Rule::ArmedByPaired)
-        {
-            let logged = self.state.member(self.parameters.incarnation);
-            self.pair.was_armed |= logged.is_some_and(|member| member.boot == self.parameters.boot);
-        }
-    }
-
-    /// Arms a leader that is the only voter. It stays armed when it gives its partner a vote (P2).
-    pub(super) fn arm_if_alone(&mut self) {
-        self.pair.was_armed |= self.decides_alone();
     }
 
     /// Returns whether this card leads as the only voter. The votes alone do not say that, because
     /// a card passes through earlier ones while it applies its log.
     pub(super) fn decides_alone(&self) -> bool {
         self.leading_term().is_some() && self.node.is_only_voter()
-    }
-
-    /// Returns whether this card may go on alone after a fence (P2).
-    pub(super) fn is_armed(&self) -> bool {
-        let Some(partner) = self.partner_in_pair() else { return false };
-        if !self.pair.was_armed || !self.takes_part() || self.node.pending_snapshot().is_some() {
-            return false;
-        }
-
-        // The partner may have committed any entry of this log. If one takes the vote of this card,
-        // or admits a third member, the partner may have committed more without this card.
-        let is_about_partner = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if role.member() == partner);
-        self.node.unapplied_changes().iter().all(is_about_partner)
-            || !self.rules.hold(Rule::NoVoteDisarms)
     }
 
     /// Returns whether this card could apply and store what it needs to go on alone.
@@ -133,23 +104,10 @@ impl Surroundings {
         if self.room.is_full() {
             self.pair.full_at = Some(self.now.monotonic);
         }
-        self.disarm_for_switch();
+        self.pair.lacks_application = own.lacks_application;
+        self.follow_switch();
         self.look_after_fence_test();
         self.look_after_failover(own);
-    }
-
-    /// Disarms a follower whose leader is about to start again with new models (P7).
-    fn disarm_for_switch(&mut self) {
-        let is_announced = self.pair.reports.last_card().is_some_and(|card| card.switches);
-        if (is_announced || self.switchover.is_ordered()) && self.rules.hold(Rule::SwitchDisarms) {
-            self.pair.disarm();
-        }
-    }
-
-    /// Returns whether a switch of models must wait, because the partner would fence this card (P7).
-    pub(super) fn partner_would_fence(&self) -> bool {
-        self.partner_card().is_some_and(|card| card.is_armed)
-            && self.rules.hold(Rule::SwitchDisarms)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::surroundings::Surroundings;
+use crate::attend::AttendTrouble;
 use crate::base::ids::Incarnation;
 use crate::base::limits::PAIR_REPORT_MS;
 use crate::base::rules::Rule;
@@ -16,6 +17,8 @@ use crate::replication::shared::Serial;
 pub(super) struct ReportExchange {
     sent: Option<PairReport>,
     repeat_at: Timestamp,
+    /// The time at which the partner has last connected.
+    pub(super) connected_at: Timestamp,
     pub(super) heard: Option<PairReport>,
     /// The first report since which this card has decided alone.
     alone_since: Option<Serial>,
@@ -59,6 +62,12 @@ impl Surroundings {
         let report = self.pair.reports.heard?;
         let logged = self.state.member(partner)?.boot.counter;
         (report.serial.boot >= logged).then_some(report.card)
+    }
+
+    /// Handles a new connection: the next report is sent at once.
+    pub(in crate::agent) fn meet_partner(&mut self) {
+        self.pair.reports.connected_at = self.now.monotonic;
+        self.pair.reports.repeat_at = self.now.monotonic;
     }
 
     /// Returns whether both cards have gone on alone.
@@ -122,8 +131,7 @@ impl Surroundings {
         let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
         if report.card.has_survived_fence && !was_known {
             tracing::error!("the fence has reported success, but the partner has kept running");
-            self.pair.fence.failure =
-                Some("it reported success, but the partner kept running".into());
+            self.pair.fence.note_lie();
         }
     }
 
@@ -151,6 +159,8 @@ impl Surroundings {
             is_armed: self.is_armed(),
             is_sound: self.is_sound(),
             fence: self.pair.fence.health(),
+            lacks_application: self.pair.lacks_application,
+            lacks_interface: self.attend_trouble() == Some(AttendTrouble::NoInterface),
             yields: self.yield_reason(),
             decides_alone: self.decides_alone(),
             lets_partner_stop: self.lets_partner_stop(),

@@ -4,6 +4,7 @@ use crate::agent::pair::other_member;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::level::PAIRS;
+use crate::base::limits::PAIR_AGAIN_MS;
 use crate::base::policy::Policy;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
 use crate::replication::pair::{CardState, FenceHealth};
@@ -75,7 +76,9 @@ impl Surroundings {
             return Err(FailoverObstacle::NoVote(self.state.name_of(*learner).into()));
         }
 
-        let card = self.partner_card().ok_or(FailoverObstacle::PartnerIsNoPair)?;
+        let Some(card) = self.partner_card() else {
+            return Err(self.obstacle_without_report(partner));
+        };
         check_card(self.own_card(), self.state.name_of(own))?;
         check_card(card, self.state.name_of(partner))?;
 
@@ -84,14 +87,26 @@ impl Surroundings {
         }
         Ok(())
     }
+
+    /// The first report of a card may still be on its way after it has connected.
+    fn obstacle_without_report(&self, partner: Incarnation) -> FailoverObstacle {
+        if self.now.monotonic.ms_since(self.pair.reports.connected_at) < PAIR_AGAIN_MS {
+            FailoverObstacle::NotArmed(self.state.name_of(partner).into())
+        } else {
+            FailoverObstacle::PartnerIsNoPair
+        }
+    }
 }
 
 fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
     let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
         _ if !card.is_sound => FailoverObstacle::NotSound,
+        FenceHealth::Unattended => FailoverObstacle::Unattended,
         FenceHealth::Missing => FailoverObstacle::NoFence,
         FenceHealth::Failed => FailoverObstacle::FenceFailed,
         FenceHealth::Ready if !card.is_armed => FailoverObstacle::NotArmed,
+        FenceHealth::Ready if card.lacks_interface => FailoverObstacle::NoInterface,
+        FenceHealth::Ready if card.lacks_application => FailoverObstacle::NoApplication,
         FenceHealth::Ready => return Ok(()),
     };
     Err(obstacle(name.into()))

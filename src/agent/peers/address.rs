@@ -9,7 +9,7 @@ use crate::agent::surroundings::{Phase, Surroundings};
 use crate::attend::{AttendReport, AttendTrouble};
 use crate::base::ids::{Incarnation, Term};
 use crate::base::level::ADDRESSES;
-use crate::base::limits::{ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS};
+use crate::base::limits::{ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS, GATE_CLOSED_MS};
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::replication::message::PeerMessage;
@@ -31,6 +31,8 @@ pub(in crate::agent) struct AddressState {
     has_passed_on: bool,
     /// True if this card of a pair has supported no other leader since its last permit as the leader.
     is_unrivalled: bool,
+    /// The last time at which this card has left the addresses to its partner in a split.
+    yielded_at: Option<Timestamp>,
     expiry: AddressExpiry,
 }
 
@@ -58,7 +60,7 @@ impl AddressState {
 impl Surroundings {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
     pub(in crate::agent) fn attend(&mut self, reply: ReplyTo, report: Option<AttendReport>) {
-        let fence = self.attend_fence(report.as_ref().and_then(|report| report.fence.as_ref()));
+        let fence = self.attend_fence(report.as_ref());
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
         self.view_is_stale |= self.peers.address.report != report;
         self.peers.address.report = report;
@@ -189,8 +191,15 @@ fn address_permit_ms(around: &mut Surroundings) -> u64 {
 }
 
 /// Returns whether both cards have gone on alone, and the older member keeps the addresses (P8).
-fn leaves_addresses_to_partner(around: &Surroundings) -> bool {
+fn leaves_addresses_to_partner(around: &mut Surroundings) -> bool {
+    let now = around.now.monotonic;
     let is_older =
         |partner: Incarnation| partner < around.parameters.incarnation && around.reaches(partner);
-    around.is_split() && around.partner_in_pair().is_some_and(is_older)
+    if around.is_split() && around.partner_in_pair().is_some_and(is_older) {
+        around.peers.address.yielded_at = Some(now);
+    }
+
+    // When a removal ends the connection, the partner has the addresses for a moment longer.
+    let yielded_at = around.peers.address.yielded_at;
+    yielded_at.is_some_and(|at| now.ms_since(at) < ADDRESS_PERMIT_MS + GATE_CLOSED_MS)
 }

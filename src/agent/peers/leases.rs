@@ -130,6 +130,9 @@ impl Surroundings {
         self.peers.heard =
             self.peers.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
         if self.node.lacks_room() {
+            if ok.commit > self.node.last_index() {
+                self.view_is_stale |= self.peers.missed.replace(ok.commit).is_none();
+            }
             return;
         }
 

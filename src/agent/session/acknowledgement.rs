@@ -65,6 +65,9 @@ impl SessionRole {
             };
             match pending.stage {
                 PendingStage::Applied(..) => self.succeed(around, txid),
+                _ if pending.asked.content.switches_models(&around.state) => {
+                    self.succeed(around, txid)
+                }
                 // A named change may have taken place before.
                 PendingStage::Open | PendingStage::Unchanged(_)
                     if pending.asked.head.transaction.is_some() => {}

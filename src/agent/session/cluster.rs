@@ -110,7 +110,8 @@ impl SessionRole {
             ClusterRequest::ReplaceCookieKey => {
                 Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(fresh.random)))
             }
-            ClusterRequest::FactoryReset if around.peers.alone => {
+            // A card replaces its former self when it joins again (G2).
+            ClusterRequest::FactoryReset if around.peers.alone || around.lacks_partner() => {
                 self.reset_to_factory(around);
                 return Ok(Some(Answer::Ok));
             }

@@ -112,6 +112,12 @@ impl SessionRole {
             // yet. So the other member cannot name the open session.
             return;
         }
+
+        // This member could not store the entry that ends the session.
+        if is_open && around.node.lacks_room() {
+            around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(None) });
+        }
+
         let message = PeerMessage::SessionIs { session, open: is_open };
         around.effects.sends.push(ToPeer { to: from, message });
     }

@@ -6,6 +6,7 @@ use crate::agent::surroundings::Surroundings;
 use crate::agent::switchover::plan::SwitchFacts;
 use crate::agent::{Agent, fault};
 use crate::base::ids::{Digest, Incarnation, LogIndex, TxId};
+use crate::base::level::PAIRS;
 use crate::base::limits::{LINKS_REPORT_MS, SWITCH_LAG_ENTRIES};
 use crate::base::models::{DryRunOrder, OnLoss, SwitchProspect};
 use crate::base::rules::Rule;
@@ -39,7 +40,9 @@ impl Agent {
             self.pass_on();
         }
 
+        // From this level on, the origin answers when it has stored the order.
         if self.around.switchover.plan.is_decided()
+            && self.around.state.level < PAIRS
             && let Some(txid) = self.around.switchover.command.take()
         {
             // The switch waits for this answer, as for any open request.
@@ -104,16 +107,14 @@ impl Agent {
             is_behind || is_about_attempt(&self.around, prospect)
         });
         let drains = self.around.rules.hold(Rule::SwitchDrains);
+        let recent = LogIndex(self.around.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
 
         SwitchFacts {
             is_possible: true,
             is_in_use: !head.locks.is_empty()
                 || head.partial_locks.node_count() > 0
                 || head.candidate.is_some(),
-            has_laggard: !self
-                .around
-                .peers
-                .have_applied(LogIndex(self.around.applied.0.saturating_sub(SWITCH_LAG_ENTRIES))),
+            has_laggard: !self.around.peers.have_applied(recent) || self.around.awaits_arming(),
             is_quiet: is_idle || !drains,
             is_tried: is_tried || !drains || !self.around.rules.hold(Rule::LastDataAreTried),
             is_clear: !drains

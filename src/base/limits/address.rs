@@ -10,3 +10,6 @@ pub(crate) const GATE_CLOSED_MS: u64 = 125;
 /// Milliseconds after its last opening for which the gate applies to an address. The kernel has
 /// removed the address by then.
 pub(crate) const GATE_GUARD_MS: u64 = 4_000;
+
+/// Milliseconds before the end of a permit at which the connections to the addresses are closed.
+pub(crate) const ADDRESS_LAST_CALL_MS: u64 = 100;

@@ -26,3 +26,6 @@ pub(crate) const REMEMBERED_APPLICATION_LOGIN_MS: u64 = 10_000;
 pub(crate) const TICKET_VALID_MS: u64 = 15 * 60_000;
 /// Milliseconds after a login for which its cookie can be renewed.
 pub(crate) const TICKET_RENEWABLE_MS: u64 = 12 * 3_600_000;
+
+/// Checks in a row after which a session ends, if its member has no room for committed changes.
+pub(crate) const DOUBTFUL_CHECKS_MAX: u32 = 3;

@@ -4,6 +4,9 @@
 /// twice as long.
 pub(crate) const FENCE_ROUND_TRIPS: u64 = 20;
 
+/// Milliseconds of further silence that a card accepts during a switch of models.
+pub(crate) const SWITCH_SILENCE_MS: u64 = 10_000;
+
 /// Milliseconds after the first failure of a fence until the next attempt. The pause doubles.
 pub(crate) const FENCE_PAUSE_MS: u64 = 2_000;
 

@@ -144,6 +144,7 @@ impl AgentLink<'_> {
             };
             let answer: AttendAnswer = serde_json::from_str(&line)?;
             self.holder.permit(sent, answer.permit_ms, report.has_gate);
+            self.holder.count_members(answer.connected);
             self.fence.follow(&answer, sent);
             if last_answer.replace(answer).is_none() {
                 *is_reported = false;

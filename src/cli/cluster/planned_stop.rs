@@ -4,7 +4,7 @@ use super::state::{self, ClusterStatus};
 use super::status::why_not_serving;
 use crate::base::policy::Policy;
 use crate::cli::client::NetconfClient;
-use crate::management::alarms::APPLICATION_AWAITED;
+use crate::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING};
 use anyhow::{bail, ensure};
 
 /// Fails with the reason, unless clients can change the configuration after a stop of this node.
@@ -64,7 +64,8 @@ fn check_successor(
 
     for alarm in &other.alarms {
         let drops_address = alarm.id == "unattended" && own.virtual_addresses.is_some();
-        ensure!(!drops_address && alarm.id != APPLICATION_AWAITED, alarm.line().summary());
+        let lacks_application = [APPLICATION_AWAITED, APPLICATION_MISSING].contains(&&*alarm.id);
+        ensure!(!drops_address && !lacks_application, alarm.line().summary());
     }
     Ok(())
 }

@@ -176,6 +176,17 @@ pub(super) struct ReplicationStatus {
     pub(super) state: Option<String>,
 }
 
+/// Returns whether the files of this node have other models than those in force.
+pub(in crate::cli) fn has_other_models(
+    client: &mut NetconfClient,
+    own: &ClusterStatus,
+) -> anyhow::Result<bool> {
+    let state = read(client, "member")?;
+    let mut members = state.iter().flat_map(|state| state.all("member"));
+    let member = members.find(|member| member.value("name") == own.member_name.as_deref());
+    Ok(member.is_some_and(|member| member.value("offered-schema-id").is_some()))
+}
+
 /// Reads `cluster-state`, or only the child `part` of it if that is not empty. Returns `None` if
 /// there is no such data.
 pub(super) fn read(client: &mut NetconfClient, part: &str) -> anyhow::Result<Option<XmlElement>> {

@@ -471,6 +471,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         is_open: false,
         has_access_control: state.has_access_control(),
         copies: Arc::default(),
+        misses_commits: false,
         leader_term: None,
         sessions: Arc::default(),
         locks: Vec::new(),

@@ -93,7 +93,7 @@ impl Exchange<'_> {
         let body = self.session.work(print).await?;
         Ok(HttpReply::data(200, encoding, body)
             .with_incomplete(&incomplete)
-            .with_some("quorate-stale", is_stale.then_some(true)))
+            .with_staleness(is_stale))
     }
 
     /// Carries out an operation of the module `quorate-cluster`, in the view of `member`.

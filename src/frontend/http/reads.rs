@@ -93,7 +93,7 @@ impl Exchange<'_> {
             .with_version(found.version, encoding)
             .with("quorate-revision", found.revision)
             .with_incomplete(&found.incomplete)
-            .with_some("quorate-stale", found.is_stale.then_some(true))
+            .with_staleness(found.is_stale)
             .with_some("link", found.next_page)
             .with_some("quorate-count", found.entry_count))
     }

@@ -75,6 +75,12 @@ impl HttpReply {
         // A client that accepts neither encoding still gets the reason.
         let encoding = reply_encoding(head).unwrap_or_default();
         Self::data(fault.status, encoding, fault.print(schema, encoding))
+            .with_staleness(fault.is_stale)
+    }
+
+    /// Marks a reply that rests on data that may be old.
+    pub(super) fn with_staleness(self, is_stale: bool) -> Self {
+        self.with_some("quorate-stale", is_stale.then_some(true))
     }
 
     /// Adds a header field. Characters that a field cannot have are percent-encoded.

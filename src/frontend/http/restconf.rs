@@ -23,6 +23,14 @@ const EVENT_STREAM_RANGES: [&str; 3] = ["text/event-stream", "text/*", "*/*"];
 impl Exchange<'_> {
     /// Answers a request for the API resource, or for one below it.
     pub(super) async fn answer(&self) -> Result<HttpReply, HttpFault> {
+        let (result, is_stale) = self.session.watch_staleness(Box::pin(self.dispatch())).await;
+        match result {
+            Ok(reply) => Ok(reply.with_staleness(is_stale)),
+            Err(fault) => Err(HttpFault { is_stale, ..fault }),
+        }
+    }
+
+    async fn dispatch(&self) -> Result<HttpReply, HttpFault> {
         let server = self.session.service().server();
         let method = &self.head.method;
         let path = self.head.uri.path().strip_prefix(ROOT).unwrap_or_default();

@@ -277,7 +277,7 @@ fn plain_edit_fault(refusal: EditRefusal) -> HttpFault {
         }
         [only] if is_missing(only) => {
             only.tag = ErrorTag::InvalidValue;
-            HttpFault { status: 404, errors }
+            HttpFault::from(errors).with_status(404)
         }
         _ => errors.into(),
     }
@@ -294,7 +294,7 @@ fn patch_fault(
     let position = edit_index.and_then(|index| positions.get(index).copied());
 
     let fault = if errors.iter().all(is_missing) {
-        HttpFault { status: 404, errors }
+        HttpFault::from(errors).with_status(404)
     } else {
         errors.into()
     };

@@ -315,11 +315,14 @@ impl Conversation<'_> {
         if let Some(operation) = own_operation(self.session.schema(), &call) {
             return Box::pin(self.operate(operation, call)).await;
         }
-        let output = tokio::select! {
+        let (output, is_stale) = tokio::select! {
             biased;
-            output = Box::pin(self.session.call(call)) => output,
+            called = self.session.watch_staleness(Box::pin(self.session.call(call))) => called,
             () = &mut self.stopped_reading => return Err(Ending::StoppedReading),
         };
+        if is_stale {
+            self.machine.mark_stale();
+        }
         let reply = match output {
             Ok(root) if root.is_empty() => self.machine.answered(Ok(())),
             Ok(root) => {

@@ -30,6 +30,8 @@ fn content_of(output: ReadOutput) -> Container {
     }
 }
 
+const STALE_WARNING: &str = "warning: stale data: this node may lack the newest changes";
+
 impl ShellSession<'_> {
     pub(super) async fn lines(
         &mut self,
@@ -75,8 +77,14 @@ impl ShellSession<'_> {
     }
 
     async fn revision_lines(&mut self, revision: u64, format: DataFormat) -> ShellResult<Lines> {
+        let changes = Box::pin(self.session.changes_of(revision));
+        let (parts, is_stale) = self.session.watch_staleness(changes).await;
+        if is_stale {
+            self.complain(STALE_WARNING.to_owned());
+        }
+
         let mut blocks: Vec<Lines> = Vec::new();
-        for part in self.session.changes_of(revision).await? {
+        for part in parts? {
             let mut lines = change_lines(self.schema, part.changes, format);
             if let Some(member) = part.member {
                 blocks.push(Box::new(std::iter::once(format!("# node-local data of {member}"))));
@@ -93,7 +101,7 @@ impl ShellSession<'_> {
     async fn read(&mut self, read: Read) -> ShellResult<Container> {
         let answered = self.session.read(read, ReadOptions::default()).await?;
         if answered.is_stale {
-            self.complain("warning: stale data: this node may lack the newest changes".to_owned());
+            self.complain(STALE_WARNING.to_owned());
         }
         for path in answered.incomplete {
             self.complain(format!("warning: applications have not provided all state at {path}"));

@@ -14,7 +14,15 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
     let is_asked = state.leader.is_some() && !is_full && !is_out;
     let is_needed =
         |it: &ApplicationState| is_asked && !state.excused_applications.contains(&it.name);
-    let own = applications.iter().flat_map(|it| [away(it, is_needed(it)), failed(it)]).flatten();
+
+    // Without a leader, no application can begin to vote.
+    let is_held_up = |application: &ApplicationState| {
+        state.leader.is_none() && application.presence == ApplicationPresence::Starting
+    };
+    let own = applications
+        .iter()
+        .flat_map(|it| [away(it, is_needed(it)).filter(|_| !is_held_up(it)), failed(it)])
+        .flatten();
     own.chain(state.awaited_applications.iter().map(|name| awaited(name))).collect()
 }
 

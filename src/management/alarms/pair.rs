@@ -127,9 +127,13 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         FailoverObstacle::NoFence(_) => {
             (Major, "On that card, set QUORATE_FENCE and restart the service quorate-attend.")
         }
-        FailoverObstacle::NotSound(_) | FailoverObstacle::FenceFailed(_) => {
-            (Major, "See the alarms of that card.")
+        FailoverObstacle::Unattended(_) => {
+            (Major, "On that card, start the service quorate-attend. If it runs, see its log.")
         }
+        FailoverObstacle::NotSound(_)
+        | FailoverObstacle::FenceFailed(_)
+        | FailoverObstacle::NoInterface(_)
+        | FailoverObstacle::NoApplication(_) => (Major, "See the alarms of that card."),
         FailoverObstacle::NoVote(card) if member(state, card)?.stays_learner => {
             (Major, "Give it the role voter.")
         }

@@ -5,6 +5,7 @@ use crate::base::limits::{
     CUT_OFF_MS, CUT_OFF_WITH_LEADER_MS, NODE_SUBSCRIPTIONS_MAX, USER_SUBSCRIPTIONS_MAX,
 };
 use crate::management::error::RequestError;
+use crate::management::pair::PairState;
 use crate::management::view::NodePhase;
 use crate::push::operation::SubscriptionOperation;
 use crate::push::refusal::{Reason, no_such_subscription, refusal};
@@ -254,6 +255,12 @@ pub(super) async fn watch_contact(service: &SessionService) {
         if is_idle || service.agent.view_with_lease(service.limits.reads.wait).await.is_ok() {
             contact_at = clock::now();
             lock(places).note_contact();
+            continue;
+        }
+
+        // A card that fences has every change. If its fence fails, the time counts from then.
+        if service.cluster().pair.as_ref().is_some_and(PairState::is_failing_over) {
+            contact_at = clock::now();
             continue;
         }
 

@@ -38,7 +38,7 @@ impl ClientSession {
         private: Option<Tree>,
     ) -> Result<ComparedData, RequestError> {
         let ReadView { view, is_stale } =
-            self.service.view_to_read(Some(self.service.limits.reads.consistency)).await?;
+            self.view_to_read(Some(self.service.limits.reads.consistency)).await?;
         let access = self.authorize(&view, compare::MODULE, "compare").await?;
         // The differences reveal the same data as a read.
         let access = self.also_permits(access, NMDA_MODULE, "get-data")?;

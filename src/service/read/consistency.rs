@@ -8,8 +8,9 @@ use crate::management::health::lacks_storage;
 use crate::management::read::Consistency;
 use crate::management::view::{NodePhase, View};
 use crate::runtime::handle::{AgentHandle, MaybeStale};
-use crate::service::{MinorityReads, ReadPolicy, SessionService, not_ready};
+use crate::service::{ClientSession, MinorityReads, ReadPolicy, SessionService, not_ready};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The state from which a read is answered.
@@ -17,6 +18,25 @@ pub(in crate::service) struct ReadView {
     pub(in crate::service) view: Arc<View>,
     /// True if it may lack acknowledged changes, which the setting `minority-reads` allows.
     pub(in crate::service) is_stale: bool,
+}
+
+impl ClientSession {
+    /// Returns the state from which a read of this session is answered.
+    pub(in crate::service) async fn view_to_read(
+        &self,
+        consistency: Option<Consistency>,
+    ) -> Result<ReadView, RequestError> {
+        let read = self.service.view_to_read(consistency).await?;
+        self.stale_reads.fetch_add(read.is_stale.into(), Ordering::Relaxed);
+        Ok(read)
+    }
+
+    /// Carries out a request, and says whether its result rests on data that may be old.
+    pub(crate) async fn watch_staleness<T>(&self, request: impl Future<Output = T>) -> (T, bool) {
+        let before = self.stale_reads.load(Ordering::Relaxed);
+        let result = request.await;
+        (result, self.stale_reads.load(Ordering::Relaxed) != before)
+    }
 }
 
 impl SessionService {
@@ -143,7 +163,8 @@ fn is_behind_with_full_disk(view: &View) -> bool {
     cluster.phase == NodePhase::Syncing && own.is_some_and(|own| own.disk_full)
 }
 
-fn disk_full() -> RequestError {
+/// Returns the error of a member that falls behind.
+pub(in crate::service) fn disk_full() -> RequestError {
     let message = "the disk of this node is full, so it may not have the newest changes: free \
                    some space there, or read from another member";
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)

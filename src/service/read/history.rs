@@ -50,7 +50,7 @@ impl ClientSession {
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
-        let view = self.service.newest(Some(Consistency::Leased)).await?;
+        let view = self.view_to_read(Some(Consistency::Leased)).await?.view;
         self.authorize_history(&view).await?;
         self.running_at(name).await
     }

@@ -90,7 +90,7 @@ impl ClientSession {
             self.service.usable_view().filter(|view| is_repair && view.cluster.leader.is_none());
         let ReadView { mut view, is_stale } = match repair_view {
             Some(view) => ReadView { view, is_stale: true },
-            None => self.service.view_to_read(consistency).await?,
+            None => self.view_to_read(consistency).await?,
         };
 
         let (module, operation) = read.name();

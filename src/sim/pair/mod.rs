@@ -62,6 +62,13 @@ pub(super) struct SimCard {
     standing: CardStanding,
 }
 
+impl SimCard {
+    /// Notes that the new agent runs in the process of the last one.
+    pub(super) fn stay_in_process(&mut self) {
+        self.met_in += 1;
+    }
+}
+
 /// A scheduled event of a pair.
 pub(super) enum PairEvent {
     /// A fault that other runs do not have.

@@ -2,14 +2,16 @@
 
 use super::fence::FENCE_US;
 use crate::agent::event::SessionEvent;
+use crate::base::limits::SWITCH_SILENCE_MS;
 use crate::base::policy::Policy;
 use crate::management::request::ClusterRequest;
 use crate::replication::message::Invitee;
-use crate::sim::node::Node;
+use crate::sim::node::{Death, Node};
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::plans::Action;
 use crate::sim::world::{MS, World, WorldPhase};
 use crate::sim::{PROBE_US, QUIET_US};
+use crate::storage::simulated_disk::Unsynced;
 
 /// The time from a crash until the survivor decides requests.
 const FAILOVER_US: u64 = 1_500 * MS + FENCE_US;
@@ -32,11 +34,12 @@ impl World {
         self.await_armed()?;
 
         let n = self.any_card();
-        match self.chance.below(6) {
+        match self.chance.below(7) {
             0 => self.replace_card(n),
             1 => self.fill_disk(n),
             2 => self.test_fence(n),
             3 => self.grow_and_shrink(),
+            4 => self.crash_in_switch(n),
             _ => self.update_in_turn(n),
         }
     }
@@ -172,6 +175,37 @@ impl World {
     /// Gives both cards new models in turn. Neither the stops nor the switch need a fence (P1, P7).
     fn update_in_turn(&mut self, first: usize) -> Result<(), Violation> {
         self.pair.forbids_fence = true;
+        self.install_in_turn(first)?;
+        self.await_switch()
+    }
+
+    /// Crashes a card for good in the middle of a switch. Its partner must go on (P7).
+    fn crash_in_switch(&mut self, first: usize) -> Result<(), Violation> {
+        self.install_in_turn(first)?;
+
+        // Locks would delay the switch.
+        self.phase = WorldPhase::Quiet;
+        self.await_that("V14", "a card starts with the new models", 2 * QUIET_US, |world| {
+            world.members().iter().any(|n| world.has_switched(*n))
+        })?;
+        let wait = self.chance.below(100 * MS);
+        self.run_until(self.time + wait)?;
+
+        let n = self.any_card();
+        let survivor = self.partner_of(n);
+        self.nodes[n].card.is_pulled = true;
+        self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+
+        // The survivor waits twice as long as its own start has taken.
+        let within_us = SWITCH_SILENCE_MS * MS + FAILOVER_US + 10_000 * MS;
+        self.await_that("V24", "the survivor of a switch decides", within_us, |world| {
+            world.decides_alone(survivor)
+        })?;
+        self.insert_card(n)?;
+        self.await_switch()
+    }
+
+    fn install_in_turn(&mut self, first: usize) -> Result<(), Violation> {
         for n in [first, self.partner_of(first)] {
             self.await_armed()?;
             self.pull_card(n, STOP_US)?;
@@ -183,7 +217,7 @@ impl World {
             self.nodes[n].models.is_upgraded = true;
             self.insert_card(n)?;
         }
-        self.await_switch()
+        Ok(())
     }
 
     /// Restarts both cards, in case no fault has done so, and waits for the switch.

@@ -94,7 +94,7 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
         shutdown: &Shutdown,
     ) -> Option<Served> {
         let place = Arc::new(self.context.admission.enter(Listener::Ssh, source)?);
-        let address = self.context.addresses.enter(stream.local_address().ok()?);
+        let address = Arc::new(self.context.addresses.enter(stream.local_address().ok()?));
         let (endpoint, mut shutdown) = (self.clone(), shutdown.clone());
         Some(Box::pin(async move {
             let opened = tokio::select! {
@@ -105,13 +105,19 @@ impl<S: Service> Protocol for TlsEndpoint<S> {
             };
             if let Some((tls, user)) = opened {
                 let mut tls = SharedTls(Arc::new(Mutex::new(tls)));
-                Box::pin(endpoint.serve(tls.clone(), (user, source), &place, address)).await;
+                let served =
+                    endpoint.serve(tls.clone(), (user, source), &place, Arc::clone(&address));
+                Box::pin(served).await;
                 // This sends close_notify (RFC 7589, 4).
                 drop(timeout(LINGER, tls.shutdown()).await);
             }
             let mut rest = stream.clone();
             let linger = async {
-                rest.shutdown().await.and(tokio::io::copy(&mut rest, &mut tokio::io::sink()).await)
+                let closed = rest.shutdown().await;
+
+                // A virtual address may move only when the client has been told.
+                drop(address);
+                closed.and(tokio::io::copy(&mut rest, &mut tokio::io::sink()).await)
             };
             tokio::select! {
                 _ = timeout(LINGER, Box::pin(linger)) => {}
@@ -128,7 +134,7 @@ impl<S: Service> TlsEndpoint<S> {
         tls: SharedTls,
         (certified, source): (Option<CertifiedUser>, SocketAddr),
         place: &Arc<ConnectionPlace>,
-        address: AddressUser,
+        address: Arc<AddressUser>,
     ) {
         if let Some(web) = &self.context.web {
             place.keys_exchanged();

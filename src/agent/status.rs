@@ -229,7 +229,7 @@ fn node_phase(around: &Surroundings) -> NodePhase {
         Phase::Starting => NodePhase::Subscribers,
         Phase::Unfounded => NodePhase::Unfounded,
         Phase::Ready if around.is_diverged => NodePhase::Diverged,
-        Phase::Ready if around.node.lacks_room() => NodePhase::Syncing,
+        Phase::Ready if around.falls_behind() => NodePhase::Syncing,
         Phase::Ready
             if !around.is_open
                 && around

@@ -52,6 +52,7 @@ pub(crate) enum FailoverObstacle {
     Split,
     /// The card catches up, stops, has a full disk or the role learner, or is fenced for a test.
     NoVote(SmolStr),
+    Stopping(SmolStr),
     /// The card has diverged, or has no room for the log.
     NotSound(SmolStr),
     /// The card has just started, or the cluster switches to new models.
@@ -132,6 +133,7 @@ impl fmt::Display for FailoverObstacle {
             Self::PartnerIsNoPair => f.write_str("the partner does not act as a card of a pair"),
             Self::FullySynchronous => f.write_str("the policy fully-synchronous needs both cards"),
             Self::Split => f.write_str("both cards have gone on alone"),
+            Self::Stopping(card) => write!(f, "{card} is stopping"),
             Self::NoVote(card) => write!(f, "{card} has no vote"),
             Self::NotSound(card) => write!(f, "{card} has diverged, or its disk is full"),
             Self::NotArmed(card) => write!(f, "{card} is starting, or switches to new models"),

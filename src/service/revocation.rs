@@ -5,6 +5,7 @@
 
 use super::{ClientSession, SessionService};
 use crate::agent::event::EndCause;
+use crate::agent::takeover::with_takeover_advice;
 use crate::base::ids::Revision;
 use crate::base::limits::{ACCESS_CHECK_MS, DOUBTFUL_CHECKS_MAX, LAST_REPLY_MS};
 use crate::base::time::Timestamp;
@@ -70,7 +71,7 @@ impl ClientSession {
             return Ok(());
         }
         if self.is_login_doubtful() {
-            return Err(disk_full());
+            return Err(with_takeover_advice(disk_full(), self.service.cluster().pair.as_ref()));
         }
 
         let is_permitted = match (self.login_state().await, operation) {

@@ -374,6 +374,13 @@ impl World {
         if self.applications(n).has_required {
             return false;
         }
+
+        // A learner with seeds needs no stand-in (M7).
+        let role = self.oracle.history.last_state().role_of(self.nodes[n].incarnation);
+        if role.stays_learner && self.seed_parameters().count > 0 {
+            return true;
+        }
+
         (0..self.nodes.len()).filter(|other| self.is_required(*other, REQUIRED)).any(|other| {
             let vote = (self.nodes[other].incarnation, REQUIRED, seen.0.clone(), seen.1.clone());
             self.oracle.history.votes.accepted.contains(&vote)

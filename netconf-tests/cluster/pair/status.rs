@@ -155,7 +155,7 @@ fn a_card_advises_a_takeover_only_after_its_fence_has_failed() {
     let text = "critical node-*: This card accepts no changes and its data may be old, because \
                 node-* may have gone on without it.\n\
                 Start node-*, or repair the link to it.\n\
-                If it is switched off, and you give up the changes that only it has: quorate \
+                If it is switched off or empty, and you give up the changes that only it has: quorate \
                 cluster takeover --lost node-* --yes";
     await_alarm(chassis.agent(card), "no-majority", text);
     let text = "major node-*: The last run of the fence on this card has failed. (*)\n\

@@ -7,7 +7,7 @@ use crate::base::level::PAIRS;
 use crate::base::limits::PAIR_AGAIN_MS;
 use crate::base::policy::Policy;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
-use crate::replication::pair::{CardState, FenceHealth};
+use crate::replication::pair::{CardState, FenceHealth, YieldReason};
 use smol_str::SmolStr;
 
 impl Surroundings {
@@ -42,10 +42,17 @@ impl Surroundings {
 
         let name =
             |member: Incarnation| self.state.member(member).map(|member| member.name.clone());
+
+        // The card passes through an election of its own before the failover is complete.
+        let active = match &self.pair.shown {
+            Some(shown) if role == CardRole::Fencing && shown.role == role => shown.active.clone(),
+            _ => leader.and_then(name),
+        };
+
         PairState {
             role,
             partner: other_member(self).and_then(name),
-            active: leader.and_then(name),
+            active,
             obstacle: self.check_failover().err(),
             fence_failure: self.pair.fence.failure.clone(),
             fence_survivor: survivor.and_then(name),
@@ -100,6 +107,7 @@ impl Surroundings {
 
 fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
     let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
+        _ if card.yields == Some(YieldReason::Stop) => FailoverObstacle::Stopping,
         _ if !card.is_sound => FailoverObstacle::NotSound,
         FenceHealth::Unattended => FailoverObstacle::Unattended,
         FenceHealth::Missing => FailoverObstacle::NoFence,

@@ -16,7 +16,13 @@ impl Surroundings {
         let known = contacts.map(|(member, _)| *member);
         let reported = self.peers.disks_full.iter().copied().filter(|_| !self.node.is_leader());
         let others = known.chain(reported).filter(|member| *member != own);
-        others.chain((self.room.is_full() || self.node.lacks_room()).then_some(own)).collect()
+        others.chain((self.room.is_full() || self.falls_behind()).then_some(own)).collect()
+    }
+
+    /// Returns whether this member has no room for the entries of its leader. Without a leader, no
+    /// entry arrives that would show that there is room again.
+    pub(in crate::agent) fn falls_behind(&self) -> bool {
+        self.node.lacks_room() && self.node.leader().is_some()
     }
 
     /// Returns whether this node, which leads, and a majority of the voters have enough space on

@@ -36,6 +36,7 @@ use tokio::time::{sleep, timeout};
 
 const ADVICE: &str = "If this chassis is new and its other slot is empty, run \
                       `quorate cluster init --name NAME`";
+const PARTNER_ADVICE: &str = "If this lasts, run `quorate cluster status` on the other card";
 const SESSION_TIMEOUT: Duration = Duration::from_secs(HELLO_TIMEOUT_S);
 const FOUNDING_TIMEOUT: Duration = Duration::from_secs(COMMAND_WAIT_S);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -121,7 +122,7 @@ impl InitSocket {
 
     /// Tells clients why the partner has not admitted this card.
     pub(super) fn show(&self, reason: &str) {
-        self.reason.send_replace(reason.to_owned());
+        self.reason.send_replace(format!("{reason}. {PARTNER_ADVICE}"));
     }
 
     /// Removes the socket, so that the agent can open its own.

@@ -34,7 +34,7 @@ pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
     );
     let remedy = format!(
         "Start {name}, or repair the link to it.\n\
-         If it is switched off, and you give up the changes that only it has: {command}"
+         If it is switched off or empty, and you give up the changes that only it has: {command}"
     );
     Some(Critical.alarm("no-majority", &state.node_name, cause, remedy))
 }
@@ -140,7 +140,9 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         FailoverObstacle::NoVote(card) if member(state, card)?.disk_full => {
             (Major, "Free some space on its disk.")
         }
-        FailoverObstacle::NoVote(_) | FailoverObstacle::NotArmed(_) => {
+        FailoverObstacle::NoVote(_)
+        | FailoverObstacle::NotArmed(_)
+        | FailoverObstacle::Stopping(_) => {
             (Minor, "Wait. If this lasts, see the status of that card.")
         }
     };

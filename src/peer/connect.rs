@@ -328,6 +328,13 @@ async fn open(
     purpose: ConnectionPurpose,
 ) -> Result<(TlsStream<TcpStream>, (Boot, MemberList)), DialError> {
     let mut stream = Box::pin(reach(shared, peer)).await?;
+
+    // After lost packets, this can take seconds. It must not replace a link that works by now.
+    let is_first = matches!(purpose, ConnectionPurpose::Lane { lane: Lane::Prompt, .. });
+    if is_first && shared.links.current(peer.incarnation).is_some_and(|link| link.is_announced()) {
+        return Err(DialError::Connected);
+    }
+
     let greeting = Opening::Greeting(shared.greeting(peer.incarnation, purpose));
     write_opening(&mut stream, &greeting).await?;
     match read_opening(&mut stream).await? {

@@ -147,6 +147,11 @@ impl Link {
         self.was_ended.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the agent uses the link.
+    pub(super) fn is_announced(&self) -> bool {
+        *self.stage.borrow() == LinkStage::Announced
+    }
+
     fn is_closed(&self) -> bool {
         *self.stage.borrow() >= LinkStage::Closed
     }

@@ -45,6 +45,7 @@ mod joining;
 mod large_models;
 mod limits;
 mod linux;
+mod memory_budget;
 mod models;
 mod monitor;
 mod musts;

@@ -58,6 +58,8 @@ pub use api::participant::{Alarm, Participant, Refusal, Registration};
 pub use daemon::embed::{Agent, RunningAgent};
 pub use daemon::linked::Application;
 pub use quorate_client::{self as client, Client, Failure};
+#[doc(hidden)]
+pub use runtime::allocator::Allocator;
 
 /// Lets the tests compile the example in the manual.
 #[cfg(doctest)]

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 /// A commit allocates and frees many small tree nodes, on several threads.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: quorate::Allocator = quorate::Allocator;
 
 fn main() -> ExitCode {
     quorate::cli::main()

@@ -13,7 +13,7 @@
 //! | `APPLICATION_BACKLOG_REVISIONS_MAX`, `_BYTES_MAX` | in `src/application/backlog.rs` |
 //! | `OWN_QUESTION_WAIT_MS` | `votes::a_voter_that_thinks_can_read_both_sides_and_delays_no_other_path` |
 //! | `PROVIDER_PARALLEL_MAX`, `STATE_AGE_MS_MAX`, `OPERATION_DEADLINE_MS_MAX` | `state::wrong_offers_are_refused` |
-//! | `PROVIDER_ANSWER_BYTES_MAX`, `PUSHED_STATE_BYTES_MAX` | `state::much_state_takes_bounded_memory` |
+//! | `PUSHED_STATE_BYTES_MAX` | `state::much_state_takes_bounded_memory` |
 //! | `PROVIDER_FAILURES_LOGGED` | `state::missing_state_is_always_reported` |
 //! | `OPERATION_CALLS_MAX` | `operations::one_user_cannot_keep_a_handler_from_the_others` |
 //! | `OPERATION_INPUT_BYTES_MAX` | `operations::invalid_input_never_reaches_the_application` |

@@ -186,6 +186,18 @@ impl MemoryBudget {
         Some(Refuse { id, owner, bytes, is_first: self.episode.begins(now) })
     }
 
+    /// Refuses the message of a holder because the process is short of memory, unless it is short,
+    /// complete, or that of a member.
+    pub(crate) fn refuse(&mut self, now: Timestamp, id: HolderId) -> Option<Refuse> {
+        let is_client = |holder: &&Holder| holder.owner != Owner::Member && !holder.is_queue;
+        let holder = self.holders.get(&id).filter(is_client).filter(|it| it.can_be_refused())?;
+        let owner = holder.owner.clone();
+        let bytes = holder.counted();
+
+        self.change(id, |holder| (holder.is_refused, holder.was_alone) = (true, false));
+        Some(Refuse { id, owner, bytes, is_first: self.episode.begins(now) })
+    }
+
     fn limit_for_users(&self) -> usize {
         self.limit.saturating_sub(self.limit / RECEIVED_ADMINISTRATORS_PART)
     }

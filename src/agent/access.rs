@@ -4,7 +4,7 @@
 use crate::agent::asked::RequestedChange;
 use crate::base::identity::Identity;
 use crate::base::ids::{Incarnation, LogIndex, Revision, TxId};
-use crate::base::limits::{KNOWN_RIGHTS_BYTES_MAX, USER_CLASSES_MAX};
+use crate::base::limits::USER_CLASSES_MAX;
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::edit::DefaultOperation;
 use crate::management::access::{BASE_MODULE, Enforcement, check_operation};
@@ -58,7 +58,12 @@ impl KnownRights {
     }
 
     /// Keeps the rights that an evaluation has used.
-    pub(super) fn keep(&mut self, identity: &Identity, rights: Option<&Arc<Rights>>) {
+    pub(super) fn keep(
+        &mut self,
+        identity: &Identity,
+        rights: Option<&Arc<Rights>>,
+        bytes_max: usize,
+    ) {
         let Some(rights) = rights.cloned() else { return };
         match self.0.iter_mut().find(|(known, _)| known == identity) {
             Some((_, known)) => *known = rights,
@@ -67,7 +72,7 @@ impl KnownRights {
         let mut bytes = 0;
         let fitting = self.0.iter().take_while(|(_, rights)| {
             bytes += rights.bytes;
-            bytes <= KNOWN_RIGHTS_BYTES_MAX
+            bytes <= bytes_max
         });
         self.0.truncate(fitting.count().min(USER_CLASSES_MAX));
     }
@@ -126,10 +131,8 @@ pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        Arc, Identity, KNOWN_RIGHTS_BYTES_MAX, KnownRights, Nacm, Rights, Steps, Tree,
-        USER_CLASSES_MAX,
-    };
+    use super::{Arc, Identity, KnownRights, Nacm, Rights, Steps, Tree, USER_CLASSES_MAX};
+    use crate::base::limits::KNOWN_RIGHTS_BYTES_MAX;
     use crate::yang::libyang::compile_for_test;
     use crate::yang::tree::Seed;
 
@@ -145,7 +148,7 @@ mod tests {
             for user in &users {
                 let mut rights = Rights::new(&schema, nacm, user, &Steps::only(u64::MAX)).unwrap();
                 rights.bytes = bytes;
-                known.keep(user, Some(&Arc::new(rights)));
+                known.keep(user, Some(&Arc::new(rights)), KNOWN_RIGHTS_BYTES_MAX);
             }
             assert!(known.0.iter().map(|(user, _)| user).eq(users.iter().skip(1).rev()));
         }

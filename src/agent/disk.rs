@@ -4,7 +4,6 @@ use crate::agent::Agent;
 use crate::agent::input::SnapshotContent;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{LogIndex, Revision};
-use crate::base::limits::LOG_TAIL_BYTES;
 use crate::raft::{LogPosition, ReadyNumber, SnapshotMeta};
 use crate::replication::message::Room;
 
@@ -75,7 +74,7 @@ fn compact_log(around: &mut Surroundings, index: LogIndex) {
     let conf = around.node.conf_state();
     let members = conf.voters.iter().chain(&conf.learners);
     let behind = members.filter_map(|member| around.node.matched(*member)).min();
-    let tail = around.node.log_tail(LOG_TAIL_BYTES).0;
+    let tail = around.node.log_tail(around.parameters.memory.log_tail()).0;
     // Remove at least the first entry. A new member has no Raft configuration, so it must start
     // with a snapshot and not with the beginning of the log.
     let through = behind.unwrap_or(index).0.max(tail).max(1);

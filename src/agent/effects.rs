@@ -56,8 +56,6 @@ pub(crate) enum SnapshotPurpose {
 pub(crate) struct StartedEvaluation {
     pub(crate) id: EvaluationId,
     pub(crate) evaluation: Evaluation,
-    /// True if no other change is decided until this evaluation ends.
-    pub(crate) is_awaited: bool,
 }
 
 /// The data about a member that the transport needs.

@@ -10,12 +10,12 @@ use crate::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
 use crate::base::level::FeatureLevel;
 use crate::base::time::WallTime;
 use crate::datastore::edit::Edit;
-use crate::datastore::running::Running;
 use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
 use crate::management::request::{ClientName, ClusterRequest, Request, RevisionName};
 use crate::management::view::{Counters, Transport};
 use crate::replication::message::Invitee;
+use crate::replication::revisions::Recall;
 use crate::replication::state::Authority;
 use crate::replication::web_logins::WebLoginChange;
 use serde::{Deserialize, Serialize};
@@ -144,7 +144,7 @@ pub(crate) enum Answer {
     /// and the run of the fence for which the agent waits.
     Permit(u64, Option<FenceOrder>),
     /// The answer to `SessionEvent::Earlier`: running at this revision.
-    Earlier(Revision, Running),
+    Earlier(Revision, Recall),
     /// An answer to `SessionEvent::Share`.
     Shared(ShareAnswer),
     /// At least one error, in the order for the reply. Nothing was changed, unless the error is

@@ -139,6 +139,12 @@ pub(in crate::agent) enum NotProposed {
     Refused(String),
     #[error("a transaction may change at most {LOG_ENTRY_BYTES_MAX} bytes: divide it into several")]
     TooBig,
+    #[error(
+        "the configuration would take more than {} MiB, which is its part of the memory of {member}: \
+         delete something, or raise memory-mib there",
+        bytes_max >> 20
+    )]
+    NoMemory { member: String, bytes_max: usize },
     #[error("a condition for this request does not hold any more")]
     Void,
 }

@@ -150,6 +150,7 @@ impl AgentStart {
                 seeds: Default::default(),
                 models: Default::default(),
                 datastores: datastores.unwrap(),
+                memory: Default::default(),
                 shares_candidate: false,
                 host_keys: Arc::default(),
                 preference: 0,

@@ -37,7 +37,7 @@ impl Agent {
         format!(
             "now {:?}, tick {:?}, rollback {:?}, slot {:?}, participant {:?}, pending {:?}, ack {:?}",
             now.monotonic,
-            self.around.peers.tick_due(),
+            self.around.tick_due(),
             rollback_due(&self.around, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),

@@ -47,6 +47,7 @@ impl Agent {
             return;
         }
 
+        self.around.wake_up(self.member.condition(&self.around), from);
         self.dispatch_peer(from, message);
         self.around.watch_rival();
         self.pass_on();

@@ -165,7 +165,7 @@ impl Agent {
         }
 
         let due = [
-            self.around.peers.tick_due(),
+            self.around.tick_due(),
             rollback_due(&self.around, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
@@ -179,6 +179,17 @@ impl Agent {
             self.member.commit_index_due(),
         ];
         due.into_iter().flatten().min()
+    }
+
+    /// Returns whether this member had nothing to do after its last step.
+    pub(crate) fn is_calm(&self) -> bool {
+        self.around.peers.is_calm
+    }
+
+    /// Returns whether this is an idle leader whose next `tick` is not due yet.
+    pub(crate) fn awaits_beat(&self, now: Now) -> bool {
+        let is_early = || self.wake_at(now).is_some_and(|due| now.monotonic < due);
+        self.is_calm() && self.around.node.is_leader() && is_early()
     }
 
     /// Returns the effects of all events since the last call.

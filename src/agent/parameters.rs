@@ -8,6 +8,7 @@ use crate::api::hook::RequiredApplication;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use crate::base::level::{FeatureLevel, ONE_DEVICE};
+use crate::base::memory::MemoryShares;
 use crate::base::models::ModelOffer;
 use crate::datastore::edit::Edit;
 use crate::datastore::store::Datastores;
@@ -44,6 +45,7 @@ pub(crate) struct Parameters {
     /// True if an earlier boot was quarantined and the node has not joined again yet.
     pub(crate) was_quarantined: bool,
     pub(crate) datastores: Datastores,
+    pub(crate) memory: MemoryShares,
     /// True if the clients of this node use the candidate of the cluster.
     pub(crate) shares_candidate: bool,
     /// The SSH host keys in the files of this node.

@@ -2,6 +2,7 @@
 //! (PROTOCOL M2, ACK, F20).
 
 mod address;
+mod beat;
 pub(in crate::agent) mod claims;
 mod contacts;
 mod disks;
@@ -16,22 +17,20 @@ use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::peers::claims::Heard;
 use crate::agent::surroundings::{Phase, Surroundings};
 use crate::base::ids::{Boot, Incarnation, LogIndex, Term, TxId};
-use crate::base::limits::{KEEPALIVE_MS, LEASE_MS, TICK_MS};
+use crate::base::limits::{KEEPALIVE_MS, LEASE_MS};
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::raft::{LogPosition, MessageKind, Outgoing};
 use crate::replication::message::{Lane, PeerMessage, Room};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The maximum number of missed ticks that Raft gets at once. After a pause, a member must not
-/// stand for election before it could receive the messages of a leader.
-const TICKS_AT_ONCE: u64 = 5;
-
 /// The state of the other members, as far as this node knows it.
 pub(in crate::agent) struct Peers {
     /// True if there is no other member. Then nothing is sent, and Raft gets no ticks.
     pub(in crate::agent) alone: bool,
     ticked: Timestamp,
+    /// True if this member may sleep until the next beat.
+    pub(in crate::agent) is_calm: bool,
     connected: BTreeSet<Incarnation>,
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
@@ -50,6 +49,7 @@ pub(in crate::agent) struct Peers {
     strangers: bool,
     /// The time at which the next keepalive is sent.
     keepalive_at: Timestamp,
+    keepalive_sent: Timestamp,
     /// The latest time of the leader's clock that was received, and the term of that leader.
     heard: Option<(Term, Timestamp)>,
     lease_end: Timestamp,
@@ -85,6 +85,8 @@ pub(super) struct MemberCondition {
     pub(super) writes_long: bool,
     /// True if this member should not lead.
     pub(super) is_overloaded: bool,
+    /// True if its disk or its thread is too slow.
+    pub(super) is_slow: bool,
     pub(super) may_answer_reads: bool,
     /// True if a required application is away.
     pub(super) lacks_application: bool,
@@ -105,6 +107,10 @@ struct Contact {
     /// True if the member should not lead, for example because its disk or thread is too slow.
     overloaded: bool,
     room: Room,
+    /// The latest end of its last lease.
+    lease_end: Timestamp,
+    /// The times of sending and of arrival of a keepalive whose answer waits for the next beat.
+    waiting: Option<(Timestamp, Timestamp)>,
 }
 
 impl Peers {
@@ -113,6 +119,7 @@ impl Peers {
         Self {
             alone: true,
             ticked: Timestamp::default(),
+            is_calm: false,
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
             address: address::AddressState::new(vacated),
@@ -122,6 +129,7 @@ impl Peers {
             claims: BTreeMap::new(),
             strangers: false,
             keepalive_at: Timestamp::default(),
+            keepalive_sent: Timestamp::default(),
             heard: None,
             lease_end: Timestamp::default(),
             leased_in: Term(0),
@@ -237,23 +245,6 @@ impl Surroundings {
         queue.push(ToPeer { to, message });
     }
 
-    /// Passes the elapsed time to Raft, in ticks.
-    pub(super) fn pass_time(&mut self, own: MemberCondition) {
-        if self.peers.alone || own.writes_long {
-            self.peers.ticked = self.now.monotonic;
-            return;
-        }
-        let passed = self.now.monotonic.ms_since(self.peers.ticked) / TICK_MS;
-        if passed > TICKS_AT_ONCE {
-            self.peers.ticked = self.now.monotonic;
-        } else {
-            self.peers.ticked = self.peers.ticked.plus_ms(passed.saturating_mul(TICK_MS));
-        }
-        for _ in 0..passed.min(TICKS_AT_ONCE) {
-            self.node.tick();
-        }
-    }
-
     /// Begins a new connection with `Hello`.
     pub(super) fn greet(&mut self, peer: Incarnation) {
         self.peers.connected.insert(peer);
@@ -328,6 +319,7 @@ impl Surroundings {
         if let Some(list) = &mut self.effects.peers {
             list.at = self.applied;
         }
+        self.peers.is_calm = self.is_calm(own);
         self.keep_alive(own);
         let lease = self.lease(own);
         if self.peers.shown_lease != Some(lease) {
@@ -390,11 +382,6 @@ impl Surroundings {
 }
 
 impl Peers {
-    /// Returns when the next Raft tick is due.
-    pub(in crate::agent) fn tick_due(&self) -> Option<Timestamp> {
-        (!self.alone).then(|| self.ticked.plus_ms(TICK_MS))
-    }
-
     /// Records that a member was removed.
     pub(super) fn forget_peer(&mut self, now: Now, peer: Incarnation) {
         self.connected.remove(&peer);

@@ -73,6 +73,7 @@ impl Agent {
         };
         View {
             running: shown(&running),
+            changed_bytes: self.around.state.kept.newest().map_or(0, |kept| kept.weight()),
             provisional: self
                 .member
                 .is_provisional()

@@ -172,6 +172,11 @@ impl Switchover {
         self.plan.is_decided()
     }
 
+    /// Returns whether a switch has begun here.
+    pub(super) fn is_under_way(&self) -> bool {
+        self.plan.holds_requests() || self.is_ordered()
+    }
+
     /// Returns whether the leader has ordered this member to do so.
     pub(super) fn is_ordered(&self) -> bool {
         self.ordered.is_some()

@@ -12,11 +12,11 @@ use std::sync::Arc;
 ///
 /// Invariant: the revisions in it have no gap that concerns the application, except before a
 /// `First`. `revisions` and `bytes` are the number and the size of its `Commit` tasks.
-#[derive(Default)]
 pub(crate) struct Backlog {
     tasks: VecDeque<ChangeTask>,
     revisions: usize,
     bytes: u64,
+    bytes_max: u64,
 }
 
 /// A message for an application.
@@ -52,7 +52,7 @@ pub(crate) struct WholeContent {
 pub(crate) struct NewRevision {
     pub(crate) revision: Revision,
     pub(crate) change: Arc<Proposed>,
-    /// The size of the change in the log.
+    /// The size of the change in the log or in memory, whichever is larger.
     pub(crate) bytes: u64,
     /// The call in which the application was asked to prepare the change.
     pub(crate) prepared: Option<CallId>,
@@ -80,7 +80,18 @@ impl ChangeTask {
     }
 }
 
+impl Default for Backlog {
+    fn default() -> Self {
+        Self::new(APPLICATION_BACKLOG_BYTES_MAX)
+    }
+}
+
 impl Backlog {
+    /// Creates an empty backlog for revisions with this many bytes.
+    pub(crate) fn new(bytes_max: u64) -> Self {
+        Self { tasks: VecDeque::new(), revisions: 0, bytes: 0, bytes_max }
+    }
+
     /// Adds a task. Returns false if the application is too far behind, so that it gets the whole
     /// configuration in place of its revisions.
     pub(crate) fn push(&mut self, task: ChangeTask) -> bool {
@@ -89,7 +100,7 @@ impl Backlog {
             self.revisions += 1;
             self.bytes = self.bytes.saturating_add(*bytes);
             keeps_up = self.revisions <= APPLICATION_BACKLOG_REVISIONS_MAX
-                && (self.bytes <= APPLICATION_BACKLOG_BYTES_MAX || self.revisions == 1);
+                && (self.bytes <= self.bytes_max || self.revisions == 1);
         }
         let first = match &task {
             ChangeTask::Commit(NewRevision { revision, change, .. }) if !keeps_up => {
@@ -134,7 +145,7 @@ impl Backlog {
     /// the application would otherwise release what it has just applied.
     fn start_again(&mut self, first: WholeContent) {
         let (mut ends, mut rest) = (VecDeque::new(), Vec::new());
-        for task in std::mem::take(self).tasks {
+        for task in std::mem::replace(self, Self::new(self.bytes_max)).tasks {
             match task {
                 ChangeTask::First(_) => {}
                 ChangeTask::Commit(it) => ends.extend(it.prepared.map(ChangeTask::Committed)),

@@ -15,7 +15,7 @@ mod waiting;
 pub(super) use self::disk_space::Usage;
 use self::long_write::LongWrites;
 use self::snapshot_work::SnapshotOutcome;
-use self::waiting::{finished_snapshot, sleep_until, snapshot_result, take_more};
+use self::waiting::{Sleeper, finished_snapshot, snapshot_result, take_more};
 use super::commit_index::CommitIndexWriter;
 use super::configuration::StorageSettings;
 use super::evaluations::{Ended, EvaluationThreads};
@@ -29,7 +29,8 @@ use super::recorder::RecordedAgent;
 use super::snapshots::Schedule;
 use super::space::Space;
 use super::spare::SpareSegments;
-use crate::agent::event::{End, ReplyTo};
+use crate::agent::effects::ToPeer;
+use crate::agent::event::{End, ReplyTo, SessionEvent};
 use crate::agent::input::Input;
 use crate::agent::input::SnapshotContent;
 use crate::agent::member::overload::Measured;
@@ -124,6 +125,8 @@ struct Engine {
     evaluations: EvaluationThreads,
     events: EventStream,
     peers: PeerHandle,
+    /// Collects the messages of an idle member, so that each receiver wakes only once for them.
+    held_messages: Option<Vec<ToPeer>>,
     spare: SpareSegments,
     commit_index: CommitIndexWriter,
     waiting: BTreeMap<ReplyTo, ReplySender>,
@@ -178,6 +181,24 @@ struct Batch {
     stop: bool,
 }
 
+impl Batch {
+    /// Returns whether it has more than the events that an idle member gets all the time.
+    fn has_work(&self) -> bool {
+        let is_routine = |(request, _): &AgentRequest| {
+            matches!(request, SessionEvent::Attend(_) | SessionEvent::Read { .. })
+        };
+        let is_message = |event: &PeerEvent| matches!(event, PeerEvent::Message { .. });
+        let is_report = |event: &PeerEvent| matches!(event, PeerEvent::Message { message, .. } if message.is_report());
+
+        let is_idle = self.requests.iter().all(is_routine)
+            && self.prompt.iter().all(is_message)
+            && self.bulk.iter().all(is_report)
+            && self.hooks.is_empty()
+            && self.evaluated.is_empty();
+        !is_idle || self.snapshot.is_some() || self.written.is_some()
+    }
+}
+
 /// Starts the engine on a thread of its own.
 pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
     let (request_sender, requests) = mpsc::channel(AGENT_QUEUE_MAX);
@@ -206,6 +227,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         evaluations: EvaluationThreads::new(),
         events: parts.events,
         peers: parts.peers,
+        held_messages: None,
         spare,
         commit_index,
         waiting: BTreeMap::new(),
@@ -235,11 +257,10 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         handover: parts.handover,
     };
     engine.agent.take_in(now(), Input::SetAside(set_aside));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
     let thread = std::thread::Builder::new().name("agent".to_owned());
     thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
         let inbox = Inbox { requests, hook_answers, peer_events, stopped };
-        let result = runtime.block_on(engine.run(inbox, replayed_sender));
+        let result = engine.run(inbox, replayed_sender);
         engine.end();
         // If the receiver is gone, nobody needs the result.
         drop(ended_sender.send(result));
@@ -255,11 +276,7 @@ struct Inbox {
 }
 
 impl Engine {
-    async fn run(
-        &mut self,
-        mut inbox: Inbox,
-        replayed: oneshot::Sender<()>,
-    ) -> Result<(), EngineError> {
+    fn run(&mut self, mut inbox: Inbox, replayed: oneshot::Sender<()>) -> Result<(), EngineError> {
         if self.agent.room().is_full() {
             self.free_log_space();
         }
@@ -267,10 +284,17 @@ impl Engine {
         self.agent.take_in(now(), Input::Start);
         self.carry_out()?;
         replayed.send(()).unwrap_or_default();
+
+        let sleeper = Sleeper::new();
         loop {
             self.peers.work().rests();
             self.pulse.rests();
-            let batch = self.next_batch(&mut inbox).await;
+            let batch = self.next_batch(&sleeper, &mut inbox);
+            let is_idle = self.agent.is_calm() && !batch.has_work();
+            let has_only_messages = batch.requests.is_empty();
+            if !is_idle {
+                self.peers.work().stirs();
+            }
             self.peers.work().computes();
             self.pulse.beats();
             let now = now();
@@ -283,7 +307,7 @@ impl Engine {
             if let Some(written) = batch.written {
                 self.long_write_ended(written?)?;
             }
-            self.check_space(now)?;
+            self.check_space(now, is_idle)?;
             self.check_set_aside_files();
             // The events in `prompt` come first. They report new connections, and the agent must
             // know a connection before it gets the messages in `bulk` that arrived on it.
@@ -302,10 +326,13 @@ impl Engine {
             for (id, outcome) in batch.evaluated {
                 self.agent.evaluated(now, id, outcome);
             }
-            self.agent.take_in(now, Input::Tick);
+            if !(is_idle && has_only_messages && self.agent.awaits_beat(now)) {
+                self.agent.take_in(now, Input::Tick);
+            }
             // During a long write, Raft writes nothing else, so the node receives few long entries.
             let Self { agent, reading, long_writes, .. } = self;
             reading.retain(|(from, _)| agent.is_reading_from(*from) || long_writes.is_busy());
+            self.held_messages = is_idle.then(Vec::new);
             self.carry_out()?;
             if batch.stop && self.has_handed_over(now, &inbox)? {
                 return Ok(());
@@ -356,27 +383,28 @@ impl Engine {
 
     /// Waits for events or for the next tick, and returns the events. It also takes the pending
     /// events of all other sources, so that a busy source cannot hold up the others.
-    async fn next_batch(&mut self, inbox: &mut Inbox) -> Batch {
+    fn next_batch(&mut self, sleeper: &Sleeper, inbox: &mut Inbox) -> Batch {
         let mut batch = Batch::default();
         let began = now();
         let clients_wait = self.usage.clients_wait;
         let wake_at = self.agent.wake_at(began).into_iter().chain(clients_wait).min();
         let PeerEvents { prompt, bulk } = &mut inbox.peer_events;
-        tokio::select! {
-            biased;
-            Some(event) = prompt.recv() => batch.prompt.push(event),
-            request = inbox.requests.recv(), if clients_wait.is_none() => match request {
-                Some(request) => batch.requests.push(request),
-                None => batch.stop = true,
-            },
-            Some(event) = bulk.recv() => batch.bulk.push(event),
-            Some(answer) = inbox.hook_answers.recv() => batch.hooks.push(answer),
-            Some(evaluated) = self.evaluations.next() => batch.evaluated.push(evaluated),
-            ended = snapshot_result(&mut self.snapshot_work) => batch.snapshot = Some(ended),
-            written = self.long_writes.next() => batch.written = Some(written),
-            () = sleep_until(wake_at) => {}
-            _ = &mut inbox.stopped, if self.ends_by.is_none() => batch.stop = true,
-        }
+        sleeper.wait(wake_at, async {
+            tokio::select! {
+                biased;
+                Some(event) = prompt.recv() => batch.prompt.push(event),
+                request = inbox.requests.recv(), if clients_wait.is_none() => match request {
+                    Some(request) => batch.requests.push(request),
+                    None => batch.stop = true,
+                },
+                Some(event) = bulk.recv() => batch.bulk.push(event),
+                Some(answer) = inbox.hook_answers.recv() => batch.hooks.push(answer),
+                Some(evaluated) = self.evaluations.next() => batch.evaluated.push(evaluated),
+                ended = snapshot_result(&mut self.snapshot_work) => batch.snapshot = Some(ended),
+                written = self.long_writes.next() => batch.written = Some(written),
+                _ = &mut inbox.stopped, if self.ends_by.is_none() => batch.stop = true,
+            }
+        });
         if let Some(due) = wake_at.map(|at| at.max(began.monotonic))
             && clock::now() >= due
         {
@@ -409,6 +437,7 @@ impl Engine {
     /// Carries out the agent's effects until there are no more.
     fn carry_out(&mut self) -> Result<(), EngineError> {
         while logging::together(|| self.agent.take_effects(now())).carry_out(self)? {}
+        self.release_messages();
         self.request_spare_segment();
         self.look_after_snapshots()
     }

@@ -16,9 +16,6 @@ use tokio::sync::mpsc;
 
 /// The number of steps after which an evaluation checks whether it must stop.
 const STEPS_PER_LOOK: u64 = 4 << 10;
-/// The nice value of these threads: sessions and members are served first. It does not apply if all
-/// writers wait for the evaluation.
-const NICENESS: i32 = 5;
 
 /// A finished evaluation with its outcome.
 pub(super) type Ended = (EvaluationId, Result<Outcome, Stopped>);
@@ -41,14 +38,11 @@ impl EvaluationThreads {
 
     /// Starts an evaluation. If the system cannot create a thread, `next` reports it as stopped.
     pub(super) fn start(&mut self, started: StartedEvaluation) {
-        let StartedEvaluation { id, evaluation, is_awaited } = started;
+        let StartedEvaluation { id, evaluation } = started;
         let stop = Arc::new(AtomicBool::new(false));
         let (is_stopped, sender) = (Arc::clone(&stop), self.sender.clone());
         let thread = std::thread::Builder::new().name("evaluation".to_owned());
         let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
-            if !is_awaited && let Err(error) = rustix::process::nice(NICENESS) {
-                tracing::debug!(%error, "could not lower the priority of an evaluation");
-            }
             let grant = || if is_stopped.load(Ordering::Relaxed) { 0 } else { STEPS_PER_LOOK };
             // An evaluation only reads data, so a panic cannot leave them half changed.
             let run = AssertUnwindSafe(|| evaluation.run(&Steps::granted_by(&grant)));

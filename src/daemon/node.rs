@@ -19,6 +19,7 @@ use crate::management::server::Features;
 use crate::management::server::Server;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::memory;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, shutdown};
@@ -53,7 +54,7 @@ pub(crate) struct RunningNode {
     /// Runs the connections to other members.
     transport: Runtime,
     /// The threads for long computations of sessions.
-    computations: Runtime,
+    computations: computations::ComputationThreads,
     unix: Option<PathBuf>,
     /// The startup stages, reported by the task that opens SSH.
     stages: mpsc::Receiver<anyhow::Result<StartupStage>>,
@@ -228,6 +229,14 @@ impl SshOpener {
     }
 }
 
+/// Starts the tasks that belong to no listener.
+fn spawn_background(sessions: &SessionService, runtime: &Runtime) -> Vec<JoinHandle<()>> {
+    let mut tasks = Vec::from_iter(sessions.spawn_chores(runtime));
+    tasks.push(runtime.spawn(boxed(sessions.clone().warn_of_clear_passwords())));
+    tasks.push(runtime.spawn(boxed(crate::frontend::serve_relayed(sessions.clone()))));
+    tasks
+}
+
 /// Creates a separate thread for the connections to members, so that they do not wait while a
 /// session parses or prints a long message.
 fn peer_runtime() -> std::io::Result<Runtime> {
@@ -270,6 +279,7 @@ async fn open_local(
         listeners::open_shell(settings, sessions.clone(), admission.clone()).await,
         shutdown.clone(),
     );
+    let probe = listeners::open_probe(settings, sessions.clone(), admission.clone()).await;
     let serve = async move {
         // Early clients wait a moment for the agent. After the timeout they are served anyway, and the
         // agent decides what it answers.
@@ -279,7 +289,12 @@ async fn open_local(
                 shell.serve(shutdown.clone()).await;
             }
         };
-        tokio::join!(netconf.serve(shutdown.clone()), serve_shell);
+        let serve_probe = async {
+            if let Some(probe) = probe {
+                probe.serve(shutdown.clone()).await;
+            }
+        };
+        tokio::join!(netconf.serve(shutdown.clone()), serve_shell, serve_probe);
     };
     Ok(Some((tokio::spawn(boxed(serve)), path)))
 }
@@ -300,6 +315,7 @@ impl RunningNode {
     pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
         let settings = &program.settings.for_served(models)?;
         let server = server(models, settings)?;
+        memory::set_budget(settings.memory_mib)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.
@@ -319,8 +335,8 @@ impl RunningNode {
         seeds::remind(settings, &handle, &transport);
         let peers = transport.spawn(boxed(after_replay(replayed, Box::pin(peers))));
         let (local_open, is_open) = shutdown::channel();
-        let computations = computations::threads()?;
-        let threads = computations.handle().clone();
+        let computations = computations::ComputationThreads::new()?;
+        let threads = computations.handles();
         let sessions =
             listeners::sessions(settings, handle.clone(), server, threads, signal.clone())?
                 .limited_by(admission.clone())
@@ -328,9 +344,7 @@ impl RunningNode {
                 .with_applications(applications)
                 .with_events(events);
         monitor.show(sessions.clone(), &settings.data_dir);
-        serving.extend(sessions.spawn_chores(&runtime));
-        serving.push(runtime.spawn(boxed(sessions.clone().warn_of_clear_passwords())));
-        serving.push(runtime.spawn(boxed(crate::frontend::serve_relayed(sessions.clone()))));
+        serving.extend(spawn_background(&sessions, &runtime));
         let local = open_local(settings, &sessions, &admission, is_open, &signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);

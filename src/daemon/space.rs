@@ -3,10 +3,11 @@
 
 use super::configuration::StorageSettings;
 use crate::base::limits::{
-    LOG_SEGMENT_BYTES_MAX, LOG_SEGMENT_BYTES_MIN, SNAPSHOT_LOG_BYTES_MAX, SNAPSHOT_LOG_BYTES_MIN,
-    STORAGE_RESERVE_BYTES_MAX, STORAGE_RESERVE_BYTES_MIN,
+    KEPT_DISK_PART, LOG_SEGMENT_BYTES_MAX, LOG_SEGMENT_BYTES_MIN, SNAPSHOT_LOG_BYTES_MAX,
+    SNAPSHOT_LOG_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX, STORAGE_RESERVE_BYTES_MIN,
 };
 use crate::replication::limits::KEPT_BYTES_MAX;
+use crate::runtime::memory;
 
 /// The log grows by this many times the size of a snapshot before the next snapshot is taken. So
 /// most of the written bytes belong to the log, except for very large configurations, where a limit
@@ -18,9 +19,6 @@ const SEGMENTS: u64 = 4;
 const LOG_PART: u64 = 8;
 /// Limits the reserve to the size of the file system divided by this number.
 const RESERVE_PART: u64 = 16;
-/// Limits the earlier revisions in a snapshot to the size of the file system divided by this
-/// number.
-const KEPT_PART: u64 = 32;
 
 /// The sizes of the files in the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +43,8 @@ impl Space {
         let log = snapshot
             .saturating_mul(LOG_PER_SNAPSHOT)
             .clamp(SNAPSHOT_LOG_BYTES_MIN, SNAPSHOT_LOG_BYTES_MAX)
-            .min(total / LOG_PART);
+            .min(total / LOG_PART)
+            .min(memory::shares().log());
         let log_bytes = settings.snapshot_log_bytes.unwrap_or(log);
         let segment = (log_bytes / SEGMENTS).clamp(LOG_SEGMENT_BYTES_MIN, LOG_SEGMENT_BYTES_MAX);
         let segment_bytes = settings.log_segment_bytes.unwrap_or(segment);
@@ -56,7 +55,7 @@ impl Space {
             .clamp(STORAGE_RESERVE_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX)
             .min(total / RESERVE_PART);
         let reserve_bytes = settings.reserve_bytes.unwrap_or(reserve);
-        let kept_bytes = KEPT_BYTES_MAX.min(total / KEPT_PART);
+        let kept_bytes = KEPT_BYTES_MAX.min(total / KEPT_DISK_PART);
         Self { log_bytes, segment_bytes, reserve_bytes, kept_bytes, needed_bytes }
     }
 

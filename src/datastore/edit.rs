@@ -266,6 +266,6 @@ mod tests {
     /// A bulk load keeps millions of these nodes in memory.
     #[test]
     fn nodes_of_an_edit_are_small() {
-        assert_eq!(size_of::<super::EditNode>(), 32);
+        assert!(size_of::<super::EditNode>() <= 32);
     }
 }

@@ -4,7 +4,10 @@ use crate::agent::event::EndCause;
 use crate::attend::FAREWELL;
 use crate::attend::fence::{FenceOrder, FenceResult, failure_line};
 use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
-use crate::base::limits::{ADDRESS_LAST_CALL_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
+use crate::base::limits::{
+    ADDRESS_LAST_CALL_MS, ATTEND_FOLLOWER_REST_MS, ATTEND_FRESH_PERMIT_MS, ATTEND_HOLDER_REST_MS,
+    ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS,
+};
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
@@ -40,6 +43,7 @@ impl AttendService {
         held: &mut Vec<IpAddr>,
     ) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
+        let mut last: Option<(AttendReport, u64)> = None;
         loop {
             let mut line = String::new();
             timeout(SILENCE, (&mut reader).take(ATTEND_MESSAGE_BYTES_MAX).read_line(&mut line))
@@ -53,15 +57,20 @@ impl AttendService {
             if let Some(FenceResult { outcome: Err(why), .. }) = result {
                 *why = failure_line(why);
             }
+            if let Some((_, permit_ms)) = last.take().filter(|(earlier, _)| *earlier == report) {
+                self.rest(permit_ms).await;
+            }
+
             let is_stopping = self.shutdown.is_requested();
             report.trouble = is_stopping.then_some(AttendTrouble::Absent).or(report.trouble);
             let is_last = is_stopping && report.held.is_none();
             let mut gone = std::mem::replace(held, report.addresses());
             gone.retain(|it| !held.contains(it));
             self.sessions.addresses.abandon(&gone);
-            let Some((permit_ms, fence)) = self.sessions.attend(Some(report)).await else {
+            let Some((permit_ms, fence)) = self.sessions.attend(Some(report.clone())).await else {
                 return Ok(());
             };
+            last = Some((report, permit_ms));
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;
             } else if permit_ms <= ADDRESS_LAST_CALL_MS {
@@ -73,6 +82,24 @@ impl AttendService {
             if is_last {
                 return Ok(());
             }
+        }
+    }
+
+    /// Delays the answer to a repeated report while nothing happens, so that both processes sleep.
+    async fn rest(&self, permit_ms: u64) {
+        let cluster = self.sessions.cluster();
+        let follows = cluster.leader.as_ref().is_some_and(|leader| *leader != cluster.node_name);
+        drop(cluster);
+
+        let rest_ms = match permit_ms {
+            0 if follows => ATTEND_FOLLOWER_REST_MS,
+            ATTEND_FRESH_PERMIT_MS.. => ATTEND_HOLDER_REST_MS,
+            _ => return,
+        };
+        let mut shutdown = self.shutdown.clone();
+        tokio::select! {
+            () = self.sessions.change_of_roles(Duration::from_millis(rest_ms)) => {}
+            () = shutdown.requested() => {}
         }
     }
 

@@ -1,11 +1,11 @@
 //! The reasons for which a session ends itself.
 
 use crate::agent::event::EndCause;
+use crate::runtime::memory::unless_stalled;
 use crate::service::subscription::SubscriptionFailed;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
 
 /// The reason why a session ends, unless the agent has ended it.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +56,7 @@ pub(super) async fn write_all(
 ) -> Result<(), Ending> {
     while !rest.is_empty() {
         let written =
-            timeout(limit, writer.write(rest)).await.map_err(|_elapsed| Ending::WriteStall)??;
+            unless_stalled(limit, writer.write(rest)).await.ok_or(Ending::WriteStall)??;
         rest = rest.get(written..).filter(|_| written > 0).ok_or(Ending::WriteStall)?;
     }
     Ok(())

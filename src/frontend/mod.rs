@@ -7,7 +7,7 @@ mod ending;
 #[cfg(feature = "http")]
 mod http;
 pub(crate) mod monitor;
-mod netconf;
+pub(crate) mod netconf;
 mod relayed;
 pub(crate) mod shell;
 #[cfg(test)]

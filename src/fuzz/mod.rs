@@ -13,9 +13,9 @@ mod json;
 mod xpath;
 mod yang;
 
+use portable_atomic::{AtomicU64, Ordering};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The maximum length of an input in bytes.

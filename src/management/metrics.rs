@@ -5,8 +5,8 @@ use super::health::why_closed;
 use super::pair::{CardRole, PairState};
 use super::server::Server;
 use super::view::{ClusterState, NodePhase, Transport, View};
+use portable_atomic::{AtomicU64, Ordering};
 use std::fmt::{self, Display, Write as _};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The upper limits of the buckets of a histogram: in microseconds, and as text in seconds.
 const BUCKETS: [(u64, &str); 11] = [

@@ -117,6 +117,7 @@ pub(crate) fn view() -> View {
     View {
         has_access_control: false,
         copies: Arc::default(),
+        changed_bytes: 0,
         misses_commits: false,
         leader_term: None,
         running: Tree::empty(Seed::default()),

@@ -27,6 +27,8 @@ use std::sync::{Arc, LazyLock};
 #[derive(Debug, Clone)]
 pub(crate) struct View {
     pub(crate) running: Tree,
+    /// The bytes of memory that the last commit has replaced.
+    pub(crate) changed_bytes: u64,
     /// Running with the provisional change of this member, if it has one.
     pub(crate) provisional: Option<Tree>,
     /// The configuration of all members. `None` if everything is shared.

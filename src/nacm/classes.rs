@@ -3,7 +3,7 @@
 use super::configuration::Nacm;
 use super::readable::Readable;
 use super::rights::{Rights, UserClass};
-use crate::base::limits::{READABLE_BYTES_MAX, USER_CLASS_KEPT_MS, USER_CLASSES_MAX};
+use crate::base::limits::{USER_CLASS_KEPT_MS, USER_CLASSES_MAX};
 use crate::base::time::Timestamp;
 use crate::datastore::store::Datastore;
 use std::sync::Arc;
@@ -12,9 +12,12 @@ use std::sync::Arc;
 /// may have to free it on another thread.
 ///
 /// Invariant: there are at most `USER_CLASSES_MAX` classes. Together they have at most
-/// `READABLE_BYTES_MAX` bytes, unless there is only one.
-#[derive(Debug, Default)]
-pub(crate) struct UserClasses(Vec<KeptClass>);
+/// `bytes_max` bytes, unless there is only one.
+#[derive(Debug)]
+pub(crate) struct UserClasses {
+    classes: Vec<KeptClass>,
+    bytes_max: usize,
+}
 
 /// The data of one class.
 #[derive(Debug)]
@@ -27,9 +30,15 @@ pub(crate) struct KeptClass {
 }
 
 impl UserClasses {
+    /// Creates an empty table for this many bytes.
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self { classes: Vec::new(), bytes_max }
+    }
+
     /// Returns the rights of a class under this `/nacm`, if they are known.
     pub(crate) fn rights(&self, class: &UserClass, nacm: Nacm<'_>) -> Option<Arc<Rights>> {
-        let kept = self.0.iter().find(|kept| kept.class == *class && kept.rights.follow_from(nacm));
+        let kept =
+            self.classes.iter().find(|kept| kept.class == *class && kept.rights.follow_from(nacm));
         kept.map(|kept| Arc::clone(&kept.rights))
     }
 
@@ -40,7 +49,7 @@ impl UserClasses {
         class: UserClass,
         rights: Arc<Rights>,
     ) -> Vec<KeptClass> {
-        let mut removed: Vec<_> = self.0.extract_if(.., |kept| kept.class == class).collect();
+        let mut removed: Vec<_> = self.classes.extract_if(.., |kept| kept.class == class).collect();
         removed.extend(self.push(KeptClass {
             class,
             rights,
@@ -53,7 +62,7 @@ impl UserClasses {
 
     /// Returns a readable tree for these rights that is similar to that of the datastore.
     pub(crate) fn readable(&self, rights: &Arc<Rights>, datastore: Datastore) -> Option<Readable> {
-        let kept = self.0.iter().find(|kept| Arc::ptr_eq(&kept.rights, rights))?;
+        let kept = self.classes.iter().find(|kept| Arc::ptr_eq(&kept.rights, rights))?;
         let candidate = kept.candidate.as_ref();
         let own = candidate.filter(|_| datastore == Datastore::Candidate);
         own.or(kept.running.as_ref()).or(candidate).cloned()
@@ -67,8 +76,8 @@ impl UserClasses {
         datastore: Datastore,
         readable: Readable,
     ) -> Vec<KeptClass> {
-        let at = self.0.iter().position(|kept| Arc::ptr_eq(&kept.rights, rights));
-        let Some(kept) = at.map(|at| self.0.remove(at)) else { return Vec::new() };
+        let at = self.classes.iter().position(|kept| Arc::ptr_eq(&kept.rights, rights));
+        let Some(kept) = at.map(|at| self.classes.remove(at)) else { return Vec::new() };
         self.push(match datastore {
             Datastore::Candidate => KeptClass { candidate: Some(readable), used: now, ..kept },
             Datastore::Running | Datastore::Startup => {
@@ -80,23 +89,24 @@ impl UserClasses {
     /// Removes the trees that nobody has read for long. Each of them keeps an old version of the
     /// configuration in memory.
     pub(crate) fn remove_unused(&mut self, now: Timestamp) -> Vec<Readable> {
-        let unused = self.0.iter_mut().filter(|kept| now.ms_since(kept.used) >= USER_CLASS_KEPT_MS);
+        let unused =
+            self.classes.iter_mut().filter(|kept| now.ms_since(kept.used) >= USER_CLASS_KEPT_MS);
         unused.flat_map(|kept| [kept.running.take(), kept.candidate.take()]).flatten().collect()
     }
 
     fn push(&mut self, kept: KeptClass) -> Vec<KeptClass> {
-        self.0.push(kept);
+        self.classes.push(kept);
         let mut removed = Vec::new();
-        while self.0.len() > USER_CLASSES_MAX
-            || self.0.len() > 1 && self.bytes() > READABLE_BYTES_MAX
+        while self.classes.len() > USER_CLASSES_MAX
+            || self.classes.len() > 1 && self.bytes() > self.bytes_max
         {
-            removed.push(self.0.remove(0));
+            removed.push(self.classes.remove(0));
         }
         removed
     }
 
     fn bytes(&self) -> usize {
-        let trees = self.0.iter().flat_map(|kept| kept.running.iter().chain(&kept.candidate));
-        trees.map(|tree| tree.bytes).chain(self.0.iter().map(|kept| kept.rights.bytes)).sum()
+        let trees = self.classes.iter().flat_map(|kept| kept.running.iter().chain(&kept.candidate));
+        trees.map(|tree| tree.bytes).chain(self.classes.iter().map(|kept| kept.rights.bytes)).sum()
     }
 }

@@ -230,7 +230,7 @@ fn classes_are_kept_within_their_limits() {
     let own = rules(&["permit * /m:c/m:l[m:k=$USER]"]);
     let (nacm, now) = (Nacm::of(&SCHEMA, &own).unwrap(), Timestamp(1));
     let class = |name: usize| UserClass::of(nacm, &user(&name.to_string()), &any_steps()).unwrap();
-    let mut classes = UserClasses::default();
+    let mut classes = UserClasses::new(crate::base::limits::READABLE_BYTES_MAX);
     for name in 0..=USER_CLASSES_MAX {
         classes.keep_rights(now, class(name), Arc::new(rights(&own)));
     }

@@ -221,13 +221,13 @@ impl Session {
         self.count(|counters| &counters.in_rpcs);
         let message = if let Some(bytes_max) = exceeded {
             format!(
-                "the message is longer than {bytes_max} bytes, which is all that received-mib \
-                 allows this user: send it in smaller parts, or raise received-mib"
+                "the message is longer than {bytes_max} bytes, which is all that received-mib and \
+                 memory-mib allow this user: send it in smaller parts, or raise them"
             )
         } else {
             "there is too little memory for all messages that clients send at the same time, and the \
              messages of this user have used the most for the longest time: send the message again \
-             later, or in smaller parts, or raise received-mib".to_owned()
+             later, or in smaller parts, or raise received-mib and memory-mib".to_owned()
         };
         let error = RequestError::new(ErrorType::Transport, ErrorTag::TooBig, message);
         self.errors(&attributes, &[error])

@@ -1,31 +1,34 @@
 //! The link to a member: a prompt connection and a bulk connection. If one of them is lost, the
 //! link is closed.
 
+mod reader;
+
+use self::reader::LaneReader;
 use super::copies::Copies;
-use super::frame::{self, FrameError, FrameHeader};
+use super::frame::{self, FrameError};
 use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenOutlet};
 use super::queue::{Parcel, SendQueue};
 use super::rest::RestingLinks;
 use super::roster::Roster;
 use super::work::Work;
-use super::{LargeEntryPermit, PeerEvent, PeerEventSender};
+use super::{PeerEvent, PeerEventSender};
 use crate::agent::effects::{MemberList, ToPeer};
 use crate::base::ids::{Boot, Digest, Incarnation};
 use crate::base::limits::{
-    PEER_BULK_BYTES_MAX, PEER_BULK_QUEUE_BYTES, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS,
-    PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PING_MS, PEER_PROMPT_BYTES_MAX,
-    PEER_PROMPT_QUEUE_BYTES, PEER_SILENCE_MS, PEER_WORKING_MS, PEER_WRITE_STALL_MS,
+    PEER_BULK_BYTES_MAX, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS, PEER_PROMPT_BYTES_MAX,
+    PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
 };
-use crate::raft::EntryPayload;
 use crate::replication::message::{Lane, MessageError, PeerMessage};
 use crate::runtime::admission::MemoryAccount;
+use crate::runtime::clock;
+use crate::runtime::memory;
 use crate::runtime::tasks::Tasks;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
 /// Bytes that are combined into one write.
@@ -107,7 +110,7 @@ impl Link {
             identity,
             greeting,
             prompt: LaneSender::new(PEER_PROMPT_QUEUE_BYTES),
-            bulk: LaneSender::new(PEER_BULK_QUEUE_BYTES),
+            bulk: LaneSender::new(memory::shares().member_queue()),
             stage: watch::Sender::new(LinkStage::Half),
             was_ended: AtomicBool::new(false),
             frame_received: Arc::default(),
@@ -159,7 +162,7 @@ impl Link {
     /// Returns whether the process on the other side still runs. Waits until it sends something or
     /// the connection ends, because the last bytes of a process can arrive after its end.
     async fn is_alive(&self) -> bool {
-        let pause = Duration::from_millis(PEER_PING_MS);
+        let pause = Duration::from_millis(PEER_PING_MS / 2);
         if timeout(pause, self.reached(LinkStage::Closed)).await.is_ok() {
             return false;
         }
@@ -433,130 +436,26 @@ impl Links {
                 () = self.resting.woken(peer) => Some(Parcel::default()),
             };
         }
-        let pause = Duration::from_millis(PEER_WORKING_MS);
-        for _ in 0..PEER_PING_MS / PEER_WORKING_MS {
-            if timeout(pause, queue.ready()).await.is_ok() {
-                return None;
+
+        let working = async {
+            if lane == Lane::Prompt {
+                self.work.lasting().await;
+            } else {
+                std::future::pending().await
             }
-            if lane == Lane::Prompt
-                && self.work.goes_on()
-                && let Ok(message) = PeerMessage::Working.encode()
-            {
-                return Some(message.into());
-            }
+        };
+        tokio::select! {
+            biased;
+            () = queue.ready() => None,
+            () = working => PeerMessage::Working.encode().ok().map(Parcel::from),
+            () = clock::next_multiple(PEER_PING_MS) => Some(Parcel::default()),
         }
-        Some(Parcel::default())
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Incarnation, Arc<Link>>> {
         // Each change of the map is a single call, so the map is consistent even after a panic.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The receiving side of one connection.
-struct LaneReader<R> {
-    lane: Lane,
-    reader: BufReader<R>,
-    /// The memory for messages of members. They are never refused, but messages of clients are
-    /// refused to make room for them.
-    memory: MemoryAccount,
-    /// Notified of each frame.
-    frame_received: Arc<Notify>,
-    /// The maximum length of a message in bytes.
-    limit: usize,
-    /// The maximum number of bytes of attachments that wait for the agent.
-    large_limit: usize,
-    /// The bytes of `large_limit` that are free.
-    room: Arc<Semaphore>,
-    /// The attachments of the next message that have arrived, and their length.
-    attachments: Vec<EntryPayload>,
-    attachment_bytes: usize,
-    held: Option<LargeEntryPermit>,
-}
-
-impl<R: AsyncRead + Unpin> LaneReader<R> {
-    fn new(lane: Lane, reader: R, memory: MemoryAccount, frame_received: Arc<Notify>) -> Self {
-        let (limit, large_limit) = match lane {
-            Lane::Prompt => (PEER_PROMPT_BYTES_MAX, 0),
-            Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
-        };
-        Self {
-            lane,
-            memory,
-            frame_received,
-            reader: BufReader::with_capacity(READ_BYTES, reader),
-            limit,
-            large_limit,
-            room: Arc::new(Semaphore::new(large_limit)),
-            attachments: Vec::new(),
-            attachment_bytes: 0,
-            held: None,
-        }
-    }
-
-    /// Returns the next message, and the permit for the memory of its attachments.
-    async fn next(
-        &mut self,
-        resting: &RestingLinks,
-        from: Incarnation,
-    ) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
-        let silence = Duration::from_millis(PEER_SILENCE_MS);
-        loop {
-            let announced = tokio::select! {
-                biased;
-                header = frame::read_header(&mut self.reader, Duration::MAX) => header?,
-                () = resting.awake_for(from, silence) => return Err(FrameError::Silence(silence).into()),
-            };
-            self.frame_received.notify_waiters();
-            match announced {
-                FrameHeader::Message(0) => {}
-                FrameHeader::Message(length) => {
-                    self.memory
-                        .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);
-                    let bytes =
-                        frame::read_body(&mut self.reader, length, self.limit, silence).await?;
-                    self.attachment_bytes = 0;
-                    let message = decode(bytes, std::mem::take(&mut self.attachments)).await?;
-                    return Ok((message, self.held.take()));
-                }
-                FrameHeader::Attachment(length) => {
-                    self.make_room(length).await?;
-                    self.memory.hold(self.attachment_bytes, true);
-                    let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
-                    self.attachments.push(EntryPayload::from(bytes));
-                }
-            }
-        }
-    }
-
-    /// Waits until the agent has taken enough earlier attachments to make room for `bytes`.
-    async fn make_room(&mut self, bytes: usize) -> Result<(), LaneError> {
-        self.attachment_bytes = self.attachment_bytes.saturating_add(bytes);
-        if self.attachment_bytes > self.large_limit {
-            let (bytes, limit) = (self.attachment_bytes, self.large_limit);
-            return Err(FrameError::TooLong { bytes, limit }.into());
-        }
-        let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let room = Arc::clone(&self.room).acquire_many_owned(permits).await;
-        let room = LargeEntryPermit(room.map_err(|_closed| LaneError::AgentGone)?);
-        match &mut self.held {
-            Some(held) => held.0.merge(room.0),
-            none => *none = Some(room),
-        }
-        Ok(())
-    }
-}
-
-/// Decodes a message. A long one is decoded on another thread, so that the connection does not
-/// become silent.
-async fn decode(bytes: Vec<u8>, attachments: Vec<EntryPayload>) -> Result<PeerMessage, LaneError> {
-    if bytes.len() < PEER_LONG_MESSAGE_BYTES {
-        return Ok(PeerMessage::decode(&bytes, attachments)?);
-    }
-    let decoded =
-        tokio::task::spawn_blocking(move || PeerMessage::decode(&bytes, attachments)).await;
-    Ok(decoded.map_err(|_panic| LaneError::AgentGone)??)
 }
 
 /// The reason why a connection ended.

@@ -5,6 +5,7 @@ use super::greeting::one_line;
 use super::seeds::Visitor;
 use super::server::PeerContext;
 use crate::base::level::SAFE_UPDATES;
+use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// The time between two visits to a seed that is not connected.
-const VISIT_PAUSE: Duration = Duration::from_secs(1);
+const VISIT_PAUSE_MS: u64 = 1_000;
 /// The same after it has answered as a member of this cluster. It may advertise another address.
 const MEMBER_PAUSE: Duration = Duration::from_secs(10);
 
@@ -35,7 +36,7 @@ async fn visit(shared: Arc<PeerContext>, seed: String) {
     let Some(secret) = shared.terms.secret else { return };
     let own = shared.own.name.lineage;
     loop {
-        sleep(VISIT_PAUSE).await;
+        clock::next_multiple(VISIT_PAUSE_MS).await;
         let list = shared.roster.list();
         let mut there = list.members.iter().filter(|member| member.address == seed);
         let is_connected = there.any(|member| shared.links.current(member.incarnation).is_some());

@@ -115,7 +115,11 @@ impl ClusterSecret {
 
 /// Tells the seeds of this learner where it is while no seed may be left, so that they found no second cluster
 /// (PROTOCOL G1). It never completes.
-pub(crate) async fn remind_seeds(seeds: Vec<String>, secret: ClusterSecret, agent: AgentHandle) {
+pub(crate) async fn remind_seeds(
+    seeds: Vec<String>,
+    secret: ClusterSecret,
+    mut agent: AgentHandle,
+) {
     let mut reminders = JoinSet::new();
     loop {
         // A reminder must not be cancelled while it is needed, because a slow one would never arrive.
@@ -128,6 +132,9 @@ pub(crate) async fn remind_seeds(seeds: Vec<String>, secret: ClusterSecret, agen
             Some(_) => {}
             None => reminders.shutdown().await,
         }
+
+        // Only a new view can change the answer.
+        agent.next_view().await;
         sleep(REMINDER_PAUSE).await;
     }
 }

@@ -200,11 +200,11 @@ fn write_without_revisions(
     schema: &Schema,
     mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
 ) -> Result<State, String> {
-    let mut decoder = SnapshotDecoder::new(schema);
+    let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
     while let Some(piece) = pieces.blocking_recv() {
         let Some(piece) = piece else {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
-            state.forget_revisions_beyond(0);
+            state.kept.keep_newest(0);
             make_room(&**disk, &state, schema)
                 .and_then(|()| write_snapshot(disk, meta, &state, schema))
                 .map_err(|error| format!("{error:#}"))?;
@@ -223,8 +223,8 @@ fn write_pieces(
     mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
 ) -> Result<State, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
+    let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
     let mut writer = SnapshotWriter::begin(disk, meta).map_err(|error| text(&error))?;
-    let mut decoder = SnapshotDecoder::new(schema);
     while let Some(piece) = pieces.blocking_recv() {
         let Some(piece) = piece else {
             let state = decoder.finish().map_err(|error| text(&error))?;

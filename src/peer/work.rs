@@ -6,9 +6,12 @@
 //! long: computations, and long writes. If the disk does not even complete a short write, another
 //! leader must be elected.
 
-use crate::base::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB};
+use crate::base::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS};
 use crate::runtime::clock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use portable_atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::sleep;
 
 /// The times until which the agent counts as alive, in milliseconds of the clock.
 #[derive(Debug, Default)]
@@ -18,6 +21,10 @@ pub(crate) struct Work {
     /// 0 means that there is no long write on another thread. During one, the agent sends no
     /// messages of Raft.
     long_write: AtomicU64,
+    /// Until this time, the agent may begin a long computation.
+    stirred: AtomicU64,
+    /// Notified when that time begins.
+    stirring: Notify,
 }
 
 impl Work {
@@ -44,6 +51,34 @@ impl Work {
     /// Records that the write of the other thread is durable.
     pub(crate) fn wrote_beside(&self) {
         self.long_write.store(0, Ordering::Relaxed);
+    }
+
+    /// Records that the agent is not idle. Only then is it watched, which takes a timer.
+    pub(crate) fn stirs(&self) {
+        let was_idle = !self.is_stirred();
+        lasts(&self.stirred, PEER_STIRRED_MS);
+        if was_idle {
+            self.stirring.notify_waiters();
+        }
+    }
+
+    /// Waits for a moment at which the agent is busy. It takes at least `PEER_WORKING_MS`.
+    pub(super) async fn lasting(&self) {
+        loop {
+            let stirring = self.stirring.notified();
+            if !self.is_stirred() && !self.goes_on() {
+                stirring.await;
+            }
+
+            sleep(Duration::from_millis(PEER_WORKING_MS)).await;
+            if self.goes_on() {
+                return;
+            }
+        }
+    }
+
+    fn is_stirred(&self) -> bool {
+        clock::now().0 < self.stirred.load(Ordering::Relaxed)
     }
 
     /// Returns whether the agent is busy, but not for too long.

@@ -80,6 +80,11 @@ impl ElectionTimeouts {
         over
     }
 
+    /// Returns the ticks before which no timeout expires.
+    pub(super) fn shortest(&self) -> usize {
+        self.timeout.min(self.ticks)
+    }
+
     /// Returns whether `elapsed` ticks are twice as many as the longest timeout.
     pub(super) fn is_long_over(&self, elapsed: usize) -> bool {
         elapsed >= self.ticks.saturating_mul(4)

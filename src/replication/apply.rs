@@ -98,6 +98,7 @@ pub(crate) fn apply(
     } else {
         Applied::Void
     };
+    next.kept.shelve(next.former.as_deref().unwrap_or(knowledge.schema));
     if let Some(line) = next.history.back().filter(|line| line.number > state.last_line()) {
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);
         next.event_time = earlier.unwrap_or_default().followed_by(line.at);

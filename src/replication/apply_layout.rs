@@ -66,7 +66,7 @@ pub(super) fn rename(state: &mut State, old: &str, new: &str) -> Effect {
     let mut running = state.running.clone();
     running.rename(old, new);
     let effect = set_running(state, running);
-    state.set_kept(imbl::Vector::new());
+    state.kept.keep_newest(0);
     state.record(Committed {
         number: 0,
         revision: state.revision,

@@ -503,6 +503,12 @@ impl PeerMessage {
         postcard::to_extend(self, bytes).map_err(|error| MessageError(error.to_string()))
     }
 
+    /// Returns whether it is one of the reports that members repeat.
+    pub(crate) fn is_report(&self) -> bool {
+        let Self::Shared(shared) = self else { return false };
+        matches!(**shared, SharedMessage::Report(..) | SharedMessage::Holds(_))
+    }
+
     /// Returns whether this is a request whose encoded form is longer than `bytes`.
     pub(crate) fn is_long_request(&self, bytes: usize) -> bool {
         matches!(self, Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..))

@@ -13,6 +13,7 @@ pub(crate) mod message;
 pub(crate) mod models;
 pub(crate) mod names;
 pub(crate) mod pair;
+pub(crate) mod revisions;
 mod room;
 pub(crate) mod shared;
 pub(crate) mod snapshot;

@@ -7,11 +7,11 @@
 
 use super::apply::{Applied, Effect, Knowledge};
 use super::entry::NewData;
-use super::state::{Committed, PastRevision, State};
+use super::state::{Committed, State};
 use crate::base::ids::{Digest, Revision};
 use crate::datastore::running::{LocalDifference, Running};
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Tree, TreeDecoder, decode_diff, diff, encode_diff, encode_tree};
+use crate::yang::tree::{Tree, TreeDecoder, encode_tree};
 use smol_str::SmolStr;
 use std::sync::Arc;
 
@@ -82,7 +82,8 @@ fn take_data(state: &mut State, data: &NewData, schema: &Schema) -> Result<Runni
     let read = decoder.push(&data.tree).and_then(|()| decoder.finish());
     state.running = data.local.beside(read.map_err(|error| error.to_string())?, schema)?;
     state.take_back();
-    state.set_kept(imbl::Vector::new());
+    state.kept.keep_newest(0);
+    state.memory_bound = usize::MAX;
     state.revision = Revision(state.revision.0.saturating_add(1));
     state.record(Committed {
         number: 0,
@@ -105,20 +106,16 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
     if let Some(pending) = &mut state.confirmed {
         pending.base = all_renumbered(&pending.base, from, to)?;
     }
-    let (mut newer, mut newer_now) = (&state.running, running.clone());
-    let mut kept = imbl::Vector::new();
-    for revision in state.kept.iter().rev() {
-        let change = encode_diff(&diff(&newer.shared, &revision.running.shared), from);
-        let shared = decode_diff(&change, to, newer.shared.seed).ok();
-        let Some(shared) = shared.and_then(|change| change.apply(&newer_now.shared).ok()) else {
+
+    // The differences have names, so they hold for both modules.
+    let mut kept = state.kept.rebuild(running.clone());
+    for (facts, way_back) in state.kept.ways_back(&state.running, from) {
+        if kept.add((facts.revision, facts.cost), way_back, to).is_err() {
             break;
-        };
-        let local = newer.local_difference(&revision.running, from);
-        let Ok(older) = newer_now.with_difference(shared, &local, to) else { break };
-        (newer, newer_now) = (&revision.running, older.clone());
-        kept.push_front(PastRevision { running: older, ..revision.clone() });
+        }
     }
-    state.set_kept(kept);
+
+    state.kept = kept.finish();
     state.running = running;
     Ok(())
 }

@@ -129,7 +129,7 @@ impl Names {
 
 fn digest(user: &str, name: &str) -> NameDigest {
     let mut hash = sha2::Sha256::new();
-    hash.update(user.len().to_le_bytes());
+    hash.update(u64::try_from(user.len()).unwrap_or(u64::MAX).to_le_bytes());
     hash.update(user);
     hash.update(name);
     let hash: [u8; 32] = hash.finalize().into();

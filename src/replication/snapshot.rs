@@ -8,18 +8,18 @@
 
 use super::candidate::CandidateStep;
 use super::names::{Named, Names};
-use super::state::{
-    ClusterIdentity, Committed, Lock, Member, PastRevision, SeatRole, State, Token,
-};
+use super::revisions::{RevisionsBuilder, WayBack};
+use super::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
 use crate::base::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::base::policy::Policy;
+use crate::base::shelf::Shelving;
 use crate::base::time::{EventTime, LogTime, WallTime};
 use crate::base::web_logins::WebLogins;
 use crate::datastore::ages::{Ages, NamedAges};
 use crate::datastore::partial_locks::NamedLocks;
-use crate::datastore::running::LocalDifference;
+use crate::datastore::running::{LocalDifference, Running};
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{Seed, Tree, TreeDecoder, decode_diff, diff, encode_diff, encode_tree};
@@ -75,7 +75,7 @@ struct LocalHead {
     /// The difference from running.
     confirmed: LocalDifference,
     /// For each earlier revision, the difference from the next newer one. Those without one are left out.
-    kept: BTreeMap<Revision, LocalDifference>,
+    kept: BTreeMap<Revision, Arc<LocalDifference>>,
 }
 
 /// The part of the head that the feature level `ROLES` has added.
@@ -104,14 +104,7 @@ impl LocalHead {
     fn of(state: &State, schema: &Schema) -> Self {
         let confirmed =
             state.confirmed.as_ref().map(|it| state.running.local_difference(&it.base, schema));
-        let mut newer = &state.running;
-        let kept = state.kept.iter().rev().map(|kept| {
-            (
-                kept.revision,
-                std::mem::replace(&mut newer, &kept.running)
-                    .local_difference(&kept.running, schema),
-            )
-        });
+        let kept = state.kept.local_ways_back(&state.running, schema);
         Self {
             running: LocalDifference::of(&state.running, schema),
             confirmed: confirmed.unwrap_or_default(),
@@ -169,7 +162,7 @@ pub(crate) fn encode(
         confirmed,
         outcomes: state.outcomes.iter().map(|(txid, revision)| (*txid, *revision)).collect(),
         applied_requests: state.applied_requests.iter().copied().collect(),
-        kept: state.kept.iter().map(|kept| (kept.revision, kept.cost)).collect(),
+        kept: state.kept.facts().map(|kept| (kept.revision, kept.cost)).collect(),
         history: state.history.iter().cloned().collect(),
         names: state.names.parts(),
         time: state.time,
@@ -183,14 +176,13 @@ pub(crate) fn encode(
     write(MAGIC);
     write(&u64::try_from(head.len()).map_err(error)?.to_le_bytes());
     write(&head);
-    let mut newer = &state.running.shared;
-    write_tree(newer, schema, write);
+    write_tree(&state.running.shared, schema, write);
     if let Some(pending) = &state.confirmed {
-        write_diff(newer, &pending.base.shared, schema, write);
+        let difference = diff(&state.running.shared, &pending.base.shared);
+        write_diff(&encode_diff(&difference, schema), write);
     }
-    for kept in state.kept.iter().rev() {
-        write_diff(newer, &kept.running.shared, schema, write);
-        newer = &kept.running.shared;
+    for (_, way_back) in state.kept.ways_back(&state.running, schema) {
+        write_diff(&way_back.shared().map_err(error)?, write);
     }
     Ok(())
 }
@@ -238,24 +230,19 @@ fn with_later_parts(
 /// Revisions can take much space there, because the difference to an earlier revision contains all
 /// data that were deleted after it.
 pub(crate) fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_max: u64) {
-    let schema = state.models(schema);
-    let (mut newer, mut bytes, mut fitting) = (&state.running, 0_u64, 0);
-    for kept in state.kept.iter().rev() {
-        let difference = encode_diff(&diff(&newer.shared, &kept.running.shared), schema).len()
-            + newer.local_difference(&kept.running, schema).bytes();
-        bytes = bytes.saturating_add(u64::try_from(difference).unwrap_or(u64::MAX));
-        if bytes > bytes_max {
-            break;
-        }
-        fitting += 1;
-        newer = &kept.running;
-    }
-    let surplus = state.kept.len().saturating_sub(fitting);
-    state.set_kept(state.kept.iter().skip(surplus).cloned().collect());
+    let schema = state.former.as_deref().unwrap_or(schema);
+    let mut bytes = 0_u64;
+    let fitting = state.kept.ways_back(&state.running, schema).take_while(|(_, way_back)| {
+        bytes = bytes.saturating_add(way_back.bytes());
+        bytes <= bytes_max
+    });
+
+    let count = fitting.count();
+    state.kept.keep_newest(count);
 }
 
-fn write_diff(from: &Tree, to: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
-    write_pieces(&encode_diff(&diff(from, to), schema), write);
+fn write_diff(encoded: &[u8], write: &mut dyn FnMut(&[u8])) {
+    write_pieces(encoded, write);
     write(&0_u32.to_le_bytes());
 }
 
@@ -307,10 +294,12 @@ pub(crate) struct SnapshotDecoder<'a> {
     event_time: EventTime,
     is_read_only: bool,
     part: Part<'a>,
-    /// Running, then the tree that a pending confirmed commit restores.
-    trees: Vec<Tree>,
-    /// The earlier revisions, newest first.
-    kept: Vec<Tree>,
+    running: Option<Running>,
+    /// The shared data that a pending confirmed commit restores.
+    restored: Option<Tree>,
+    shelving: Option<Arc<Shelving>>,
+    /// Exists together with `running`. It takes the revisions out of `head`.
+    kept: Option<RevisionsBuilder>,
 }
 
 /// The part to which the next pieces belong.
@@ -338,13 +327,12 @@ impl<'a> SnapshotDecoder<'a> {
     /// Creates a decoder. The trees get the numbers of `schema`, or those of its earlier modules if
     /// the snapshot was written under them.
     pub(crate) fn new(schema: &'a Schema) -> Self {
-        let (buffer, trees, kept) = (Vec::new(), Vec::new(), Vec::new());
         let (expected, part) = (Expected::Start, Part::Nothing);
         let (holders, local, device, event_time) = Default::default();
         Self {
             schema,
             former: None,
-            buffer,
+            buffer: Vec::new(),
             expected,
             head: None,
             holders,
@@ -355,9 +343,16 @@ impl<'a> SnapshotDecoder<'a> {
             event_time,
             is_read_only: false,
             part,
-            trees,
-            kept,
+            running: None,
+            restored: None,
+            shelving: None,
+            kept: None,
         }
+    }
+
+    /// Lets the state keep earlier revisions on this shelf.
+    pub(crate) fn with_shelving(self, shelving: Option<Arc<Shelving>>) -> Self {
+        Self { shelving, ..self }
     }
 
     /// Decodes the next bytes.
@@ -383,12 +378,7 @@ impl<'a> SnapshotDecoder<'a> {
     pub(crate) fn finish(self) -> Result<State, SnapshotError> {
         let short = || error("it ends too early");
         let head = self.head.filter(|_| self.expected == Expected::End).ok_or_else(short)?;
-        let mut trees = self.trees.into_iter();
-        let running = self
-            .local
-            .running
-            .beside(trees.next().ok_or_else(short)?, self.schema)
-            .map_err(error)?;
+        let running = self.running.ok_or_else(short)?;
         let confirmed = match head.confirmed {
             Some(pending) => Some(ConfirmedCommit {
                 generation: pending.generation,
@@ -397,7 +387,7 @@ impl<'a> SnapshotDecoder<'a> {
                 holder: self.holders.confirmed,
                 base: running
                     .with_difference(
-                        trees.next().ok_or_else(short)?,
+                        self.restored.ok_or_else(short)?,
                         &self.local.confirmed,
                         self.schema,
                     )
@@ -408,16 +398,6 @@ impl<'a> SnapshotDecoder<'a> {
             }),
             None => None,
         };
-        let (mut kept, same) = (imbl::Vector::<PastRevision>::new(), LocalDifference::default());
-        for ((revision, cost), shared) in head.kept.into_iter().rev().zip(self.kept) {
-            let newer = kept.front().map_or(&running, |newer| &newer.running);
-            let local = self.local.kept.get(&revision).unwrap_or(&same);
-            let running = newer.with_difference(shared, local, self.schema).map_err(error)?;
-            let past = PastRevision::new(revision, running, cost, newer);
-            kept.push_front(past);
-        }
-        let kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
-        let kept_memory = kept.iter().map(|kept| kept.memory).sum();
         let candidate = self.device.candidate.map(|it| it.applied(self.schema, &running, None));
         let (partial_locks, ages) = self.partial.unzip();
         Ok(State {
@@ -430,15 +410,14 @@ impl<'a> SnapshotDecoder<'a> {
             schema_id: head.schema_id,
             former: self.former,
             revision: head.revision,
+            memory_bound: running.bytes_beside(&Running::default(), usize::MAX),
             running,
             members: head.members,
             locks: head.locks,
             confirmed,
             outcomes: head.outcomes.into_iter().collect(),
             applied_requests: head.applied_requests.into_iter().collect(),
-            kept: kept.into_iter().collect(),
-            kept_bytes,
-            kept_memory,
+            kept: self.kept.ok_or_else(short)?.finish(),
             history: head.history.into_iter().collect(),
             names: Names::restore(head.names.0, head.names.1),
             time: head.time,
@@ -549,24 +528,39 @@ impl<'a> SnapshotDecoder<'a> {
     fn end_part(&mut self) -> Result<Expected, SnapshotError> {
         match std::mem::replace(&mut self.part, Part::Nothing) {
             Part::Nothing => {}
-            Part::Tree(tree) => self.trees.push(tree.finish().map_err(error)?),
-            Part::Diff(bytes) => {
-                let newer = self.kept.last().or(self.trees.first());
-                let newer =
-                    newer.ok_or_else(|| error("a difference comes before the first tree"))?;
-                let older = decode_diff(&bytes, self.schema, newer.seed).map_err(error)?;
-                let older = older.apply(newer).map_err(error)?;
-                let is_restored = self.trees.len() == 1
-                    && self.head.as_ref().is_some_and(|head| head.confirmed.is_some());
-                if is_restored { &mut self.trees } else { &mut self.kept }.push(older);
+            Part::Tree(tree) => {
+                let shared = tree.finish().map_err(error)?;
+                let running = self.local.running.beside(shared, self.schema).map_err(error)?;
+                self.kept = Some(RevisionsBuilder::new(running.clone(), self.shelving.take()));
+                self.running = Some(running);
             }
+            Part::Diff(bytes) => self.take_difference(bytes)?,
         }
-        let Some(head) = &self.head else { return Ok(Expected::End) };
-        let is_restored_next = head.confirmed.is_some() && self.trees.len() == 1;
-        if !is_restored_next && self.kept.len() >= head.kept.len() {
+
+        let has_revisions = self.head.as_ref().is_some_and(|head| !head.kept.is_empty());
+        if !self.is_restored_next() && !has_revisions {
             return Ok(Expected::End);
         }
         self.part = Part::Diff(Vec::new());
         Ok(Expected::Length)
+    }
+
+    fn is_restored_next(&self) -> bool {
+        self.restored.is_none() && self.head.as_ref().is_some_and(|head| head.confirmed.is_some())
+    }
+
+    fn take_difference(&mut self, bytes: Vec<u8>) -> Result<(), SnapshotError> {
+        let misplaced = || error("a difference belongs to no revision");
+        if self.is_restored_next() {
+            let newer = &self.running.as_ref().ok_or_else(misplaced)?.shared;
+            let change = decode_diff(&bytes, self.schema, newer.seed).map_err(error)?;
+            self.restored = Some(change.apply(newer).map_err(error)?);
+            return Ok(());
+        }
+
+        let revision = self.head.as_mut().and_then(|head| head.kept.pop()).ok_or_else(misplaced)?;
+        let local = self.local.kept.remove(&revision.0).unwrap_or_default();
+        let kept = self.kept.as_mut().ok_or_else(misplaced)?;
+        kept.add(revision, WayBack::new(bytes, local), self.schema).map_err(error)
     }
 }

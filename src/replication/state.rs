@@ -2,6 +2,7 @@
 
 use super::candidate::SharedCandidate;
 use super::names::Names;
+use super::revisions::{EarlierRevisions, Recall};
 use super::window::Window;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{
@@ -17,7 +18,7 @@ use crate::datastore::running::{MemberNames, Running};
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::replication::entry::RequestHead;
 use crate::replication::limits::{
-    EARLY_SESSION_IDS, EARLY_SESSION_MEMBERS, HISTORY_MAX, KEPT_BYTES_MAX, SESSION_ID_BLOCK,
+    EARLY_SESSION_IDS, EARLY_SESSION_MEMBERS, HISTORY_MAX, SESSION_ID_BLOCK,
 };
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
@@ -207,33 +208,8 @@ pub(crate) struct Committed {
     pub(crate) message_id: Option<SmolStr>,
 }
 
-/// Running as it was before a commit. It can be restored, and candidates that were made on it can
-/// be rebased.
-#[derive(Debug, Clone)]
-pub(crate) struct PastRevision {
-    pub(crate) revision: Revision,
-    pub(crate) running: Running,
-    /// The size in bytes of the change that replaced this revision.
-    pub(crate) cost: u64,
-    /// The bytes of memory that it does not share with the next revision on this member.
-    pub(super) memory: usize,
-}
-
-/// Bytes of memory for the earlier revisions. The newest one is kept even if it takes more, so that
-/// the deletion of a large configuration can be undone. Members need not agree on this value.
-const KEPT_MEMORY_MAX: usize = 64 << 20;
-
-impl PastRevision {
-    /// Creates the revision before the one with the content `newer`.
-    pub(crate) fn new(revision: Revision, running: Running, cost: u64, newer: &Running) -> Self {
-        Self { revision, memory: running.bytes_beside(newer, KEPT_MEMORY_MAX), running, cost }
-    }
-
-    /// Returns whether its change is too large to stay in memory longer than necessary.
-    fn is_large(&self) -> bool {
-        self.memory > 64 << 10 || self.cost > 16 << 10
-    }
-}
+/// The bytes by which one byte of a change can let a tree grow.
+const MEMORY_PER_CHANGED_BYTE: u64 = 16;
 
 /// The replicated state.
 ///
@@ -262,13 +238,9 @@ pub(crate) struct State {
     pub(crate) outcomes: imbl::OrdMap<TxId, Revision>,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
     pub(crate) applied_requests: imbl::OrdSet<TxId>,
-    /// The earlier revisions, oldest first: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX`
-    /// bytes of changes and `KEPT_MEMORY_MAX` bytes of memory together.
-    pub(crate) kept: Window<PastRevision>,
-    /// The sum of the costs of `kept`.
-    pub(crate) kept_bytes: u64,
-    /// The sum of their memory.
-    pub(crate) kept_memory: usize,
+    pub(crate) kept: EarlierRevisions,
+    /// At least about the bytes of memory that running takes. Members need not agree on it.
+    pub(crate) memory_bound: usize,
     /// The newest `HISTORY_MAX` commits, oldest first.
     pub(crate) history: Window<Arc<Committed>>,
     /// The changes that clients gave a name.
@@ -387,9 +359,8 @@ impl State {
             confirmed: None,
             outcomes: imbl::OrdMap::new(),
             applied_requests: imbl::OrdSet::new(),
-            kept: Window::default(),
-            kept_bytes: 0,
-            kept_memory: 0,
+            kept: EarlierRevisions::default(),
+            memory_bound: 0,
             history: Window::default(),
             names: Names::default(),
             time: LogTime::default(),
@@ -442,53 +413,34 @@ impl State {
         if self.level >= HOLDERS { request.user.clone() } else { SmolStr::default() }
     }
 
-    /// Returns running at a revision, if this revision is kept.
+    /// Returns running at a revision, if this revision is in memory.
     pub(crate) fn running_at(&self, revision: Revision) -> Option<&Running> {
+        if revision == self.revision { Some(&self.running) } else { self.kept.in_memory(revision) }
+    }
+
+    /// Returns the way to running at a revision, if this revision is kept.
+    pub(crate) fn recall(&self, revision: Revision) -> Option<Recall> {
         if revision == self.revision {
-            return Some(&self.running);
+            return Some(Recall::of(self.running.clone()));
         }
-        let kept = self.kept.iter().rev().find(|kept| kept.revision <= revision)?;
-        (kept.revision == revision).then_some(&kept.running)
+        self.kept.recall(revision)
     }
 
     /// Makes `running` the next revision. `cost` is the number of bytes of the change. Returns the new
     /// revision, and the configuration before it.
     pub(crate) fn next_revision(&mut self, running: Running, cost: u64) -> (Revision, Running) {
         let before = std::mem::replace(&mut self.running, running);
-        let past = PastRevision::new(self.revision, before.clone(), cost, &self.running);
-        self.kept_memory += past.memory;
-        if past.is_large() {
-            self.kept.detach();
-        }
-        self.kept.push_back(past);
-        self.kept_bytes = self.kept_bytes.saturating_add(cost);
-        self.forget_revisions_beyond(KEPT_BYTES_MAX);
+        self.kept.push(self.revision, cost, before.clone(), &self.running);
+
+        let growth = usize::try_from(cost.saturating_mul(MEMORY_PER_CHANGED_BYTE));
+        self.memory_bound = self.memory_bound.saturating_add(growth.unwrap_or(usize::MAX));
         self.revision = Revision(self.revision.0.saturating_add(1));
         (self.revision, before)
     }
 
-    /// Forgets the oldest revisions until the others have at most this many bytes. `apply` does not
-    /// need earlier revisions. Only a leader uses them, to restore a revision and to rebase
-    /// candidates.
-    pub(crate) fn forget_revisions_beyond(&mut self, bytes: u64) {
-        while (self.kept.len() > HISTORY_MAX
-            || self.kept_bytes > bytes
-            || self.kept_memory > KEPT_MEMORY_MAX && self.kept.len() > 1)
-            && let Some(oldest) = self.kept.pop_front()
-        {
-            if oldest.is_large() {
-                self.kept.detach();
-            }
-            self.kept_memory -= oldest.memory;
-            self.kept_bytes = self.kept_bytes.saturating_sub(oldest.cost);
-        }
-    }
-
-    /// Replaces the earlier revisions.
-    pub(crate) fn set_kept(&mut self, kept: imbl::Vector<PastRevision>) {
-        self.kept_bytes = kept.iter().map(|kept| kept.cost).fold(0, u64::saturating_add);
-        self.kept_memory = kept.iter().map(|kept| kept.memory).sum();
-        self.kept = kept.into_iter().collect();
+    /// Returns the bytes of memory that running takes. This visits all of it.
+    pub(crate) fn measure_memory(&self) -> usize {
+        self.running.bytes_beside(&Running::default(), usize::MAX)
     }
 
     /// Returns whether the rules in `/nacm` apply.

@@ -277,10 +277,14 @@ impl MemoryAccount {
         if previous == received || previous.bytes.max(bytes) <= RECEIVED_FREE_BYTES {
             return;
         }
+        let is_short = !is_whole && bytes > previous.bytes && super::memory::is_short();
         let shortage = &self.reservation.0;
         let mut state = shortage.admission.lock();
         let now = clock::now();
         let mut next = state.memory.hold(now, shortage.id, received);
+        if is_short && next.is_none() {
+            next = state.memory.refuse(now, shortage.id);
+        }
         while let Some(Refuse { id, owner, bytes, is_first }) = next {
             if is_first {
                 tracing::warn!(

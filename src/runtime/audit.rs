@@ -8,9 +8,10 @@ use crate::management::alarms::NodeAlarm;
 use crate::management::alarms::syslog::syslog_failed;
 use crate::management::audit::AUDIT;
 use crate::management::view::Transport;
+use portable_atomic::AtomicU64;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, Mutex};
 
 /// Lines that standard error has not taken.

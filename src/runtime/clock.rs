@@ -12,6 +12,12 @@ pub(crate) fn now() -> Timestamp {
     Timestamp(seconds.saturating_mul(1000).saturating_add(nanoseconds / 1_000_000))
 }
 
+/// Waits until the clock reaches the next multiple of these milliseconds. So all periodic tasks
+/// share their wake-ups.
+pub(crate) async fn next_multiple(period_ms: u64) {
+    tokio::time::sleep(Duration::from_millis(period_ms - now().0 % period_ms)).await;
+}
+
 /// Returns a function that measures the time since this call.
 #[expect(clippy::disallowed_methods, reason = "only this file reads the clocks")]
 pub(crate) fn stopwatch() -> impl Fn() -> Duration {

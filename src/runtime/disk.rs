@@ -2,9 +2,12 @@
 
 pub(crate) mod backup;
 pub(crate) mod read_only;
+mod shelf;
 
 use crate::base::advice::shell_operand;
-use crate::runtime::pace;
+use crate::base::limits::KEPT_DISK_PART;
+use crate::base::shelf::Shelving;
+use crate::runtime::{memory, pace};
 use crate::storage::{Cipher, Disk, DiskError};
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};
 use std::collections::BTreeMap;
@@ -200,6 +203,12 @@ fn begin_writeback(file: &File, offset: u64, length: usize) {
 }
 
 impl Disk for RealDisk {
+    fn shelving(&self) -> Option<Arc<Shelving>> {
+        let bytes_max = self.total_bytes() / KEPT_DISK_PART;
+        let shelf = Box::new(shelf::FileShelf::new(self.directory.clone(), bytes_max));
+        Some(Arc::new(Shelving { shelf, memory_max: memory::shares().history(), bytes_max }))
+    }
+
     fn cipher(&self) -> &Cipher {
         &self.cipher
     }

@@ -12,15 +12,15 @@ use crate::base::limits::PUSH_QUEUE_MAX;
 use crate::base::time::Timestamp;
 use crate::management::metrics::Durations;
 use crate::management::view::View;
+use portable_atomic::{AtomicU64, Ordering};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 /// The time between two checks whether the agent hangs.
-const HANG_CHECK_PAUSE: Duration = Duration::from_secs(1);
+const HANG_CHECK_MS: u64 = 1_000;
 
 /// A request to the agent, with the sender for its answer.
 pub(crate) type AgentRequest = (SessionEvent, ReplySender);
@@ -146,6 +146,13 @@ impl AgentHandle {
         Arc::clone(&self.views.borrow())
     }
 
+    /// Waits until there is a view that this handle has not waited for yet.
+    pub(crate) async fn next_view(&mut self) {
+        if self.views.changed().await.is_err() {
+            std::future::pending().await
+        }
+    }
+
     /// Makes the agent publish a new view. If it is busy for longer, the last one must do.
     pub(crate) async fn renew_view(&self, within: Duration) {
         drop(timeout(within, self.ask(SessionEvent::Read { wait_ms: 0 })).await);
@@ -249,7 +256,7 @@ pub(crate) async fn report_hangs(agent: AgentHandle, mut shutdown: Shutdown) {
     loop {
         tokio::select! {
             () = shutdown.requested() => return,
-            () = tokio::time::sleep(HANG_CHECK_PAUSE) => {}
+            () = clock::next_multiple(HANG_CHECK_MS) => {}
         }
         let busy_ms = agent.busy_ms().unwrap_or_default();
         if busy_ms >= HANG_MS && !is_reported {

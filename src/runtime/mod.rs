@@ -1,6 +1,7 @@
 //! Clocks, random numbers, files, tasks, and the way to the thread of the agent.
 
 pub(crate) mod admission;
+pub(crate) mod allocator;
 pub(crate) mod audit;
 pub(crate) mod clock;
 pub(crate) mod connection;
@@ -9,10 +10,12 @@ pub(crate) mod disk;
 pub(crate) mod handle;
 pub(crate) mod host;
 pub(crate) mod login;
+pub(crate) mod memory;
 pub(crate) mod moving;
 pub(crate) mod operator_file;
 pub(crate) mod pace;
 pub(crate) mod plain_files;
+pub(crate) mod priority;
 pub(crate) mod random;
 pub(crate) mod rare_line;
 pub(crate) mod shutdown;

@@ -3,7 +3,7 @@
 
 use super::{ClientSession, SessionService};
 use crate::base::identity::Identity;
-use crate::base::limits::{DENIALS_LOGGED, READABLE_BYTES_MAX, SHORT_FILTER_STEPS};
+use crate::base::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::Timestamp;
 use crate::datastore::partial_locks::PartialStep;
@@ -25,6 +25,7 @@ use crate::nacm::write::WriteDenied;
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
 use crate::runtime::lock;
+use crate::runtime::memory;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::write::resources::for_writer;
@@ -41,11 +42,17 @@ use std::time::Duration;
 const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The data that all sessions share. The locks are held only for a moment.
-#[derive(Default)]
 pub(super) struct SharedAccess {
     classes: Mutex<UserClasses>,
     /// The users with a denial in the last minute.
     denials: Mutex<BTreeMap<SmolStr, RareLine>>,
+}
+
+impl Default for SharedAccess {
+    fn default() -> Self {
+        let classes = Mutex::new(UserClasses::new(memory::shares().readable()));
+        Self { classes, denials: Mutex::default() }
+    }
 }
 
 /// The proof that the user may use an operation. Only the checks in this file create it, and
@@ -122,6 +129,20 @@ impl ClientSession {
         } else {
             self.service.agent.view()
         };
+
+        // Running has a limit of its own, but the candidate can grow with each edit.
+        if matches!(
+            request,
+            Request::EditConfig { target: Datastore::Candidate, .. } | Request::EditData { .. }
+        ) && memory::is_short()
+        {
+            let error = RequestError::new(
+                ErrorType::Application,
+                ErrorTag::ResourceDenied,
+                memory::SHORTAGE,
+            );
+            return Err(error.tagged("quorate:memory-full"));
+        }
 
         let module = match request {
             Request::EditData { .. } => NMDA_MODULE,
@@ -382,7 +403,7 @@ fn too_large() -> RequestError {
     let message = format!(
         "the access rules hide parts of so many list entries that the data of this user would \
          need more than {} MiB of memory: an administrator must hide or permit whole lists",
-        READABLE_BYTES_MAX >> 20
+        memory::shares().readable() >> 20
     );
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
 }
@@ -418,7 +439,7 @@ impl SessionService {
     ) -> Result<Option<Tree>, Stopped> {
         let earlier = lock(&self.access.classes).readable(rights, datastore);
         let Some(readable) =
-            Readable::within(READABLE_BYTES_MAX, rights, source, earlier.as_ref(), steps)?
+            Readable::within(memory::shares().readable(), rights, source, earlier.as_ref(), steps)?
         else {
             return Ok(None);
         };

@@ -107,7 +107,7 @@ async fn tell_members(sessions: &SessionService) {
             last_report = Some(report);
         }
 
-        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        clock::next_multiple(pause_ms).await;
     }
 }
 
@@ -123,7 +123,7 @@ fn report_for_members(sessions: &SessionService) -> Option<Vec<ReportedAlarm>> {
 }
 
 async fn await_next_check(sessions: &SessionService) {
-    tokio::time::sleep(Duration::from_millis(ALARM_LOOK_MS)).await;
+    clock::next_multiple(ALARM_LOOK_MS).await;
 
     let agent = &sessions.agent;
     // A member becomes silent and a disk becomes full without any event, so the view must be

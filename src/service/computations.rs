@@ -16,6 +16,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
+use crate::runtime::priority;
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -24,9 +25,6 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
 
-/// The nice value of the threads. It gives them a lower priority than all other threads, including
-/// those that evaluate changes.
-const NICENESS: i32 = 10;
 /// Additional threads for short tasks, such as freeing the memory of large values.
 const SPARE_THREADS: usize = 4;
 /// Steps between two checks of the clock: some tenths of a millisecond.
@@ -35,7 +33,7 @@ const STEPS_PER_LOOK: u64 = 4 << 10;
 /// The threads and queues for long computations.
 #[derive(Clone)]
 pub(crate) struct Computations {
-    threads: Handle,
+    threads: ThreadHandles,
     messages: FairQueue,
     /// Rights and readable trees. Few threads build them, because each can take much memory.
     access: FairQueue,
@@ -90,22 +88,51 @@ pub(super) fn filter_failed(why: FilterError) -> RequestError {
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message).tagged(app_tag)
 }
 
-/// Returns the threads for computations. Each thread starts when it is needed.
-///
-/// # Errors
-/// If the system has no resources for them.
-pub(crate) fn threads() -> io::Result<Runtime> {
-    Builder::new_current_thread()
-        .thread_name("computation")
-        .max_blocking_threads(MESSAGES_PARSED_MAX + 3 * filter_threads() + SPARE_THREADS)
-        .on_thread_start(lower_priority)
-        .build()
+/// The threads for computations, at the usual priority and at the low one. Each thread starts when
+/// it is needed.
+pub(crate) struct ComputationThreads {
+    usual: Runtime,
+    low: Runtime,
 }
 
-/// Gives the calling thread the priority of a computation.
-pub(super) fn lower_priority() {
-    if let Err(error) = rustix::process::nice(NICENESS) {
-        tracing::debug!(%error, "could not lower the priority of a computation");
+/// The means to run tasks on these threads.
+#[derive(Clone)]
+pub(crate) struct ThreadHandles {
+    usual: Handle,
+    low: Handle,
+}
+
+impl ComputationThreads {
+    /// Creates the pools.
+    ///
+    /// # Errors
+    /// If the system has no resources for them.
+    pub(crate) fn new() -> io::Result<Self> {
+        let mut builder = Builder::new_current_thread();
+        builder.thread_name("computation");
+        builder.max_blocking_threads(MESSAGES_PARSED_MAX + 3 * filter_threads() + SPARE_THREADS);
+
+        let usual = builder.build()?;
+        let low = builder.on_thread_start(priority::lower).build()?;
+        Ok(Self { usual, low })
+    }
+
+    /// Returns the handles for `Computations`.
+    pub(crate) fn handles(&self) -> ThreadHandles {
+        ThreadHandles { usual: self.usual.handle().clone(), low: self.low.handle().clone() }
+    }
+
+    /// Ends the threads, without waiting for computations that nobody needs any more.
+    pub(crate) fn shutdown_background(self) {
+        self.usual.shutdown_background();
+        self.low.shutdown_background();
+    }
+}
+
+#[cfg(test)]
+impl From<Handle> for ThreadHandles {
+    fn from(handle: Handle) -> Self {
+        Self { usual: handle.clone(), low: handle }
     }
 }
 
@@ -116,7 +143,7 @@ fn filter_threads() -> usize {
 impl Computations {
     /// Creates the queues for computations on these threads. A filter may use `filter_budget` of
     /// processor time.
-    pub(crate) fn new(threads: Handle, filter_budget: Duration) -> Self {
+    pub(crate) fn new(threads: ThreadHandles, filter_budget: Duration) -> Self {
         // A session has one request at a time, so the limit of sessions also limits the waiting
         // requests.
         let unlimited = usize::MAX;
@@ -227,8 +254,10 @@ impl Computations {
     ) -> T {
         let awaited = Awaited(Arc::new(AtomicBool::new(true)));
         let is_awaited = Arc::clone(&awaited.0);
-        let computed = self.threads.spawn_blocking(move || {
-            let _until_done = permit;
+        let turn = priority::usual_turn();
+        let threads = if turn.is_some() { &self.threads.usual } else { &self.threads.low };
+        let computed = threads.spawn_blocking(move || {
+            let _until_done = (permit, turn);
             let began = clock::thread_cpu_time();
             let grant = || {
                 let is_over = clock::thread_cpu_time().saturating_sub(began) >= time;
@@ -249,7 +278,7 @@ impl Computations {
 
     /// Wraps a value that can be large, so that its memory is freed on another thread.
     pub(crate) fn with_deferred_drop<T: Send + 'static>(&self, large: T) -> DeferredDrop<T> {
-        DeferredDrop { value: Some(large), threads: self.threads.clone() }
+        DeferredDrop { value: Some(large), threads: self.threads.usual.clone() }
     }
 }
 

@@ -157,8 +157,7 @@ impl ClientSession {
         loop {
             // With fixed times, all sessions wake together, and a caller that begins again delays
             // no check.
-            let pause_ms = ACCESS_CHECK_MS - clock::now().0 % ACCESS_CHECK_MS;
-            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+            clock::next_multiple(ACCESS_CHECK_MS).await;
 
             // Until then, a new client learns the reason from the reply to its first request.
             doubtful_checks = if self.is_login_doubtful() { doubtful_checks + 1 } else { 0 };

@@ -24,6 +24,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+/// The id in the hello of a health check.
+const PROBE_ID: SessionId = SessionId(u32::MAX);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// The only way for a front end to read, write, call and subscribe. Each of these checks the access
 /// rules, and logs a denial.
 ///
@@ -40,6 +44,8 @@ pub(crate) struct ClientSession {
     pub(super) access_watch: Mutex<AccessWatch>,
     /// True if the client is connected to another member.
     pub(super) is_relayed: bool,
+    /// True if the agent never learns of the session. It can only read.
+    is_probe: bool,
     /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
     pub(super) ends_with_logout: AtomicBool,
     /// Counts the denials and other failures that have an audit line.
@@ -69,6 +75,7 @@ impl ClientSession {
             known_rights: Mutex::default(),
             id_elsewhere: None,
             is_relayed: false,
+            is_probe: false,
             ends_with_logout: AtomicBool::new(false),
             logged_failures: AtomicU32::new(0),
             stale_reads: AtomicU32::new(0),
@@ -76,6 +83,11 @@ impl ClientSession {
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::NotOpened),
         }
+    }
+
+    /// Creates a session for a health check. It has no events and no audit lines.
+    pub(crate) fn probe(service: &SessionService, client: AuthenticatedClient) -> Self {
+        Self { is_probe: true, ..Self::new(service, client) }
     }
 
     /// Returns the parts that all sessions share.
@@ -157,6 +169,12 @@ impl ClientSession {
         gone: impl Future<Output = ()>,
         conversation: impl FnOnce(SessionId) -> F,
     ) -> Result<EndCause, SessionRefusal> {
+        if self.is_probe {
+            let conversation =
+                timeout(PROBE_TIMEOUT, catch_panic(Box::pin(conversation(PROBE_ID))));
+            return Ok(conversation.await.ok().flatten().unwrap_or(EndCause::Failed));
+        }
+
         // Subscribe before the session is open, so that no event about it is missed.
         let mut ends = self.service.agent.ends();
         let id = self.open().await.map_err(|error| SessionRefusal(error.message))?.id;
@@ -195,6 +213,10 @@ impl ClientSession {
     /// # Errors
     /// The agent refuses the session for now.
     pub(crate) async fn open(&self) -> Result<SessionKey, RequestError> {
+        if self.is_probe {
+            return Err(RequestError::not_supported("a health check can only read"));
+        }
+
         let begins = self.stage.send_if_modified(|stage| {
             let begins = matches!(stage, Stage::NotOpened | Stage::Refused(_));
             if begins {
@@ -252,7 +274,9 @@ impl ClientSession {
             EndCause::Killed(by) => by,
             _ => None,
         };
-        self.service.events.tell(self.client.session(session.id).end(cause.reason(), killed_by));
+        self.service
+            .events
+            .tell_in_batch(self.client.session(session.id).end(cause.reason(), killed_by));
 
         let ended = self.service.agent.ask(SessionEvent::Ended(session));
         match timeout(Duration::from_secs(SESSION_END_TIMEOUT_S), ended).await {
@@ -282,7 +306,7 @@ async fn open_in_agent(
 
     match service.agent.ask(SessionEvent::Open(client)).await {
         Some(Answer::Opened(key)) => {
-            service.events.tell(peer.session(key.id).start());
+            service.events.tell_in_batch(peer.session(key.id).start());
             Stage::Open(key)
         }
         Some(Answer::Refused(reason)) => {

@@ -7,7 +7,7 @@ use crate::attend::fence::FenceOrder;
 use crate::base::host_keys::HostKeys;
 use crate::management::error::RequestError;
 use crate::management::metrics::{MetricKind, MetricsPage, add_state};
-use crate::management::view::ClusterView;
+use crate::management::view::{ClusterView, View};
 use crate::runtime::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,13 @@ impl SessionService {
     pub(crate) async fn try_read(&self) -> Result<Arc<ClusterView>, RequestError> {
         let view = self.newest(Some(self.limits.reads.consistency)).await?;
         Ok(Arc::clone(&view.cluster))
+    }
+
+    /// Waits until the leader or the state of the pair changes, but not for longer than `within`.
+    pub(crate) async fn change_of_roles(&self, within: Duration) {
+        let roles = |view: &View| (view.leader_term, view.cluster.pair.clone());
+        let before = roles(&self.agent.view());
+        self.agent.seen(within, |view| (roles(view) != before).then_some(())).await;
     }
 
     /// Returns whether this node has data that it may use.

@@ -10,10 +10,9 @@ use crate::replication::web_logins::WebLoginChange;
 use crate::runtime::{clock, lock, random};
 use crate::service::write::requests::first_error;
 use sha2::{Digest as _, Sha256};
-use std::time::Duration;
 
 /// The time between two checks for a withdrawn key.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+const RENEWAL_INTERVAL_MS: u64 = 1_000;
 
 impl SessionService {
     /// Returns the key that signs cookies, or `None` if no cookie may be trusted now.
@@ -74,7 +73,7 @@ impl SessionService {
         let renewals = async {
             loop {
                 self.renew_cookie_key().await;
-                tokio::time::sleep(RENEWAL_INTERVAL).await;
+                clock::next_multiple(RENEWAL_INTERVAL_MS).await;
             }
         };
 

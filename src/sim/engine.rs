@@ -7,6 +7,7 @@ use super::effects::Host;
 use super::node::{Boundary, Death, Life, Node, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::participants::Scripted;
+use super::upgrade::shelving_of;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::{Course, Lease};
 use crate::agent::input::AgentStart;
@@ -121,12 +122,14 @@ impl World {
             unconfirmed: None,
             decided_in: Term(0),
         });
-        for other in 0..self.nodes.len() {
-            if other != n {
-                self.connect_soon(n, other);
-            }
-        }
+        self.connect_to_all(n);
         self.carry_out(n)
+    }
+
+    fn connect_to_all(&mut self, n: usize) {
+        for other in (0..self.nodes.len()).filter(|other| *other != n) {
+            self.connect_soon(n, other);
+        }
     }
 
     fn agent(
@@ -200,7 +203,9 @@ impl World {
         base: LogIndex,
     ) -> Result<State, Violation> {
         if base == LogIndex(0) {
-            return Ok(self.oracle.history.initial().clone());
+            let mut state = self.oracle.history.initial().clone();
+            state.kept.set_shelving(shelving_of(n));
+            return Ok(state);
         }
         let bad = |what: String| Violation::new("S6", format!("snapshot {base}: {what}"));
         let mut reader =
@@ -238,6 +243,7 @@ impl World {
             seeds: self.seed_parameters(),
             models: self.model_parameters(n),
             datastores: datastores.expect("a valid configuration of the datastores"),
+            memory: Default::default(),
             shares_candidate: self.device.has_begun,
             host_keys: Arc::default(),
             preference: u8::from(self.device.preferred == Some(n)),

@@ -12,6 +12,7 @@ use crate::agent::replay::replay;
 use crate::agent::{KeptAcrossSwitch, ModelParameters};
 use crate::base::models::{DryRunResult, ModelOffer, OnLoss};
 use crate::base::rules::Rule;
+use crate::base::shelf::Shelving;
 use crate::management::request::ClusterRequest;
 use crate::raft::RecoveredLog;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
@@ -99,7 +100,7 @@ impl World {
 
     /// Decodes the state from a snapshot, as a node does.
     pub(super) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
-        let mut decoder = SnapshotDecoder::new(self.schema_of(n));
+        let mut decoder = SnapshotDecoder::new(self.schema_of(n)).with_shelving(shelving_of(n));
         decoder.push(bytes)?;
         decoder.finish()
     }
@@ -276,4 +277,9 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// Gives every other node no memory for earlier revisions, so that members differ in that.
+pub(super) fn shelving_of(n: usize) -> Option<Arc<Shelving>> {
+    (n % 2 == 1).then(|| Shelving::simulated(0))
 }

@@ -2,7 +2,9 @@
 
 use super::cipher::Cipher;
 use super::secret_files::{is_secret, stored_file};
+use crate::base::shelf::Shelving;
 use std::io;
+use std::sync::Arc;
 
 /// One directory of files. The real one is `runtime::disk::RealDisk`. Tests and the simulator use
 /// `SimulatedDisk`, which can lose everything that was not synced.
@@ -10,6 +12,11 @@ use std::io;
 /// File names contain no path. Until `sync`, written data may be lost or torn at any sector. Until
 /// `sync_directory`, the creation, renaming or removal of a file may be undone.
 pub(crate) trait Disk: Send + Sync {
+    /// Returns a place for earlier revisions that do not fit into memory, if this disk has one.
+    fn shelving(&self) -> Option<Arc<Shelving>> {
+        None
+    }
+
     /// Returns the names of all files, sorted.
     fn list(&self) -> Result<Vec<String>, DiskError>;
 

@@ -260,7 +260,15 @@ const WORD_EXCEPTIONS: &[(&str, &str, &str)] = &[(
 const OWNED_WORDS: &[(&str, &[&str])] = &[
     ("yang2", &["src/yang/libyang.rs", "src/yang/libyang/"]),
     ("libyang2_sys", &["src/yang/libyang.rs", "src/yang/libyang/"]),
-    ("unsafe", &["src/yang/libyang.rs", "src/yang/libyang/", "src/bin/quorate-pam/libpam.rs"]),
+    (
+        "unsafe",
+        &[
+            "src/yang/libyang.rs",
+            "src/yang/libyang/",
+            "src/bin/quorate-pam/libpam.rs",
+            "src/runtime/allocator.rs",
+        ],
+    ),
     ("::raft", &["src/raft/"]),
     ("quick_xml", &["src/xml/"]),
     // The configuration checks the keys of users when it is read.

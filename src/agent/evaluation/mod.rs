@@ -29,6 +29,7 @@ use crate::nacm::configuration::{changed_rules, has_rules, with_rules_of};
 use crate::nacm::rights::Rights;
 use crate::raft::EntryPayload;
 use crate::replication::message::RequestBody;
+use crate::replication::revisions::Recall;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{DiffBase, KeyPath, Tree, encode_diff_within};
 use crate::yang::validate::{
@@ -68,8 +69,8 @@ pub(crate) struct Evaluation {
 pub(super) enum Subject {
     Change {
         change: Arc<RequestedChange>,
-        /// The earlier revision to restore, for `RequestedChange::Restore`.
-        restored: Option<Tree>,
+        /// For `RequestedChange::Restore`: the earlier revision, and the member whose view counts.
+        restored: Option<(Recall, String)>,
         /// The result of an evaluation on an earlier revision.
         earlier: Option<Arc<Evaluated>>,
     },
@@ -393,16 +394,20 @@ impl Evaluation {
                 }
             }
             RequestedChange::Restore(_) => {
-                let restored = if let Subject::Change { restored: Some(tree), .. } = &self.subject {
-                    tree
-                } else {
-                    before
+                let restored = match &self.subject {
+                    Subject::Change { restored: Some((recall, member)), .. } => {
+                        match recall.compute(schema, steps)? {
+                            Ok(running) => running.view(member),
+                            Err(why) => return Ok(Err(vec![fault::operation_failed(why)])),
+                        }
+                    }
+                    _ => before.clone(),
                 };
                 // The models may have changed since then.
                 if let Err(error) = check_values(schema, &restored.root, steps)? {
                     return Ok(Err(fault::of_data(vec![error])));
                 }
-                (restored.clone(), Some(Footprint::whole()))
+                (restored, Some(Footprint::whole()))
             }
             // These changes are not evaluated.
             RequestedChange::Cancel { .. } | RequestedChange::Rollback(_) => (before.clone(), None),

@@ -66,9 +66,8 @@ impl Evaluations {
 
     fn begin(&mut self, effects: &mut Effects, waiting: WaitingEvaluation) {
         let WaitingEvaluation { id, purpose, evaluation } = waiting;
-        let is_awaited = purpose.is_awaited();
         self.running.insert(id, Some(purpose));
-        effects.evaluations.push(StartedEvaluation { id, evaluation, is_awaited });
+        effects.evaluations.push(StartedEvaluation { id, evaluation });
     }
 
     /// Gives the thread of an evaluation that has ended to the next one. Returns the purpose of the

@@ -173,7 +173,11 @@ impl LeaderRole {
                 return self.unchanged(around, asked.txid());
             }
             (Outcome::Candidate(candidate, rights), _) => {
-                around.rights.keep(&asked.identity, rights.as_ref());
+                around.rights.keep(
+                    &asked.identity,
+                    rights.as_ref(),
+                    around.parameters.memory.rights(),
+                );
                 *candidate
             }
             (

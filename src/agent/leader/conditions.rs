@@ -10,6 +10,7 @@ use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{LogIndex, SessionKey};
 use crate::base::policy::Policy;
 use crate::base::rules::{Rule, Rules};
+use crate::base::steps::Steps;
 use crate::management::error::RequestError;
 use crate::management::etags::{check_contents, check_etags};
 use crate::management::member_changes::check_idle_rollback;
@@ -81,10 +82,13 @@ pub(super) fn check_unchanged(
     asked: &LeaderRequest,
 ) -> Result<(), RequestError> {
     if let Some(RequestedChange::Restore(revision)) = asked.content.change()
-        && let Some(earlier) = head.running_at(*revision)
+        // Without node-local data, the view is the whole revision.
+        && head.running.layout().is_some()
+        && let Some(recall) = head.recall(*revision)
+        && let Ok(Ok(earlier)) = recall.compute(&around.schema, &Steps::only(u64::MAX))
     {
         let member = asked.member(head);
-        return check_idle_rollback(&around.schema, revision.0, earlier, &head.running, member);
+        return check_idle_rollback(&around.schema, revision.0, &earlier, &head.running, member);
     }
     Ok(())
 }

@@ -122,7 +122,11 @@ impl LeaderRole {
         match outcome {
             Outcome::Errors(errors) => self.abort(around, attempt.asked.txid(), errors),
             Outcome::Change(evaluated) => {
-                around.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
+                around.rights.keep(
+                    &attempt.asked.identity,
+                    evaluated.rights.as_ref(),
+                    around.parameters.memory.rights(),
+                );
                 let times = attempt.times.saturating_add(1);
                 let earlier = Some(evaluated);
                 self.evaluate(around, Attempt { times, earlier, ..attempt });

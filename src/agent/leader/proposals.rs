@@ -78,11 +78,15 @@ fn propose_with(
     let expected = Position { index: next, term };
     let knowledge =
         Knowledge { schema: &around.schema, result, settled: None, rules: around.rules };
-    let (after, applied) = apply(state, expected, &entry, knowledge);
+    let (mut after, applied) = apply(state, expected, &entry, knowledge);
     let takes_effect = matches!(applied, Applied::Done(_));
     let decides = matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
     if !takes_effect && (!decides || around.rules.hold(Rule::DecidesOnHead)) {
         return Err(NotProposed::Void);
+    }
+
+    if matches!(&entry.body, Body::Decision(decision) if !decision.diff.is_empty()) {
+        check_memory(around, state, &mut after)?;
     }
 
     let bytes = entry.take_encoded().map_err(|error| NotProposed::Refused(error.to_string()))?;
@@ -98,6 +102,29 @@ fn propose_with(
 
     around.head.push(InFlight { position: expected, entry, state: after, applied });
     Ok(index)
+}
+
+/// Refuses a change that lets running outgrow the memory of a member (PROTOCOL M10).
+fn check_memory(
+    around: &Surroundings,
+    before: &State,
+    after: &mut State,
+) -> Result<(), NotProposed> {
+    let own = (around.parameters.memory.configuration(), around.parameters.incarnation);
+    let others = before.members.iter().filter_map(|member| {
+        Some((around.peers.settings.capacity_of(member.incarnation)?, member.incarnation))
+    });
+    let (bytes_max, member) = others.fold(own, Ord::min);
+    if after.memory_bound <= bytes_max {
+        return Ok(());
+    }
+
+    // A configuration that is too large already must stay editable, so that it can shrink.
+    after.memory_bound = after.measure_memory();
+    if after.memory_bound <= bytes_max || after.memory_bound <= before.measure_memory() {
+        return Ok(());
+    }
+    Err(NotProposed::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
 }
 
 /// Proposes an entry without which this node cannot start.

@@ -43,13 +43,14 @@ pub(super) fn subject(
 ) -> Result<Subject, RequestError> {
     let mut restored = None;
     if let RequestedChange::Restore(revision) = &**change {
-        let newest = around.head.state().unwrap_or(&around.state).revision;
+        let head = around.head.state().unwrap_or(&around.state);
+        let newest = head.revision;
         let message = || match *revision > newest {
             true => format!("there is no revision {revision}: the newest one is {newest}"),
             false => format!("revision {revision} is not kept any more"),
         };
-        let kept = view_at(around, *revision, asked, Rule::RollbackOfOwn);
-        restored = Some(kept.ok_or_else(|| fault::invalid_value(message()))?);
+        let kept = head.recall(*revision).ok_or_else(|| fault::invalid_value(message()))?;
+        restored = Some((kept, member_for(around, head, asked, Rule::RollbackOfOwn).to_owned()));
     }
     Ok(Subject::Change { change: Arc::clone(change), restored, earlier })
 }
@@ -99,7 +100,7 @@ fn member_for<'a>(
     if around.rules.hold(rule) { asked.member(head) } else { &around.parameters.name }
 }
 
-/// Returns the view that a request is for as it was at a revision, if that revision is kept.
+/// Returns the view that a request is for as it was at a revision, if that revision is in memory.
 pub(super) fn view_at(
     around: &Surroundings,
     revision: Revision,

@@ -75,7 +75,11 @@ impl LeaderRole {
             return self.place_change(around, attempt, earlier, step);
         }
         if let Some((stacked, below)) = self.votes.evaluate_on_newest_stack(around, &attempt) {
-            around.rights.keep(&attempt.asked.identity, stacked.rights.as_ref());
+            around.rights.keep(
+                &attempt.asked.identity,
+                stacked.rights.as_ref(),
+                around.parameters.memory.rights(),
+            );
             return self.votes.stack(around, attempt, stacked, below);
         }
         let subject = match subject(around, &attempt.asked, &change, attempt.earlier.clone()) {
@@ -87,7 +91,11 @@ impl LeaderRole {
         };
         match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
             Ok(Outcome::Change(evaluated)) => {
-                around.rights.keep(&attempt.asked.identity, evaluated.rights.as_ref());
+                around.rights.keep(
+                    &attempt.asked.identity,
+                    evaluated.rights.as_ref(),
+                    around.parameters.memory.rights(),
+                );
                 self.place_change(around, attempt, evaluated, step);
             }
             Ok(Outcome::Errors(errors)) => self.abort(around, txid, errors),

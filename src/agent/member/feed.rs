@@ -26,7 +26,7 @@ pub(in crate::agent) fn feed(
     }
     let entry = cause.map(|(before, body, bytes)| FeedEntry {
         previous,
-        bytes,
+        bytes: bytes.max(memory_of_change(before, &around.state)),
         data: data_change(around, before, body),
         confirmed: confirm_event(before, &around.state, body),
         changes_cluster: !matches!(
@@ -37,6 +37,12 @@ pub(in crate::agent) fn feed(
     let item = FeedItem { line: Arc::clone(line), index, time: around.state.event_time, entry };
     around.effects.feed.truncate(EVENT_QUEUE_MAX - 1);
     around.effects.feed.push(item);
+}
+
+/// Returns the bytes that an item keeps in memory, because it holds the revision before.
+fn memory_of_change(before: &State, after: &State) -> usize {
+    let replaced = after.kept.newest().filter(|kept| kept.revision == before.revision);
+    replaced.map_or(0, |kept| kept.memory)
 }
 
 fn data_change(around: &Surroundings, before: &State, body: &Body) -> DataChange {

@@ -206,6 +206,7 @@ impl MemberRole {
         MemberCondition {
             writes_long: self.writes_long(),
             is_overloaded: self.is_overloaded(around),
+            is_slow: self.overload.disk.is_over || self.overload.thread.is_over,
             may_answer_reads: self.may_answer_reads(),
             lacks_application: self.lacks_application(),
         }

@@ -205,13 +205,15 @@ impl MemberRole {
         if around.state.former.is_some() || around.is_diverged {
             return Err(fault::not_ready());
         }
-        let kept = around.state.running_at(revision).ok_or_else(|| {
+        let kept = around.state.recall(revision).ok_or_else(|| {
             fault::invalid_value(format!(
                 "this member does not have revision {revision}: see `quorate cluster history`"
             ))
         })?;
-        let (change, restored) =
-            (Arc::new(RequestedChange::Restore(revision)), Some(kept.view(around.own_name())));
+        let (change, restored) = (
+            Arc::new(RequestedChange::Restore(revision)),
+            Some((kept, around.own_name().to_owned())),
+        );
         self.change_provisionally(
             around,
             from,

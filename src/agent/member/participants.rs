@@ -453,7 +453,7 @@ impl MemberRole {
             return;
         }
         let revision: Revision = around.state.revision;
-        let bytes = around.state.kept.back().map_or(0, |kept| kept.cost);
+        let bytes = around.state.kept.newest().map_or(0, |kept| kept.weight());
         for linked in concerned.into_iter().filter_map(|number| participants.linked(number)) {
             let call = Hook::Commit { revision, change: change.clone(), bytes };
             around.effects.hooks.push(HookCall { participant: linked.id, call });

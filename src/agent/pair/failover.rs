@@ -3,7 +3,9 @@
 use crate::agent::peers::MemberCondition;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, LogIndex, Term};
-use crate::base::limits::{FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, TICK_MS};
+use crate::base::limits::{
+    FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, TICK_MS, TICKS_AT_ONCE,
+};
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::raft::{MembershipChange, RoleChange};
@@ -12,7 +14,7 @@ use crate::replication::pair::FenceHealth;
 use smol_str::SmolStr;
 
 /// The most silence that one look counts. After a pause, a card must first read what has arrived.
-const SILENCE_AT_ONCE_MS: u64 = 5 * TICK_MS;
+const SILENCE_AT_ONCE_MS: u64 = TICKS_AT_ONCE * TICK_MS;
 
 /// The way of this card from the last message of its partner to the only vote.
 #[derive(Debug, Default)]
@@ -41,7 +43,8 @@ enum FailoverStage {
 
 impl Failover {
     /// Records a sign that the partner takes part.
-    pub(super) fn heard_partner(&mut self) {
+    pub(super) fn heard_partner(&mut self, now: Timestamp) {
+        self.looked_at = now;
         self.silent_ms = 0;
         self.failures = 0;
         self.end_pause();
@@ -80,6 +83,14 @@ impl Surroundings {
         let has_fence =
             matches!(self.pair.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
         self.may_go_alone() && self.is_sound() && has_fence && failover.failures == 0
+    }
+
+    /// Returns whether no fence is near.
+    pub(in crate::agent) fn is_pair_calm(&self) -> bool {
+        let failover = &self.pair.failover;
+        let is_silent = failover.silent_ms > PAIR_REPORT_MS && !self.node.is_only_voter();
+        let is_busy = is_silent || failover.is_under_way() || self.pair.test.is_some();
+        self.partner_in_pair().is_none() || !is_busy && !self.pair.stops
     }
 
     /// Returns the boot of the partner that was fenced or has stopped, once.

@@ -91,7 +91,7 @@ impl Surroundings {
 
         // A quarantined partner runs, but never acknowledges an entry again.
         if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
-            self.pair.failover.heard_partner();
+            self.pair.failover.heard_partner(self.now.monotonic);
         }
 
         match message {

@@ -14,6 +14,12 @@ use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
 use crate::replication::message::{Keepalive, KeepaliveOk, PeerMessage, Room};
 
+/// The least time between two keepalives that messages of the leader cause.
+const BEAT_MIN_MS: u64 = KEEPALIVE_MS * 7 / 10;
+
+/// A lease with this many milliseconds left can wait for the next beat.
+const LEASE_BEYOND_BEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
+
 impl Surroundings {
     /// Asks the leader for a read lease, and reports the state of this member to it.
     pub(super) fn keep_alive(&mut self, own: MemberCondition) {
@@ -26,7 +32,10 @@ impl Surroundings {
             return;
         }
 
-        self.peers.keepalive_at = self.now.monotonic.plus_ms(KEEPALIVE_MS);
+        // An idle member waits a little longer, so that the beat of the leader wakes it first.
+        let pause_ms = if self.peers.is_calm { KEEPALIVE_MS + TICK_MS } else { KEEPALIVE_MS };
+        self.peers.keepalive_at = self.now.monotonic.plus_ms(pause_ms);
+        self.peers.keepalive_sent = self.now.monotonic;
         if self.node.is_leader() {
             return;
         }
@@ -46,6 +55,13 @@ impl Surroundings {
             heard: self.peers.heard.filter(|(of, _)| *of == term),
         };
         self.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
+    }
+
+    /// Sends the keepalive of an idle member now, because a message of its leader has woken it.
+    pub(super) fn join_beat(&mut self) {
+        if self.now.monotonic.ms_since(self.peers.keepalive_sent) >= BEAT_MIN_MS {
+            self.peers.keepalive_at = self.now.monotonic;
+        }
     }
 
     /// Records the state that a member reports. Returns whether this node may give it a lease.
@@ -93,21 +109,50 @@ impl Surroundings {
         keepalive: &Keepalive,
         is_behind: bool,
     ) {
-        let proven = self.proven().filter(|_| !keepalive.room.is_short && !is_behind);
+        let now = self.now.monotonic;
+        let gets_lease = !keepalive.room.is_short && !is_behind;
+        let Some(contact) = self.peers.contacts.get_mut(&from) else { return };
+
+        // Even after an immediate answer, the next beat has one: its time proves the next lease.
+        let joins_beat = self.peers.is_calm && gets_lease && keepalive.applied >= self.applied;
+        contact.waiting = joins_beat.then_some((keepalive.sent, now));
+        if !joins_beat || contact.lease_end.ms_since(now) < LEASE_BEYOND_BEAT_MS {
+            self.send_lease(from, (keepalive.sent, now), gets_lease);
+        }
+    }
+
+    /// Answers the keepalives that have waited for this beat.
+    pub(super) fn answer_waiting_keepalives(&mut self) {
+        let contacts = self.peers.contacts.iter_mut();
+        let waiting = contacts.filter_map(|(member, one)| Some((*member, one.waiting.take()?)));
+        for (member, times) in Vec::from_iter(waiting) {
+            if self.leading_term().is_some() && self.state.member(member).is_some() {
+                self.send_lease(member, times, true);
+            }
+        }
+    }
+
+    /// The member counts the lease from `sent`, which was before the keepalive has arrived.
+    fn send_lease(
+        &mut self,
+        from: Incarnation,
+        (sent, arrived): (Timestamp, Timestamp),
+        gets_lease: bool,
+    ) {
+        let proven = self.proven().filter(|_| gets_lease);
         let until = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
-        let valid_for_ms = if self.rules.hold(Rule::LeaseIsProven) {
-            until.ms_since(self.now.monotonic)
-        } else {
-            LEASE_MS
-        };
+        let valid_for_ms =
+            if self.rules.hold(Rule::LeaseIsProven) { until.ms_since(arrived) } else { LEASE_MS };
         if valid_for_ms > 0
             && let Some(contact) = self.peers.contacts.get_mut(&from)
         {
-            contact.leased = self.now.monotonic;
+            // The member never counts more than `LEASE_MS` from `sent`.
+            contact.leased = contact.leased.max(arrived);
+            contact.lease_end = until;
         }
 
         let answer = KeepaliveOk {
-            sent: keepalive.sent,
+            sent,
             term: self.node.term(),
             commit: self.node.committed(),
             valid_for_ms,

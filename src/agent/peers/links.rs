@@ -4,11 +4,13 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::MemberCondition;
+use crate::agent::peers::settings::CAPACITY;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::level;
 use crate::base::limits::{
-    BROKEN_LINK_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS, LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
+    BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
+    LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
 };
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
@@ -21,6 +23,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(in crate::agent) struct KnownLinks {
     /// The time at which this node sends its next report.
     report_at: Timestamp,
+    /// The number of connections at the last report.
+    connections: usize,
+    /// Whether another member has reported a change since then.
+    has_news: bool,
+    settings_repeated_at: Timestamp,
     /// The recent reports, including that of this node.
     reports: BTreeMap<Incarnation, LinksReport>,
     /// Pairs of running members without a connection, and since when this is known.
@@ -62,7 +69,17 @@ impl KnownLinks {
         from: Incarnation,
         reached: BTreeSet<Incarnation>,
     ) {
+        self.has_news |= self.reports.get(&from).is_none_or(|last| last.reached != reached);
         self.reports.insert(from, LinksReport { at: now.monotonic, reached });
+    }
+
+    /// Returns whether the next report is due.
+    fn is_due(&self, now: Timestamp, is_calm: bool, connections: usize) -> bool {
+        let is_unchanged = !self.has_news && connections == self.connections;
+        let may_wait = is_calm && is_unchanged && self.missing.is_empty();
+        let delay_ms = if may_wait { IDLE_LINKS_DELAY_MS } else { 0 };
+
+        now >= self.report_at.plus_ms(delay_ms)
     }
 
     /// Returns a member that has lately reported a connection to `member`.
@@ -134,10 +151,16 @@ impl Surroundings {
         &mut self,
         condition: MemberCondition,
     ) -> Option<Vec<Incarnation>> {
-        if self.state.level < level::LINKS || self.now.monotonic < self.peers.links.report_at {
+        let connections = self.peers.connected.len();
+        let is_due = self.peers.links.is_due(self.now.monotonic, self.peers.is_calm, connections);
+        if self.state.level < level::LINKS || !is_due {
             return None;
         }
+
         self.peers.links.report_at = self.now.monotonic.plus_ms(LINKS_REPORT_MS);
+        self.peers.links.connections = connections;
+        self.peers.links.has_news = false;
+
         let own = self.parameters.incarnation;
         let members: BTreeSet<_> = self.state.members.iter().map(|it| it.incarnation).collect();
         let reached: BTreeSet<_> = members.iter().copied().filter(|it| self.reaches(*it)).collect();
@@ -163,7 +186,9 @@ impl Surroundings {
             .filter(|it| self.peers.links.reacher_of(*it).is_none())
             .collect();
         if self.state.level >= level::SEEDS && !self.parameters.common.is_empty() {
-            if self.rules.hold(Rule::SettingsAgain) {
+            let repeats = self.may_repeat(self.peers.links.settings_repeated_at);
+            if repeats && self.rules.hold(Rule::SettingsAgain) {
+                self.peers.links.settings_repeated_at = self.now.monotonic;
                 self.peers.settings.repeat();
             }
             let mut common = self.parameters.common.clone();
@@ -171,6 +196,7 @@ impl Surroundings {
             let addresses =
                 self.peers.address.configured(self.parameters.is_attended).filter(|_| may_lead);
             common.extend(addresses.map(|it| ("virtual addresses".to_owned(), it)));
+            common.insert(CAPACITY.to_owned(), self.parameters.memory.configuration().to_string());
             self.view_is_stale |=
                 self.peers.settings.update(common, &self.peers.connected, &mut self.effects.sends);
         }

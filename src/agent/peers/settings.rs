@@ -6,6 +6,9 @@ use crate::replication::message::{CommonSettings, PeerMessage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The name under which a member states the bytes that it has for running. They may differ.
+pub(super) const CAPACITY: &str = "memory for running";
+
 /// The settings of the connected members, and who knows those of this one.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct SettingsExchange {
@@ -15,11 +18,22 @@ pub(in crate::agent) struct SettingsExchange {
     repeated: Option<Incarnation>,
     others: BTreeMap<Incarnation, CommonSettings>,
     differences: Arc<BTreeMap<Incarnation, String>>,
+    /// They are kept while a member is away, because it must hold running when it returns.
+    capacities: BTreeMap<Incarnation, usize>,
 }
 
 impl SettingsExchange {
-    pub(in crate::agent) fn heard(&mut self, from: Incarnation, settings: CommonSettings) {
+    pub(in crate::agent) fn heard(&mut self, from: Incarnation, mut settings: CommonSettings) {
+        match settings.remove(CAPACITY).and_then(|text| text.parse().ok()) {
+            Some(bytes) => self.capacities.insert(from, bytes),
+            None => self.capacities.remove(&from),
+        };
         self.others.insert(from, settings);
+    }
+
+    /// Returns the bytes that a member has for running, if it has stated them.
+    pub(in crate::agent) fn capacity_of(&self, member: Incarnation) -> Option<usize> {
+        self.capacities.get(&member).copied()
     }
 
     pub(super) fn tell_again(&mut self, member: Incarnation) {

@@ -157,7 +157,11 @@ impl SessionRole {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Candidate(edited, rights) => {
                 if let Some(open) = self.open.get(&session.id) {
-                    around.rights.keep(&open.client.identity, rights.as_ref());
+                    around.rights.keep(
+                        &open.client.identity,
+                        rights.as_ref(),
+                        around.parameters.memory.rights(),
+                    );
                 }
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {
                     own.candidate = *edited;

@@ -116,14 +116,16 @@ impl SessionRole {
         let revision = match name {
             RevisionName::Number(number) => Some(Revision(number)),
             RevisionName::Undoing(number) => self.undone.undoing(number),
-            RevisionName::Back(commits) => {
-                kept.len().checked_sub(commits).and_then(|at| kept.get(at)).map(|it| it.revision)
-            }
+            RevisionName::Back(commits) => commits
+                .checked_sub(1)
+                .and_then(|at| kept.facts().nth_back(at))
+                .map(|it| it.revision),
         };
-        let found =
-            revision.and_then(|it| Some(Answer::Earlier(it, around.state.running_at(it)?.clone())));
-        let (oldest, newest) =
-            (kept.front().map_or(around.state.revision, |it| it.revision), around.state.revision);
+        let found = revision.and_then(|it| Some(Answer::Earlier(it, around.state.recall(it)?)));
+        let (oldest, newest) = (
+            kept.facts().next().map_or(around.state.revision, |it| it.revision),
+            around.state.revision,
+        );
         let error = fault::invalid_value(format!(
             "this node keeps only the revisions from {oldest} to {newest}"
         ));

@@ -242,7 +242,9 @@ impl CopyStore {
             Arc::make_mut(&mut self.shown).retain(|name, _| self.serials.contains_key(name));
             *around.view_is_stale = true;
         }
-        self.audience.repeat();
+        if around.repeats {
+            self.audience.repeat();
+        }
         self.tell(around);
     }
 

@@ -45,6 +45,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(in crate::agent) struct Sharing {
     look_at: Timestamp,
+    repeated_at: Timestamp,
     waits: WaitWatch,
     reports: ReportExchange,
     relay: Relay,
@@ -101,6 +102,8 @@ struct ShareContext<'a> {
     own: Incarnation,
     boot: u64,
     is_alone: bool,
+    /// True if it is time to repeat what a member may have missed.
+    repeats: bool,
     conf: &'a ConfState,
     state: &'a State,
     connected: &'a BTreeSet<Incarnation>,
@@ -227,6 +230,10 @@ impl Sharing {
     /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
     fn look(&mut self, around: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
         self.look_at = around.now.plus_ms(SHARING_LOOK_MS);
+        if around.repeats {
+            self.repeated_at = around.now;
+        }
+
         self.reports.look(around, self.waits.lasting(waits));
         self.relay.look(around);
         self.copies.look(around);
@@ -246,6 +253,7 @@ impl Agent {
             own: self.around.parameters.incarnation,
             boot: self.around.parameters.boot.counter,
             is_alone: self.around.peers.alone,
+            repeats: self.around.may_repeat(self.sharing.repeated_at),
             conf: &self.around.node.conf_state(),
             state: &self.around.state,
             connected: self.around.peers.connected(),

@@ -66,7 +66,7 @@ impl ReportExchange {
             self.audience.forget_all();
             *around.view_is_stale = true;
         }
-        if around.rules.hold(Rule::ReportsAgain) {
+        if around.repeats && around.rules.hold(Rule::ReportsAgain) {
             self.audience.repeat();
         }
         self.forget_absent(around);

@@ -45,6 +45,7 @@ impl Bench {
             now: self.now,
             own: Incarnation(1),
             boot: 1,
+            repeats: true,
             is_alone: false,
             conf: &self.conf,
             state: &self.state,

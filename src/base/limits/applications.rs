@@ -53,11 +53,9 @@ pub(crate) const REQUIRED_SEARCH_STEPS_MAX: u64 = 64 << 10;
 pub(crate) const PROVIDER_DEADLINE_MS: u64 = 5000;
 /// Open reads that a provider can ask for.
 pub(crate) const PROVIDER_PARALLEL_MAX: u64 = 1024;
-/// Bytes of all parts of the answer of a provider. With more, the provider has failed.
-pub(crate) const PROVIDER_ANSWER_BYTES_MAX: usize = 64 << 20;
 /// Failures of one provider that are logged in a minute.
 pub(crate) const PROVIDER_FAILURES_LOGGED: u32 = 3;
-/// Bytes of memory for the pushed state of all applications, roughly.
+/// Bytes of memory for the pushed state of all applications, roughly, and for one answer of a provider.
 pub(crate) const PUSHED_STATE_BYTES_MAX: usize = 64 << 20;
 /// Milliseconds that an application can ask for as `cache-ms` and `linger-ms`.
 pub(crate) const STATE_AGE_MS_MAX: u64 = 86_400_000;

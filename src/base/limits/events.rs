@@ -10,14 +10,14 @@ pub(crate) const EVENT_SEGMENTS: u64 = 16;
 pub(crate) const EVENT_SEGMENT_BYTES_MIN: u64 = 32 << 10;
 /// Milliseconds after which a stored event is durable.
 pub(crate) const EVENT_SYNC_MS: u64 = 1_000;
+/// The further milliseconds for the events of sessions and commits.
+pub(crate) const EVENT_BATCH_MS: u64 = 59_000;
 /// Bytes of the path and the content of an event, as JSON.
 pub(crate) const EVENT_BYTES_MAX: usize = 256 << 10;
 /// Entries of the list `edit` in a `netconf-config-change`. A longer list is left out.
 pub(crate) const EVENT_EDITS_MAX: usize = 100;
 /// Events that wait to be stored.
 pub(crate) const EVENT_QUEUE_MAX: usize = 32_768;
-/// Bytes of these events. For a commit, the size of its change counts.
-pub(crate) const EVENT_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Milliseconds for which a request or a snapshot waits until earlier events are stored.
 pub(crate) const EVENT_WAIT_MS: u64 = 10_000;
 /// Milliseconds for which the events of commits collect while there is no subscriber.

@@ -3,7 +3,7 @@
 /// Milliseconds between two looks at the waits of commits, and between two repetitions of a report.
 pub(crate) const SHARING_LOOK_MS: u64 = 250;
 /// Milliseconds between two looks of a member for changes of the alarms that it reports.
-pub(crate) const REPORT_LOOK_MS: u64 = 100;
+pub(crate) const REPORT_LOOK_MS: u64 = 500;
 /// Alarms that a member reports to the others.
 pub(crate) const REPORTED_ALARMS_MAX: usize = 64;
 /// Open requests that a member has relayed to others, and those that it carries out for others.
@@ -30,3 +30,5 @@ pub(crate) const COPY_WANTED_MS: u64 = 10_000;
 pub(crate) const COPY_ORPHAN_MS: u64 = 10_000;
 /// Milliseconds for which a contact with a member of another cluster is an alarm.
 pub(crate) const FOREIGN_MEMBER_MS: u64 = 10_000;
+/// Milliseconds between two repetitions of a report or of the settings while a member is idle.
+pub(crate) const IDLE_REPEAT_MS: u64 = 2_000;

@@ -15,7 +15,9 @@ use crate::attend::holder::{AddressHolder, AddressStep};
 use crate::attend::hooks::HookQueue;
 use crate::attend::packets::VirtualAddress;
 use crate::attend::probation::Probation;
-use crate::base::limits::{ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS};
+use crate::base::limits::{
+    ATTEND_FOLLOWER_REST_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS,
+};
 use crate::base::time::Timestamp;
 use crate::runtime::clock;
 use std::cell::{Cell, RefCell};
@@ -28,6 +30,7 @@ use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
 const REPORT_PAUSE: Duration = Duration::from_millis(ATTEND_REPORT_MS);
+const IDLE_PAUSE: Duration = Duration::from_millis(2 * ATTEND_FOLLOWER_REST_MS);
 
 /// The settings of `quorate attend`.
 #[derive(Debug)]
@@ -132,7 +135,10 @@ impl AgentLink<'_> {
             let (report, sent) = (self.report(), clock::now());
             writer.write_all((serde_json::to_string(&report)? + "\n").as_bytes()).await?;
             let line = loop {
-                if let Ok(line) = timeout(REPORT_PAUSE, answers.next_line()).await {
+                // Only addresses and a fence need attention while the agent is silent.
+                let is_busy = self.holder.holds() || self.fence.is_running();
+                let pause = if is_busy { REPORT_PAUSE } else { IDLE_PAUSE };
+                if let Ok(line) = timeout(pause, answers.next_line()).await {
                     break line?.ok_or(io::ErrorKind::UnexpectedEof)?;
                 }
                 let is_silent = clock::now().ms_since(sent) >= ATTEND_SILENCE_MS;

@@ -4,6 +4,7 @@ use super::value::{
     Bounded, FeatureChoice, HashValue, HostPort, KeyValue, ListenChoice, ListenList, LogFormat,
     LogLevel, Mode, ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
+use crate::base::limits::MEMORY_MIB_MIN;
 use crate::base::limits::ROUND_TRIP_MS;
 use crate::management::read::Consistency;
 use crate::runtime::storage_keys::StorageKeys;
@@ -33,6 +34,7 @@ pub(super) struct ConfigurationFile {
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
     pub(super) model_switch: Option<super::served::ModelSwitch>,
+    pub(super) memory_mib: Option<Bounded<MEMORY_MIB_MIN, 16_777_216>>,
     #[serde(default)]
     pub(super) netconf_server: bool,
     #[serde(default)]

@@ -73,6 +73,8 @@ pub(crate) struct Settings {
     pub(crate) data_converter: Option<PathBuf>,
     pub(crate) data_converter_timeout_s: u64,
     pub(crate) model_switch: Option<served::ModelSwitch>,
+    /// `None` means that it follows from the control group or the machine.
+    pub(crate) memory_mib: Option<u64>,
     pub(crate) ssh: SshTransportSettings,
     /// The `host:port` of each manager that the leader calls (RFC 8071).
     pub(crate) call_home: BTreeSet<String>,
@@ -346,6 +348,7 @@ impl Settings {
             data_converter_timeout_s: file
                 .data_converter_timeout_s
                 .map_or(DATA_CONVERTER_TIMEOUT_S, |s| s.get()),
+            memory_mib: file.memory_mib.map(|mib| mib.get()),
             ssh: SshTransportSettings::merge(flags.ssh, file.ssh, &data_dir)?,
             call_home: file.call_home.addresses.iter().map(ToString::to_string).collect(),
             applications: ApplicationSettings::merge(

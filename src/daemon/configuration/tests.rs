@@ -22,7 +22,7 @@ const KEYS: &str = "
     audit.syslog audit.facility audit.authorities audit.certificate audit.key audit.trusted-proxies
     audit.trace-users
     logins.password-length-min logins.lockout-failures logins.lockout-s logins.openconfig-users
-    ssh.banner ssh.revoked-keys
+    ssh.banner ssh.revoked-keys memory-mib
     data-dir yang-dirs modules features initial-config data-converter data-converter-timeout-s
     call-home.addresses unix.path unix.mode users.name users.password-hash users.authorized-keys
     users.authorized-keys-file users.admin users.groups datastores.running-access
@@ -52,6 +52,7 @@ fn all_keys() -> BTreeSet<String> {
         data_converter: _,
         data_converter_timeout_s: _,
         model_switch: _,
+        memory_mib: _,
         ssh,
         tls: _,
         http: _,
@@ -389,7 +390,7 @@ fn errors_are_reported_in_one_line() {
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
          `yang-dirs`, `modules`, `features`, `yang-library`, `secret-paths`, `mounts`, `streams`, `initial-config`, `data-converter`, \
-         `data-converter-timeout-s`, `model-switch`, `netconf-server`, `ssh`, `tls`, \
+         `data-converter-timeout-s`, `model-switch`, `memory-mib`, `netconf-server`, `ssh`, `tls`, \
          `http`, `call-home`, `unix`, `applications`, `users`, `logins`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`, `audit`",
     );

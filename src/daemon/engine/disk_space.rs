@@ -19,6 +19,8 @@ use crate::storage::{
 
 /// The time for which plenty of free space is not measured again. One commit takes several batches.
 const MEASUREMENT_HOLDS_MS: u64 = 3;
+/// The same while nothing is written.
+const IDLE_MEASUREMENT_HOLDS_MS: u64 = 500;
 
 /// The disk space that the log uses, and the free space. The agent decides from this which changes
 /// it accepts.
@@ -125,7 +127,7 @@ impl Engine {
     /// Checks the free space. Changes are refused as soon as there is no room for the next
     /// snapshot. At that point there is still room for changes that release locks, roll back or
     /// delete. Changes are accepted again when there is more space and the reserve exists again.
-    pub(super) fn check_space(&mut self, now: Now) -> Result<(), EngineError> {
+    pub(super) fn check_space(&mut self, now: Now, is_idle: bool) -> Result<(), EngineError> {
         // A snapshot cannot free the newest log segment. Try again here, because there may be a
         // newer segment now.
         self.log.prune(self.usage.snapshot)?;
@@ -135,7 +137,8 @@ impl Engine {
             self.usage.clients_wait.take_if(|until| *until <= now.monotonic);
             return Ok(());
         }
-        let is_recent = now.monotonic.ms_since(self.usage.measured_at) < MEASUREMENT_HOLDS_MS
+        let holds_ms = if is_idle { IDLE_MEASUREMENT_HOLDS_MS } else { MEASUREMENT_HOLDS_MS };
+        let is_recent = now.monotonic.ms_since(self.usage.measured_at) < holds_ms
             && self.usage.has_free(&self.space, self.space.log_bytes)
             && !self.agent.room().is_full();
         if self.snapshot_work.is_none() && !is_recent {

@@ -27,11 +27,23 @@ use std::sync::Arc;
 /// Only writes with fewer bytes than this are used to measure the speed of the disk.
 const SMALL_WRITE_BYTES: u64 = 1 << 20;
 
+impl Engine {
+    /// Sends the messages that were collected, and collects no more.
+    pub(super) fn release_messages(&mut self) {
+        if let Some(held) = self.held_messages.take() {
+            self.peers.send(held);
+        }
+    }
+}
+
 impl Environment for Engine {
     type End = EngineError;
 
     fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), EngineError> {
-        self.peers.send(messages);
+        match &mut self.held_messages {
+            Some(held) => held.extend(messages),
+            None => self.peers.send(messages),
+        }
         Ok(())
     }
 
@@ -46,6 +58,8 @@ impl Environment for Engine {
     /// Makes all appended entries durable with one write. If the disk is full, it uses the reserve,
     /// and changes are refused until there is space again.
     fn flush(&mut self) -> Result<(), EngineError> {
+        self.release_messages();
+
         let (measured, bytes) = (clock::stopwatch(), self.log.pending_bytes());
         match self.log.flush() {
             Ok(()) => {}
@@ -165,6 +179,7 @@ impl Environment for Engine {
     }
 
     fn set_peers(&mut self, members: MemberList) -> Result<(), EngineError> {
+        self.release_messages();
         self.peers.set_peers(members);
         Ok(())
     }
@@ -199,6 +214,8 @@ impl Environment for Engine {
     }
 
     fn end(&mut self, why: String, removed: bool) -> EngineError {
+        self.release_messages();
+
         match (removed, self.restarts) {
             (true, _) => EngineError::Removed(why),
             (false, _) if self.resumes => EngineError::Resume(why),

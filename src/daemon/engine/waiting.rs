@@ -3,6 +3,9 @@
 use super::SnapshotOutcome;
 use crate::base::time::Timestamp;
 use crate::runtime::clock;
+use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
+use std::thread::{self, Thread};
 use std::time::Duration;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
@@ -16,11 +19,33 @@ pub(super) fn take_more<T>(receiver: &mut mpsc::Receiver<T>, into: &mut Vec<T>, 
     }
 }
 
-/// Sleeps until `wake_at`, or forever if there is no such time.
-pub(super) async fn sleep_until(wake_at: Option<Timestamp>) {
-    match wake_at {
-        Some(at) => tokio::time::sleep(Duration::from_millis(at.ms_since(clock::now()))).await,
-        None => std::future::pending().await,
+/// Blocks this thread for events. The timers of tokio would wake it twice for most deadlines.
+pub(super) struct Sleeper(Waker);
+
+struct ThreadWaker(Thread);
+
+impl Wake for ThreadWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+impl Sleeper {
+    /// Creates the sleeper for the calling thread.
+    pub(super) fn new() -> Self {
+        Self(Waker::from(Arc::new(ThreadWaker(thread::current()))))
+    }
+
+    /// Waits until the future is ready, but not beyond `wake_at`.
+    pub(super) fn wait(&self, wake_at: Option<Timestamp>, future: impl Future<Output = ()>) {
+        let mut future = std::pin::pin!(future);
+        while future.as_mut().poll(&mut Context::from_waker(&self.0)).is_pending() {
+            match wake_at.map(|at| at.ms_since(clock::now())) {
+                None => thread::park(),
+                Some(0) => return,
+                Some(left_ms) => thread::park_timeout(Duration::from_millis(left_ms)),
+            }
+        }
     }
 }
 

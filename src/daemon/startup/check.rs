@@ -11,6 +11,7 @@ use crate::daemon::migration::misfits::misfits;
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
 use crate::datastore::apply::apply_edit;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::storage::{Disk, IDENTITY_FILE};
 use crate::yang::schema::Schema;
@@ -30,6 +31,7 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     logging::start(settings.log)?.set_level(LogLevel::Warn)?;
     trial::try_models(settings, Remember::No)?;
     let schema = models::load(settings, start::datastores(settings)?)?;
+    memory::set_budget(settings.memory_mib)?;
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(settings.audit.check().err());

@@ -4,20 +4,24 @@ use super::{stores, users};
 use crate::admission::Limits;
 use crate::admission::connections::ConnectionLimits;
 use crate::base::host_keys::HostKeys;
+use crate::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX};
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, socket_beside};
 use crate::frontend::NetconfOrShell;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::attend::AttendService;
+use crate::frontend::netconf::probe::ProbeService;
 use crate::frontend::shell::local::LocalShell;
 use crate::management::server::Server;
 use crate::runtime::admission::{AdmissionControl, LimitedService};
 use crate::runtime::descriptors;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::memory;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::host_keys;
 use crate::service::computations::Computations;
+use crate::service::computations::ThreadHandles;
 use crate::service::device::logins::DeviceLogins;
 use crate::service::{ReadPolicy, SessionLimits, SessionService};
 use crate::transport::call_home::HomeCaller;
@@ -34,7 +38,6 @@ use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Handle;
 
 /// Connections for health checks that the operating system queues.
 const MONITOR_BACKLOG: i32 = 128;
@@ -51,7 +54,7 @@ pub(crate) fn sessions(
     settings: &Settings,
     agent: AgentHandle,
     server: Arc<Server>,
-    threads: Handle,
+    threads: ThreadHandles,
     shutdown: Shutdown,
 ) -> anyhow::Result<SessionService> {
     let SessionSettings { hello_timeout_s, idle_timeout_s, filter_budget_ms, .. } =
@@ -77,7 +80,19 @@ pub(crate) fn admission(settings: &Settings) -> AdmissionControl {
     let connections =
         ConnectionLimits { ssh: settings.ssh.unauthenticated_max, ..ConnectionLimits::default() };
     let SessionSettings { max: sessions, received_bytes, .. } = settings.sessions;
-    let wanted = Limits { connections, sessions, received_bytes };
+
+    // A value above the default is a wish, unless the budget is one too.
+    let shares = memory::shares();
+    let is_bound = |value, default| value <= default || settings.memory_mib.is_some();
+    let within = |value: usize, default, share| {
+        if is_bound(value, default) { value.min(share) } else { value }
+    };
+    let wanted = Limits {
+        connections,
+        sessions: within(sessions, SESSIONS_MAX, shares.sessions()),
+        received_bytes: within(received_bytes, RECEIVED_BYTES_MAX, shares.received()),
+    };
+
     let open_files = descriptors::limit();
     let limits = wanted.within(open_files);
     if limits.sessions < wanted.sessions {
@@ -307,6 +322,17 @@ pub(crate) async fn open_shell(
     let opened =
         UnixServer::open(&socket_beside(path, "cli"), settings.unix.mode.0, shell, admission).await;
     opened.inspect_err(|error| tracing::warn!(%error, "`quorate cli` will not work")).ok()
+}
+
+/// Opens the socket for `quorate health`, beside the local socket. The command also works without it.
+pub(crate) async fn open_probe(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> Option<UnixServer<LimitedService<ProbeService>>> {
+    let UnixListen::At(path) = &settings.unix.path else { return None };
+    let probe = LimitedService::new(ProbeService(sessions), admission.clone());
+    UnixServer::open(&socket_beside(path, "health"), 0o600, probe, admission).await.ok()
 }
 
 /// Opens the socket for `quorate attend`, if this node is attended.

@@ -20,7 +20,7 @@ use crate::yang::tree::DiffBase;
 use crate::yang::tree::Tree;
 use crate::yang::validate::rules::ValidationRules;
 use crate::yang::validate::{Before, Index, TreeBefore, settle};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The modules that the agent itself implements: NETCONF with access control (RFC 8341), monitoring
@@ -104,8 +104,15 @@ const OTHER_SERVERS: [&str; 10] = [
     "clixon-restconf",
 ];
 
-/// The directory where a package installs further standard modules.
-const STANDARD_DIR: &str = "/usr/share/quorate/yang";
+/// The directory with further standard modules, below the prefix of an installation.
+const STANDARD_DIR: &str = "share/quorate/yang";
+
+/// Returns the standard modules that were installed with this program, or else those of a package.
+fn standard_dir() -> Option<PathBuf> {
+    let program = std::env::current_exe().unwrap_or_default();
+    let prefixes = program.ancestors().nth(2).into_iter().chain([Path::new("/usr")]);
+    prefixes.map(|prefix| prefix.join(STANDARD_DIR)).find(|dir| dir.is_dir())
+}
 
 /// Compiles the models.
 ///
@@ -214,7 +221,7 @@ pub(in crate::daemon) fn options(
         );
         anyhow::bail!("the directory with YANG modules {} does not exist", missing.display());
     }
-    dirs.extend(Some(PathBuf::from(STANDARD_DIR)).filter(|dir| dir.is_dir()));
+    dirs.extend(standard_dir());
     let sources = SOURCES.map(|(name, text)| (name.to_owned(), text.into())).to_vec();
     let mut options =
         CompileOptions { dirs, modules, features, sources, mounts, ..CompileOptions::default() };

@@ -23,7 +23,9 @@ pub(in crate::daemon) fn recovered_state(
 ) -> anyhow::Result<State> {
     let Some(snapshot) = &raft.snapshot else {
         let seed = Seed(u128::from_le_bytes(identity.tree_seed));
-        return Ok(State::new(Tree::empty(seed)));
+        let mut state = State::new(Tree::empty(seed));
+        state.kept.set_shelving(disk.shelving());
+        return Ok(state);
     };
     let index = snapshot.position.index;
     let mut reader = SnapshotReader::open(Arc::clone(disk), index)?;
@@ -34,7 +36,7 @@ pub(in crate::daemon) fn recovered_state(
              To keep it, {WAY_OUT}"
         ),
     };
-    let mut decoder = SnapshotDecoder::new(schema);
+    let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
     while let Some(piece) = reader.read()? {
         decoder.push(&piece).map_err(misfit)?;
     }

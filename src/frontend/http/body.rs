@@ -8,6 +8,7 @@ use crate::restconf::fault::HttpFault;
 use crate::restconf::print::BodyPieces;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
+use crate::runtime::memory::unless_stalled;
 use crate::service::ClientSession;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -69,7 +70,8 @@ impl ReplyBody {
 impl BodySender {
     /// Sends a piece. An empty one ends the body.
     pub(super) async fn send(&self, piece: Bytes) -> Result<(), ClientGone> {
-        self.pieces.send_timeout(piece, self.stall_timeout).await.map_err(|_unsent| ClientGone)
+        let sent = unless_stalled(self.stall_timeout, self.pieces.send(piece)).await;
+        sent.and_then(Result::ok).ok_or(ClientGone)
     }
 
     /// Sends a whole body, and then gives the session back.

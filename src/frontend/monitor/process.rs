@@ -1,6 +1,7 @@
 //! Measures this process and its disk, for the metrics.
 
 use crate::management::metrics::{MetricKind, MetricsPage};
+use crate::runtime::memory;
 use std::fs;
 use std::path::Path;
 
@@ -44,6 +45,9 @@ pub(super) fn add_process(page: &mut MetricsPage) {
             "Memory of this process.",
             pages.saturating_mul(page_bytes),
         );
+    }
+    if let Some(bytes) = memory::budget() {
+        page.add(MetricKind::Gauge, "quorate_memory_budget_bytes", "The memory budget.", bytes);
     }
     let descriptors = fs::read_dir("/proc/self/fd").map_or(0, Iterator::count);
     page.add(MetricKind::Gauge, "process_open_fds", "Open file descriptors.", descriptors);

@@ -3,6 +3,7 @@
 
 mod changes;
 mod notifications;
+pub(crate) mod probe;
 mod push;
 pub(super) mod relayed;
 #[cfg(test)]
@@ -23,6 +24,7 @@ use crate::netconf::session::{Closing, Session, SessionStep};
 use crate::push::messages::PushEncoding;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
+use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::connection::{Connection, SessionRefusal};
 use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::read::reads::ReadOptions;
@@ -50,10 +52,19 @@ pub(super) async fn serve(
     service: &SessionService,
     connection: Connection,
 ) -> Result<EndCause, SessionRefusal> {
+    serve_with(service, connection, ClientSession::new).await
+}
+
+/// Does the same with the session that `create` returns.
+async fn serve_with(
+    service: &SessionService,
+    connection: Connection,
+    create: fn(&SessionService, AuthenticatedClient) -> ClientSession,
+) -> Result<EndCause, SessionRefusal> {
     let Connection { peer, reader, writer, gone, mut stopped_reading, idle_timeout, .. } =
         connection;
     let idle_timeout = idle_timeout.into_iter().chain(service.limits().idle_timeout).min();
-    let (session, stopped_reading) = (&ClientSession::new(service, peer), stopped_reading.as_mut());
+    let (session, stopped_reading) = (&create(service, peer), stopped_reading.as_mut());
     let conversation = move |id| {
         let machine = Session::new(Arc::clone(service.server()), session.counters());
         let (memory, read_at) = (session.memory(), clock::now());

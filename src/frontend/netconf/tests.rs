@@ -79,7 +79,7 @@ fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -
     let agent = AgentHandle::new(asking, views, ends.clone());
     let lease = agent.lease();
     lease.publish(Lease::Unlimited);
-    let computations = Computations::new(Handle::current(), Duration::from_secs(1));
+    let computations = Computations::new(Handle::current().into(), Duration::from_secs(1));
     let sessions = SessionService::new(agent, server(ALL_FEATURES), limits, computations, shutdown)
         .limited_by(admission.clone());
     let (gone, is_gone) = oneshot::channel::<()>();

@@ -5,6 +5,7 @@ use super::{ShellResult, ShellSession};
 use crate::base::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::base::text::decode;
 use crate::management::export_mark::marked_member;
+use crate::runtime::memory;
 use crate::shell::ShellFault;
 use crate::shell::command::{LoadMode, LoadedPart};
 use crate::shell::load::{self, Loaded};
@@ -67,6 +68,7 @@ impl ShellSession<'_> {
     async fn read_file(&mut self, length: usize) -> ShellResult<Vec<u8>> {
         let is_admin = self.session.client().admin;
         let limit = if is_admin { IMPORT_BYTES_MAX } else { SHELL_LOAD_BYTES_MAX };
+        let limit = limit.min(memory::shares().received());
         if length > limit {
             return Err(ShellFault::new(format!(
                 "a file of this user can have at most {} MiB",

@@ -5,6 +5,7 @@ use crate::application::attach::{Attach, ChangePhase};
 use crate::application::backlog::{Backlog, ChangeTask};
 use crate::base::ids::SessionId;
 use crate::runtime::lock;
+use crate::runtime::memory;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -44,7 +45,10 @@ impl Mailbox {
     pub(super) fn new(attach: &Arc<Attach>) -> Self {
         Self {
             attach: Arc::clone(attach),
-            state: Mutex::default(),
+            state: Mutex::new(MailboxState {
+                backlog: Backlog::new(memory::shares().backlog()),
+                ..MailboxState::default()
+            }),
             filled: Notify::new(),
             hurried: Notify::new(),
         }

@@ -4,7 +4,7 @@
 use crate::application::changes::PieceSink;
 use crate::base::limits::{APPLICATION_WRITE_STALL_S, SHORT_FILTER_STEPS};
 use crate::base::steps::{Steps, Stopped};
-use crate::service::computations::lower_priority;
+use crate::runtime::priority;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -55,7 +55,11 @@ impl Printing {
         let (sender, pieces) = mpsc::channel(1);
         // The thread needs no owner: it ends soon after the receiver is dropped.
         let thread = std::thread::Builder::new().name("application".to_owned()).spawn(move || {
-            lower_priority();
+            let turn = priority::usual_turn();
+            if turn.is_none() {
+                priority::lower();
+            }
+
             let send = |piece| sender.blocking_send(piece).map_err(|_dropped| Stopped);
             let grant = || if sender.is_closed() { 0 } else { STEPS_PER_LOOK };
             let last = print(&Steps::granted_by(&grant), &mut |piece| send(Printed::More(piece)));

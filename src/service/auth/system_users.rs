@@ -126,7 +126,8 @@ impl SystemUsers {
 
     async fn hash_at(&self, revision: u64, name: &str) -> Option<PasswordHash> {
         let answer = self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision))).await?;
-        let Answer::Earlier(_, running) = answer else { return None };
+        let Answer::Earlier(_, recall) = answer else { return None };
+        let running = recall.in_memory()?;
 
         let own_view = running.view(&self.agent.view().cluster.node_name);
         self.account_in(&own_view, name)?.password

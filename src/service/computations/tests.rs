@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 const ENDLESS: &str = "//*[count(//*[count(//*[count(//*[count(//*)>0])>0])>0])>0]";
 
 fn computations(filter_budget: Duration) -> Computations {
-    Computations::new(Handle::current(), filter_budget)
+    Computations::new(Handle::current().into(), filter_budget)
 }
 
 fn reading(select: &str) -> Reading {

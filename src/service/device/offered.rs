@@ -5,8 +5,9 @@ use crate::application::copy::encode_copy;
 use crate::application::offers::Offers;
 use crate::application::state::{PushedTrees, member_to_adopt, pushed};
 use crate::application::state_tree::StateTree;
-use crate::base::limits::{PUSHED_STATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
+use crate::base::limits::SHORT_MESSAGE_BYTES;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use crate::runtime::memory;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
 use std::sync::{Arc, Mutex};
@@ -101,11 +102,11 @@ impl Offered {
     fn check_room(&self, table: &DeviceTable, own: &StateTree) -> Result<(), RequestError> {
         let others = table.pushed.iter().filter(|(name, _)| **name != *self.name);
         let other_bytes: usize = others.map(|(_, state)| state.tree.bytes()).sum();
-        if other_bytes + own.bytes() <= PUSHED_STATE_BYTES_MAX {
+        if other_bytes + own.bytes() <= memory::shares().state() {
             return Ok(());
         }
 
-        let limit = PUSHED_STATE_BYTES_MAX >> 20;
+        let limit = memory::shares().state() >> 20;
         let message = format!("all pushed state together would take more than {limit} MiB");
         Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message))
     }

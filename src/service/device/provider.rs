@@ -4,9 +4,10 @@ use super::{StateWorker, lock};
 use crate::application::message::ResponsePiece;
 use crate::application::offers::ProviderOffer;
 use crate::application::state::{FailedProvider, ProvidedState, ProviderAnswer, read_parameters};
-use crate::base::limits::{PROVIDER_ANSWER_BYTES_MAX, PROVIDER_FAILURES_LOGGED};
+use crate::base::limits::PROVIDER_FAILURES_LOGGED;
 use crate::management::filter::demand::KeyValues;
 use crate::runtime::clock;
+use crate::runtime::memory;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::fair_queue::{FairQueue, QueuePermit};
@@ -62,7 +63,7 @@ enum ReadError {
     Busy { deadline_ms: u64 },
     #[error("it has not answered within {deadline_ms} ms")]
     Timeout { deadline_ms: u64 },
-    #[error("its answer has more than {} MiB", PROVIDER_ANSWER_BYTES_MAX >> 20)]
+    #[error("its answer has more than {} MiB", memory::shares().state() >> 20)]
     TooLong,
     /// The application has answered with this error.
     #[error("{0}")]
@@ -271,7 +272,7 @@ impl Provider {
 
             let bytes = text.len();
             total_bytes += bytes;
-            if total_bytes > PROVIDER_ANSWER_BYTES_MAX {
+            if total_bytes > memory::shares().state() {
                 return Err(ReadError::TooLong);
             }
 

@@ -5,12 +5,13 @@ pub(crate) mod reader;
 mod writer;
 
 use crate::base::limits::{
-    AGENT_STACK_BYTES, EVENT_QUEUE_BYTES_MAX, EVENT_QUEUE_MAX, EVENT_SYNC_MS, EVENT_WAIT_MS,
+    AGENT_STACK_BYTES, EVENT_BATCH_MS, EVENT_QUEUE_MAX, EVENT_SYNC_MS, EVENT_WAIT_MS,
 };
 use crate::management::operational::streams::ReplayLog;
 use crate::notification::event::StreamEvent;
 use crate::notification::feed::FeedItem;
 use crate::runtime::lock;
+use crate::runtime::memory;
 use crate::runtime::shutdown::Shutdown;
 use crate::storage::DiskError;
 use reader::Published;
@@ -38,6 +39,8 @@ struct SharedStream {
     readers: AtomicUsize,
     /// Notified after each write.
     written: Notify,
+    /// Notified of each event that must be durable soon.
+    urgent: Notify,
     /// The lock is held during a sync, so that the requests that wait meanwhile share the next one.
     synced: Arc<tokio::sync::Mutex<SyncProgress>>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -84,7 +87,8 @@ enum WriterJob {
 
 impl EventInbox {
     fn is_full(&self) -> bool {
-        self.jobs.len() >= EVENT_QUEUE_MAX || self.bytes >= EVENT_QUEUE_BYTES_MAX
+        let bytes = u64::try_from(self.bytes).unwrap_or(u64::MAX);
+        self.jobs.len() >= EVENT_QUEUE_MAX || bytes >= memory::shares().backlog()
     }
 
     fn push(&mut self, job: WriterJob) {
@@ -152,6 +156,12 @@ impl EventStream {
 
     /// Adds an event of this member. If the queue is full, the writer logs how many were dropped.
     pub(crate) fn tell(&self, event: StreamEvent) {
+        self.tell_in_batch(event);
+        self.0.urgent.notify_one();
+    }
+
+    /// Does the same for a frequent event, which is not worth a write to the flash of its own.
+    pub(crate) fn tell_in_batch(&self, event: StreamEvent) {
         if self.push([WriterJob::Event(event)]).is_err() {
             lock(&self.0.inbox).dropped += 1;
         }
@@ -162,6 +172,10 @@ impl EventStream {
     /// # Errors
     /// The queue is full, and the event is not told.
     pub(crate) fn offer(&self, event: Option<StreamEvent>) -> Result<EventReceipt, StreamBusy> {
+        if event.is_some() {
+            self.0.urgent.notify_one();
+        }
+
         let (sender, receipt) = oneshot::channel();
         let then = WriterJob::Then(Box::new(move |done| sender.send(done).unwrap_or_default()));
         self.push(event.map(WriterJob::Event).into_iter().chain([then]))?;
@@ -234,12 +248,15 @@ impl EventStream {
         (next, files.is_some_and(|files| files.sync().inspect_err(report).is_ok()))
     }
 
-    /// Makes each event durable within `EVENT_SYNC_MS`, until the shutdown signal. This also repeats a
-    /// failed write.
+    /// Makes the events durable until the shutdown signal. This also repeats a failed write. Those of
+    /// commits can wait, because a start makes them again from the log.
     pub(crate) async fn keep_durable(self, mut shutdown: Shutdown) {
         let syncing = async {
             loop {
                 self.0.written.notified().await;
+                drop(
+                    timeout(Duration::from_millis(EVENT_BATCH_MS), self.0.urgent.notified()).await,
+                );
                 tokio::time::sleep(Duration::from_millis(EVENT_SYNC_MS)).await;
                 if let Ok(receipt) = self.offer(None) {
                     self.made_durable(receipt).await;

@@ -13,9 +13,9 @@ use crate::notification::event::StreamEvent;
 use crate::notification::shown::SharedEvent;
 use crate::runtime::lock;
 use crate::storage::{EventCursor, EventFiles, EventLog, EventRecord};
+use portable_atomic::{AtomicU64, Ordering};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Notify;
 
 /// The name under which the readers sleep that wait for every kind of event.

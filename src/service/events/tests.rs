@@ -9,6 +9,7 @@ use crate::management::test_server::schema;
 use crate::notification::feed::{DataChange, FeedEntry};
 use crate::replication::state::Committed;
 use crate::runtime::clock;
+use crate::runtime::memory;
 use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
 use crate::storage::{Disk, EventLog};
 use crate::yang::schema::NodeId;
@@ -65,7 +66,9 @@ async fn check(stream: &EventStream, start: u64) -> Vec<StreamEvent> {
 
 #[tokio::test]
 async fn a_full_queue_refuses_events_and_reports_missing_commits_as_a_jump() {
-    for (bytes, fitting) in [(0, EVENT_QUEUE_MAX), (EVENT_QUEUE_BYTES_MAX / 2, 2)] {
+    for (bytes, fitting) in
+        [(0, EVENT_QUEUE_MAX), (usize::try_from(memory::shares().backlog()).unwrap() / 2, 2)]
+    {
         let stream = start(&Arc::new(SimulatedDisk::new()));
         let (held, last) = (hold(&stream), u64::try_from(fitting).unwrap());
         let mut items: Vec<FeedItem> = (1..=last + 5).map(item).collect();

@@ -181,6 +181,9 @@ impl EventWriter {
         let woken = lock(&stream.published).add(&self.log, self.records.drain(..));
         woken.iter().for_each(|sleeper| sleeper.wake());
         stream.written.notify_one();
+        if self.has_failed {
+            stream.urgent.notify_one();
+        }
     }
 
     fn announce(

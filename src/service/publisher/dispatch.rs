@@ -111,7 +111,7 @@ async fn run_until_idle(service: &SessionService, conditions: Arc<DefaultConditi
     let view = service.agent.view();
     let view = queued(&mut views).pop().unwrap_or(view);
     let replicated = service.device.replicated(&view, |_| true).await.reports;
-    let sources = Arc::new(Sources { view, pushed, replicated, conditions });
+    let sources = Arc::new(Sources { view, pushed, replicated, conditions, bytes: 0 });
     let mut dispatcher = Dispatcher { service, sources };
 
     while dispatch.has_groups() {
@@ -164,7 +164,7 @@ fn queued<T: Clone>(receiver: &mut broadcast::Receiver<T>) -> Vec<T> {
 
 impl Dispatcher<'_> {
     async fn on_view(&mut self, view: Arc<View>) {
-        let mut new = Sources { view, ..Sources::clone(&self.sources) };
+        let mut new = Sources { bytes: view.changed_bytes, view, ..Sources::clone(&self.sources) };
         if !Arc::ptr_eq(&new.view.copies, &self.sources.view.copies) {
             new.replicated = self.service.device.replicated(&new.view, |_| true).await.reports;
         }
@@ -173,7 +173,7 @@ impl Dispatcher<'_> {
     }
 
     async fn on_push(&mut self, pushed: Vec<DeviceReport>) {
-        self.advance(Sources { pushed, ..Sources::clone(&self.sources) }).await;
+        self.advance(Sources { pushed, bytes: 0, ..Sources::clone(&self.sources) }).await;
     }
 
     fn on_catch_up(&self, request: CatchUp) {

@@ -9,6 +9,7 @@ use crate::base::time::{EventTime, Timestamp};
 use crate::management::error::RequestError;
 use crate::push::selection::{DataUpdate, EarlierResult};
 use crate::runtime::clock;
+use crate::runtime::memory;
 use crate::service::ClientSession;
 use crate::yang::tree::{KeyPath, diff_within};
 use std::collections::VecDeque;
@@ -42,6 +43,8 @@ pub(super) struct Published {
 struct RecentUpdate {
     number: u64,
     published_at: Timestamp,
+    /// About the bytes that it keeps in memory beside the next one.
+    bytes: u64,
     update: Arc<SharedUpdate>,
 }
 
@@ -74,7 +77,8 @@ impl GroupTask {
             is_due = polled.is_incomplete && began.elapsed() >= period;
 
             self.free_old_updates();
-            self.published.send_modify(|published| published.add(result));
+            let bytes = self.session.service.agent.view().changed_bytes;
+            self.published.send_modify(|published| published.add(result, bytes));
         }
     }
 
@@ -123,7 +127,7 @@ impl GroupTask {
             let result = Box::pin(self.refresh(&change.sources, &state.polled, roots)).await;
             state.is_stale = result.is_err();
             if let Err(error) = result {
-                self.published.send_modify(|published| published.add(Err(error)));
+                self.published.send_modify(|published| published.add(Err(error), 0));
             }
         }
 
@@ -220,7 +224,8 @@ impl GroupTask {
             // The clock is read under the lock, so that the times of each subscriber ascend.
             let time = clock::event_time();
             let is_incomplete = polled.is_incomplete;
-            published.add(Ok(DataUpdate { time, after, is_incomplete, ..DataUpdate::default() }));
+            let update = DataUpdate { time, after, is_incomplete, ..DataUpdate::default() };
+            published.add(Ok(update), sources.bytes);
         });
         Ok(())
     }
@@ -248,7 +253,7 @@ impl Published {
         Some(Arc::clone(&recent.update))
     }
 
-    fn add(&mut self, result: Result<DataUpdate, RequestError>) {
+    fn add(&mut self, result: Result<DataUpdate, RequestError>, bytes: u64) {
         self.number += 1;
 
         match result {
@@ -256,6 +261,7 @@ impl Published {
                 self.failure = None;
                 let before = std::mem::replace(&mut self.newest, new.clone()).after;
                 self.recent.push_back(RecentUpdate {
+                    bytes,
                     number: self.number,
                     published_at: clock::now(),
                     update: SharedUpdate::of_group(DataUpdate { before, ..new }),
@@ -273,6 +279,15 @@ impl Published {
         if self.recent.len() > PUSH_QUEUE_MAX {
             count = count.max(PUSH_QUEUE_MAX / 4);
         }
+
+        // The newest update stays, however large it is.
+        let mut bytes = 0;
+        let fitting = self.recent.iter().rev().take_while(|recent| {
+            let fits = bytes <= memory::shares().backlog();
+            bytes += recent.bytes;
+            fits
+        });
+        count = count.max(self.recent.len() - fitting.count());
         self.recent.drain(..count).collect()
     }
 }

@@ -6,6 +6,7 @@ use crate::management::operational::device::DeviceReport;
 use crate::management::view::View;
 use crate::push::selection::Selection;
 use crate::push::touched::DefaultConditions;
+use crate::runtime::memory;
 use crate::runtime::{clock, lock};
 use crate::yang::tree::KeyPath;
 use std::collections::VecDeque;
@@ -37,6 +38,8 @@ pub(super) struct Sources {
     pub(super) pushed: Vec<DeviceReport>,
     pub(super) replicated: Vec<DeviceReport>,
     pub(super) conditions: Arc<DefaultConditions>,
+    /// About the bytes of running that the next sources do not share.
+    pub(super) bytes: u64,
 }
 
 impl Inbox {
@@ -47,7 +50,8 @@ impl Inbox {
     pub(super) fn put(&self, mut change: SourceChange) {
         // The dispatcher must neither wait nor lose a change, so a full queue becomes one change.
         let mut queue = lock(&self.queue);
-        if queue.len() >= PUSH_QUEUE_MAX {
+        let bytes: u64 = queue.iter().map(|waiting| waiting.sources.bytes).sum();
+        if queue.len() >= PUSH_QUEUE_MAX || bytes > memory::shares().backlog() {
             change.absorb(&mut queue);
         }
 

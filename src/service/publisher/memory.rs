@@ -1,7 +1,7 @@
 //! Limits the memory that slow readers hold: the bytes of their updates, and their trees.
 
 use super::watch::SharedUpdate;
-use crate::base::limits::{SHARED_UPDATES_BYTES_MAX, WHOLE_UPDATE_BYTES_MAX};
+use crate::base::limits::WHOLE_UPDATE_BYTES_MAX;
 use crate::base::steps::{Steps, Stopped};
 use crate::push::pieces::{Pieces, PiecesPart};
 use crate::push::selection::{DataUpdate, Selection};
@@ -42,7 +42,7 @@ impl AsRef<[u8]> for CountedPiece {
 impl ReaderMemory {
     pub(super) fn new() -> Self {
         Self {
-            budget: Arc::new(Semaphore::new(SHARED_UPDATES_BYTES_MAX)),
+            budget: Arc::new(Semaphore::new(crate::runtime::memory::shares().updates())),
             samples: Mutex::default(),
         }
     }

@@ -11,18 +11,18 @@ use crate::push::operation::SubscriptionOperation;
 use crate::push::refusal::{Reason, no_such_subscription, refusal};
 use crate::push::selection::Selection;
 use crate::push::state::ListedSubscription;
+use crate::runtime::memory;
 use crate::runtime::{clock, lock, random};
 use crate::service::{ClientSession, SessionService};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::SetOnce;
 
 /// The lower half of the ids is for configured subscriptions (RFC 8639, 6).
 const DYNAMIC_ID_BIT: u32 = 1 << 31;
 
 /// The time between two checks whether the node is cut off from its cluster.
-const CONTACT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const CONTACT_CHECK_MS: u64 = 500;
 
 /// The subscriptions of all sessions.
 pub(super) struct Places {
@@ -71,12 +71,15 @@ impl Places {
     /// Adds a subscription and returns its id, unless there are too many.
     fn insert(&mut self, user: &Arc<str>, occupant: Occupant) -> Result<u32, RequestError> {
         let count = self.count_by_user.get(user).copied().unwrap_or_default();
-        if self.by_id.len() >= NODE_SUBSCRIPTIONS_MAX || count >= USER_SUBSCRIPTIONS_MAX {
-            let message = format!(
-                "a node has at most {NODE_SUBSCRIPTIONS_MAX} subscriptions, \
-                 and {USER_SUBSCRIPTIONS_MAX} of one user"
-            );
+        let node_max = NODE_SUBSCRIPTIONS_MAX.min(memory::shares().subscriptions());
+        let user_max = USER_SUBSCRIPTIONS_MAX.min(node_max / 4 * 3);
+        if self.by_id.len() >= node_max || count >= user_max {
+            let message =
+                format!("a node has at most {node_max} subscriptions, and {user_max} of one user");
             return Err(refusal(Reason::InsufficientResources, message));
+        }
+        if memory::is_short() {
+            return Err(refusal(Reason::InsufficientResources, memory::SHORTAGE.to_owned()));
         }
 
         let id = self.next_id();
@@ -246,7 +249,7 @@ pub(super) async fn watch_contact(service: &SessionService) {
     let places = &service.publisher.places;
     let mut contact_at = clock::now();
     loop {
-        tokio::time::sleep(CONTACT_CHECK_INTERVAL).await;
+        clock::next_multiple(CONTACT_CHECK_MS).await;
 
         // Subscribers must see pushed state expire, even if nobody reads it.
         service.device.remove_expired();

@@ -4,7 +4,7 @@ use super::group::Group;
 use super::group_task::Published;
 use super::memory::try_keep;
 use super::sample::{PermittedSelection, PolledState};
-use crate::base::limits::{PUSH_UPDATE_BYTES_MAX, SELECTED_BYTES_MAX};
+use crate::base::limits::PUSH_UPDATE_BYTES_MAX;
 use crate::base::steps::{Steps, Stopped};
 use crate::base::time::EventTime;
 use crate::management::error::RequestError;
@@ -12,6 +12,7 @@ use crate::push::patch::Churn;
 use crate::push::pieces::{Pieces, UpdatePrinter};
 use crate::push::refusal::{Reason, refusal};
 use crate::push::selection::DataUpdate;
+use crate::runtime::memory;
 use crate::runtime::{clock, lock};
 use crate::service::{ClientSession, not_ready};
 use crate::yang::schema::Schema;
@@ -114,11 +115,12 @@ impl ClientSession {
         let bytes = self.within(u64::MAX, count).await.unwrap_or_default();
 
         let total = &self.service.publisher.selected_bytes;
-        let add = |used: usize| (used + bytes <= SELECTED_BYTES_MAX).then_some(used + bytes);
+        let bytes_max = memory::shares().selections();
+        let add = |used: usize| (used + bytes <= bytes_max).then_some(used + bytes);
         if total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             let message = format!(
                 "the data of all subscriptions would take more than {} MiB: select less",
-                SELECTED_BYTES_MAX >> 20
+                bytes_max >> 20
             );
             return Err(refusal(Reason::InsufficientResources, message));
         }

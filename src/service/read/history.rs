@@ -2,17 +2,18 @@
 
 use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::Revision;
+use crate::base::steps::Steps;
 use crate::datastore::running::Running;
 use crate::management::call::Call;
 use crate::management::changes::{TreeChange, changes};
-use crate::management::error::RequestError;
+use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::member_changes::differences_by_owner;
 use crate::management::operational::cluster;
 use crate::management::read::Consistency;
 use crate::management::request::{Datastore, RevisionName};
-use crate::service::ClientSession;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
+use crate::service::{ClientSession, SessionService};
 use crate::yang::tree::{Container, Tree};
 use smol_str::SmolStr;
 use std::sync::Arc;
@@ -30,9 +31,19 @@ impl ClientSession {
         &self,
         name: RevisionName,
     ) -> Result<(Revision, Running), RequestError> {
-        match self.service.agent.ask(SessionEvent::Earlier(name)).await {
-            Some(Answer::Earlier(revision, running)) => Ok((revision, running)),
-            other => Err(first_error(other)),
+        let (revision, recall) = match self.service.agent.ask(SessionEvent::Earlier(name)).await {
+            Some(Answer::Earlier(revision, recall)) => (revision, recall),
+            other => return Err(first_error(other)),
+        };
+
+        let compute = move |service: &SessionService, steps: &Steps<'_>| {
+            recall.compute(&service.server.schema, steps)
+        };
+        match self.compute(compute).await {
+            Ok(running) => Ok((revision, running)),
+            Err(why) => {
+                Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, why))
+            }
         }
     }
 

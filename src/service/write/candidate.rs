@@ -22,6 +22,7 @@ use crate::management::request::{
 };
 use crate::management::view::{ClusterView, View};
 use crate::nacm::configuration::has_rules;
+use crate::runtime::memory;
 use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
@@ -384,11 +385,12 @@ impl PrivateCandidate<'_> {
         let result =
             task.await.map_err(|error| without_hidden_data(session.noted(&access, error), &access));
 
+        let bytes_max = self.bytes_max.min(memory::shares().candidate());
         if let Ok(after) = &result
-            && after.bytes > self.bytes_max
+            && after.bytes > bytes_max
         {
             record.end(ErrorTag::TooBig.as_str());
-            return Err(too_big(self.bytes_max));
+            return Err(too_big(bytes_max));
         }
         record.finish(&result);
 

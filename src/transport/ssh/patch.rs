@@ -7,7 +7,7 @@ pub(super) const IS_APPLIED: bool = Config::HAS_QUORATE_PATCH;
 
 /// The advice for a client that needs the patch.
 pub(super) const REMEDY: &str = "this build of Quorate allows paramiko only one attempt to log in: \
-    connect with allow_agent=False, look_for_keys=False, or build Quorate with tools/package";
+    connect with allow_agent=False, look_for_keys=False, or build Quorate as its manual says under Install";
 
 #[allow(dead_code, reason = "the patch adds a constant of the same name, which has priority")]
 trait Unpatched {

@@ -4,9 +4,9 @@ use crate::base::time::WallTime;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::service::SessionService;
+use portable_atomic::{AtomicU64, Ordering};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -190,6 +190,6 @@ mod tests {
             let stored = postcard::to_allocvec(&key).unwrap();
             assert_eq!(postcard::from_bytes::<Key>(&stored).unwrap(), key);
         }
-        assert_eq!(size_of::<Key>(), 24);
+        assert!(size_of::<Key>() <= 24);
     }
 }

@@ -46,6 +46,11 @@ impl FenceRunner {
         Ok(Self { settings, run: None, last: None })
     }
 
+    /// Returns whether the program runs.
+    pub(super) fn is_running(&self) -> bool {
+        self.run.is_some()
+    }
+
     /// Returns the part of a report about the fence, if there is one.
     pub(super) fn report(&mut self) -> Option<FenceReport> {
         self.watch();

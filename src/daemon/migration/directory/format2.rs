@@ -17,12 +17,13 @@ use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use crate::replication::entry::{
     Author, Body, Decision, Entry, NamedRequest, RequestHead, Seat, Task,
 };
+use crate::replication::revisions::WayBack;
 use crate::replication::state::{
-    ClusterIdentity, Committed, Lock, LockTarget, Member, PastRevision, State, Token,
+    ClusterIdentity, Committed, Lock, LockTarget, Member, State, Token,
 };
 use crate::storage::MemberIdentity;
 use crate::yang::schema::Schema;
-use crate::yang::tree::{Seed, Tree, TreeDecoder, decode_diff};
+use crate::yang::tree::{Seed, Tree, TreeDecoder};
 use anyhow::Context;
 use serde::Deserialize;
 use smol_str::SmolStr;
@@ -172,15 +173,12 @@ pub(super) fn snapshot(bytes: &[u8], schema: &Schema) -> anyhow::Result<State> {
             alive: pending.alive,
         });
     }
-    let mut kept = imbl::Vector::<PastRevision>::new();
-    for (revision, cost) in old.kept.into_iter().rev() {
-        let newer = kept.front().map_or(&state.running, |newer| &newer.running);
-        let tree = decode_diff(&take_pieces(&mut rest)?.concat(), schema, old.seed)?
-            .apply(&newer.shared)?;
-        let past = PastRevision::new(revision, tree.into(), cost, newer);
-        kept.push_front(past);
+    let mut kept = state.kept.rebuild(state.running.clone());
+    for revision in old.kept.into_iter().rev() {
+        let way_back = WayBack::new(take_pieces(&mut rest)?.concat(), Arc::default());
+        kept.add(revision, way_back, schema).map_err(anyhow::Error::msg)?;
     }
-    state.set_kept(kept);
+    state.kept = kept.finish();
     anyhow::ensure!(rest.is_empty(), "there are bytes after its end");
     for (line, name) in old.history {
         if let Some(name) = name {

@@ -1,6 +1,7 @@
 //! The body of the reply to a call. tonic could only send messages that are in memory whole.
 
 use crate::base::limits::{GNMI_WAITING_MAX, UPDATE_PIECE_BYTES};
+use crate::runtime::memory::unless_stalled;
 use bytes::Bytes;
 use hyper::body::{Body, Frame};
 use hyper::header::HeaderMap;
@@ -8,7 +9,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
 use tonic::Status;
 
 /// The sending half of a [`ResponseBody`].
@@ -55,10 +55,10 @@ impl ResponseSender {
 
         // The longer a piece is, the emptier the queue must be.
         let free = (bytes.len() * GNMI_WAITING_MAX / UPDATE_PIECE_BYTES).clamp(1, GNMI_WAITING_MAX);
-        let place = match timeout(self.stall_timeout, self.pieces.reserve_many(free)).await {
+        let place = match unless_stalled(self.stall_timeout, self.pieces.reserve_many(free)).await {
             // The piece takes only one of the places.
-            Ok(Ok(mut places)) => places.next(),
-            Ok(Err(_)) | Err(_) => None,
+            Some(Ok(mut places)) => places.next(),
+            Some(Err(_)) | None => None,
         };
         let Some(place) = place else {
             return Err(Status::resource_exhausted("the client has read nothing for too long"));

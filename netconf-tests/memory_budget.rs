@@ -1,0 +1,161 @@
+//! The setting `memory-mib` (PROTOCOL M10).
+
+use crate::shell::{quorate, script};
+use crate::support::agent::{Agent, Settings};
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::reply::Reply;
+use crate::support::session::Session;
+
+const SMALL: &str = "memory-mib = 96\n";
+const PUSHES: usize = 24;
+
+fn small_agent() -> Agent {
+    Agent::start_with(Settings { file: SMALL.to_owned(), ..Settings::default() })
+}
+
+/// Sets a comment of 1 MiB that begins with `push-NUMBER-`.
+fn push(session: &mut Session, target: &str, server: usize, number: usize) -> Reply {
+    let comment = format!("push-{number}-{}", "x".repeat(1 << 20));
+    session.edit(
+        target,
+        &format!("<server><name>s{server}</name><comment>{comment}</comment></server>"),
+    )
+}
+
+/// Makes more earlier revisions than fit into their part of the budget.
+fn fill_history(agent: &Agent) {
+    let mut session = agent.session();
+    (1..=PUSHES).for_each(|number| push(&mut session, "running", 0, number).ok());
+}
+
+/// Restores the revision of an early push.
+#[track_caller]
+fn check(agent: &Agent, number: usize) {
+    let marker = format!("push-{number}-");
+    assert!(script(agent, &format!("show history {number}")).ok().contains(&marker));
+
+    script(agent, &format!("configure; rollback revision {number}; commit")).ok();
+    assert!(agent.session().read("running").contains(&marker));
+}
+
+fn shelf_files(agent: &Agent) -> usize {
+    let open = std::fs::read_dir(format!("/proc/{}/fd", agent.pid())).unwrap().flatten();
+    let targets = open.filter_map(|file| std::fs::read_link(file.path()).ok());
+    targets.filter(|target| target.to_string_lossy().contains("/history-")).count()
+}
+
+#[test]
+fn old_revisions_go_to_the_disk_and_survive_a_crash() {
+    let mut agent = small_agent();
+    fill_history(&agent);
+    assert!(shelf_files(&agent) > 0);
+    check(&agent, 2);
+
+    agent.crash();
+    check(&agent, 3);
+}
+
+#[test]
+fn a_smaller_budget_keeps_the_revisions_of_a_larger_one() {
+    let mut agent = Agent::start();
+    fill_history(&agent);
+    assert_eq!(shelf_files(&agent), 0);
+
+    agent.terminate();
+    agent.settings().file = SMALL.to_owned();
+    agent.run();
+    check(&agent, 2);
+    assert!(shelf_files(&agent) > 0);
+}
+
+#[test]
+fn a_small_member_gets_the_history_in_a_snapshot_and_restores_it_as_leader() {
+    let mut cluster = Cluster::start(2);
+    fill_history(&cluster.nodes[0].agent);
+
+    cluster.file = SMALL.to_owned();
+    let small = cluster.join(0);
+    cluster.await_role(small, "voter");
+    cluster.nodes[0].cluster_command(&["transfer-leadership", "--to", "node-2"]);
+    assert_eq!(cluster.leader(), small);
+
+    cluster.nodes[0].cluster_command(&["rollback", "2"]);
+    assert!(cluster.await_same_data().contains("push-2-"));
+}
+
+#[test]
+fn running_cannot_outgrow_the_smallest_member_but_can_still_shrink() {
+    let mut cluster = Cluster::start(2);
+    cluster.file = SMALL.to_owned();
+    cluster.join(0);
+
+    let (mut session, mut servers) = (cluster.session(0), 0..60);
+    let refusal = servers.find_map(|server| {
+        let reply = push(&mut session, "running", server, 0);
+        (!reply.is_ok()).then(|| reply.fails_with("resource-denied"))
+    });
+    let refusal = refusal.unwrap();
+    assert_eq!(refusal.app_tag.as_deref(), Some("quorate:memory-full"));
+    assert!(refusal.message.contains("node-2"), "{}", refusal.message);
+    assert!(servers.start > 10, "{servers:?}");
+
+    session.edit("running", "<server><name>s0</name><comment>short</comment></server>").ok();
+    push(&mut session, "running", 99, 0).ok();
+    cluster.await_same_data();
+}
+
+#[test]
+fn a_message_that_cannot_fit_is_refused_and_the_session_goes_on() {
+    let agent = small_agent();
+    let mut session = agent.session();
+    let fault = session
+        .edit("running", &format!("<tag>{}</tag>", "x".repeat(20 << 20)))
+        .fails_with("too-big");
+    assert!(fault.message.contains("memory-mib"), "{}", fault.message);
+    push(&mut session, "running", 0, 0).ok();
+}
+
+#[test]
+fn a_candidate_cannot_take_all_memory() {
+    let agent = small_agent();
+    let mut session = agent.session();
+    let refused = (0..96).find(|server| !push(&mut session, "candidate", *server, 0).is_ok());
+    assert!(refused.is_some());
+
+    session.ok("<discard-changes/>");
+    eventually("the memory is free", || {
+        push(&mut session, "candidate", 0, 0).is_ok().then_some(())
+    });
+    session.ok("<commit/>");
+}
+
+#[test]
+fn a_budget_that_the_models_exceed_names_a_value_that_works() {
+    let mut agent =
+        Agent::stopped(Settings { file: "memory-mib = 32\n".to_owned(), ..Settings::default() });
+    let leafs = String::from_iter((0..20_000).map(|it| format!("leaf l{it} {{ type string; }}")));
+    let module =
+        format!("module large {{ namespace urn:large; prefix l; container c {{ {leafs} }} }}");
+    let models = tempfile::tempdir().unwrap();
+    std::fs::write(models.path().join("large.yang"), module).unwrap();
+    agent.add_arguments(&["--yang-dir", models.path().to_str().unwrap(), "--module", "large"]);
+
+    agent.spawn();
+    let log = agent.await_end();
+    let (_, needed) = log.trim().rsplit_once("set memory-mib to at least ").unwrap();
+
+    agent.settings().file = format!("memory-mib = {needed}\n");
+    agent.run();
+    agent.session().edit("running", "<tag>fits</tag>").ok();
+}
+
+#[test]
+fn a_health_check_leaves_no_event() {
+    let agent = Agent::start();
+    let mut subscriber = agent.session().subscribed("");
+    assert_eq!(quorate(&agent, "health").ok(), "ok\n");
+
+    let session = agent.session();
+    assert_eq!(subscriber.notification().number("session-id"), u64::from(session.id));
+}

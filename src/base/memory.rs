@@ -1,0 +1,115 @@
+//! Divides the memory budget among everything that can grow.
+
+use super::limits::{
+    APPLICATION_BACKLOG_BYTES_MAX, KNOWN_RIGHTS_BYTES_MAX, LOG_TAIL_BYTES, MEMORY_OF_SESSION,
+    MEMORY_OF_SUBSCRIPTION, PEER_BULK_QUEUE_BYTES, PUSHED_STATE_BYTES_MAX, READABLE_BYTES_MAX,
+    SELECTED_BYTES_MAX, SHARED_UPDATES_BYTES_MAX, SNAPSHOT_LOG_BYTES_MAX,
+};
+use serde::{Deserialize, Serialize};
+
+const MIB: usize = 1 << 20;
+
+/// The part of the budget that the program and its models leave over.
+///
+/// The shares add up to more than that, because they are not all used at once. The process also
+/// watches its real size (`runtime/memory.rs`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MemoryShares {
+    usable: u64,
+}
+
+impl MemoryShares {
+    /// Divides this number of bytes.
+    pub(crate) const fn of(usable: u64) -> Self {
+        Self { usable }
+    }
+
+    /// Returns the bytes for running. A change can need as much again for the revision before it.
+    pub(crate) fn configuration(self) -> usize {
+        self.part(4)
+    }
+
+    /// Returns the bytes for earlier revisions. Older ones go to the disk.
+    pub(crate) fn history(self) -> usize {
+        self.part(12)
+    }
+
+    /// Returns the bytes by which the log may grow between two snapshots. Raft keeps them in memory.
+    pub(crate) fn log(self) -> u64 {
+        (self.usable / 12).min(SNAPSHOT_LOG_BYTES_MAX)
+    }
+
+    /// Returns the bytes of log before the last snapshot that stay for followers which are behind.
+    pub(crate) fn log_tail(self) -> u64 {
+        (self.usable / 32).min(LOG_TAIL_BYTES)
+    }
+
+    /// Returns the bytes for messages that are received. A message grows to about five times its
+    /// size while it is parsed and applied.
+    pub(crate) fn received(self) -> usize {
+        // The other shares stop growing in a large budget.
+        self.part(12).max(self.part(6).saturating_sub(64 * MIB))
+    }
+
+    /// Returns the bytes for the edits of one private candidate.
+    pub(crate) fn candidate(self) -> usize {
+        self.received().saturating_mul(2)
+    }
+
+    /// Returns the bytes for the changes that wait for an application, a subscriber or the event
+    /// log. These queues share their revisions.
+    pub(crate) fn backlog(self) -> u64 {
+        (self.usable / 12).min(APPLICATION_BACKLOG_BYTES_MAX)
+    }
+
+    /// Returns the bytes for the messages that wait for one member.
+    pub(crate) fn member_queue(self) -> usize {
+        self.part(16).min(PEER_BULK_QUEUE_BYTES)
+    }
+
+    /// Returns the bytes for all pushed state, and for one answer of a provider.
+    pub(crate) fn state(self) -> usize {
+        self.part(8).min(PUSHED_STATE_BYTES_MAX)
+    }
+
+    /// Returns the bytes for the data that subscriptions do not share with running.
+    pub(crate) fn selections(self) -> usize {
+        self.part(8).min(SELECTED_BYTES_MAX)
+    }
+
+    /// Returns the bytes for encoded updates that equal subscriptions share.
+    pub(crate) fn updates(self) -> usize {
+        self.part(24).min(SHARED_UPDATES_BYTES_MAX)
+    }
+
+    /// Returns the bytes for the data that users with limited rights may read.
+    pub(crate) fn readable(self) -> usize {
+        self.part(8).min(READABLE_BYTES_MAX)
+    }
+
+    /// Returns the bytes for compiled access rules.
+    pub(crate) fn rights(self) -> usize {
+        self.part(16).min(KNOWN_RIGHTS_BYTES_MAX)
+    }
+
+    /// Returns the number of sessions.
+    pub(crate) fn sessions(self) -> usize {
+        self.part(4) / MEMORY_OF_SESSION
+    }
+
+    /// Returns the number of subscriptions.
+    pub(crate) fn subscriptions(self) -> usize {
+        self.part(8) / MEMORY_OF_SUBSCRIPTION
+    }
+
+    fn part(self, divisor: u64) -> usize {
+        usize::try_from(self.usable / divisor).unwrap_or(usize::MAX)
+    }
+}
+
+/// Limits nothing beyond the fixed limits.
+impl Default for MemoryShares {
+    fn default() -> Self {
+        Self::of(u64::MAX)
+    }
+}

@@ -1,0 +1,128 @@
+//! Reads the messages of one connection.
+
+use super::{LaneError, READ_BYTES};
+use crate::base::ids::Incarnation;
+use crate::base::limits::{
+    PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PROMPT_BYTES_MAX,
+    PEER_SILENCE_MS,
+};
+use crate::peer::LargeEntryPermit;
+use crate::peer::frame::{self, FrameError, FrameHeader};
+use crate::peer::rest::RestingLinks;
+use crate::raft::EntryPayload;
+use crate::replication::message::{Lane, PeerMessage};
+use crate::runtime::admission::MemoryAccount;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, BufReader};
+use tokio::sync::{Notify, Semaphore};
+
+/// The receiving side of one connection.
+pub(super) struct LaneReader<R> {
+    pub(super) lane: Lane,
+    reader: BufReader<R>,
+    /// The memory for messages of members. They are never refused, but messages of clients are
+    /// refused to make room for them.
+    pub(super) memory: MemoryAccount,
+    /// Notified of each frame.
+    frame_received: Arc<Notify>,
+    /// The maximum length of a message in bytes.
+    limit: usize,
+    /// The maximum number of bytes of attachments that wait for the agent.
+    large_limit: usize,
+    /// The bytes of `large_limit` that are free.
+    room: Arc<Semaphore>,
+    /// The attachments of the next message that have arrived, and their length.
+    attachments: Vec<EntryPayload>,
+    attachment_bytes: usize,
+    held: Option<LargeEntryPermit>,
+}
+
+impl<R: AsyncRead + Unpin> LaneReader<R> {
+    pub(super) fn new(
+        lane: Lane,
+        reader: R,
+        memory: MemoryAccount,
+        frame_received: Arc<Notify>,
+    ) -> Self {
+        let (limit, large_limit) = match lane {
+            Lane::Prompt => (PEER_PROMPT_BYTES_MAX, 0),
+            Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
+        };
+        Self {
+            lane,
+            memory,
+            frame_received,
+            reader: BufReader::with_capacity(READ_BYTES, reader),
+            limit,
+            large_limit,
+            room: Arc::new(Semaphore::new(large_limit)),
+            attachments: Vec::new(),
+            attachment_bytes: 0,
+            held: None,
+        }
+    }
+
+    /// Returns the next message, and the permit for the memory of its attachments.
+    pub(super) async fn next(
+        &mut self,
+        resting: &RestingLinks,
+        from: Incarnation,
+    ) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
+        let silence = Duration::from_millis(PEER_SILENCE_MS);
+        loop {
+            let announced = tokio::select! {
+                biased;
+                header = frame::read_header(&mut self.reader, Duration::MAX) => header?,
+                () = resting.awake_for(from, silence) => return Err(FrameError::Silence(silence).into()),
+            };
+            self.frame_received.notify_waiters();
+            match announced {
+                FrameHeader::Message(0) => {}
+                FrameHeader::Message(length) => {
+                    self.memory
+                        .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);
+                    let bytes =
+                        frame::read_body(&mut self.reader, length, self.limit, silence).await?;
+                    self.attachment_bytes = 0;
+                    let message = decode(bytes, std::mem::take(&mut self.attachments)).await?;
+                    return Ok((message, self.held.take()));
+                }
+                FrameHeader::Attachment(length) => {
+                    self.make_room(length).await?;
+                    self.memory.hold(self.attachment_bytes, true);
+                    let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
+                    self.attachments.push(EntryPayload::from(bytes));
+                }
+            }
+        }
+    }
+
+    /// Waits until the agent has taken enough earlier attachments to make room for `bytes`.
+    async fn make_room(&mut self, bytes: usize) -> Result<(), LaneError> {
+        self.attachment_bytes = self.attachment_bytes.saturating_add(bytes);
+        if self.attachment_bytes > self.large_limit {
+            let (bytes, limit) = (self.attachment_bytes, self.large_limit);
+            return Err(FrameError::TooLong { bytes, limit }.into());
+        }
+        let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
+        let room = Arc::clone(&self.room).acquire_many_owned(permits).await;
+        let room = LargeEntryPermit(room.map_err(|_closed| LaneError::AgentGone)?);
+        match &mut self.held {
+            Some(held) => held.0.merge(room.0),
+            none => *none = Some(room),
+        }
+        Ok(())
+    }
+}
+
+/// Decodes a message. A long one is decoded on another thread, so that the connection does not
+/// become silent.
+async fn decode(bytes: Vec<u8>, attachments: Vec<EntryPayload>) -> Result<PeerMessage, LaneError> {
+    if bytes.len() < PEER_LONG_MESSAGE_BYTES {
+        return Ok(PeerMessage::decode(&bytes, attachments)?);
+    }
+    let decoded =
+        tokio::task::spawn_blocking(move || PeerMessage::decode(&bytes, attachments)).await;
+    Ok(decoded.map_err(|_panic| LaneError::AgentGone)??)
+}

@@ -1,0 +1,117 @@
+//! Makes the allocators frugal in a small memory budget, and takes unused memory back from them.
+//!
+//! Allocators keep freed memory for each thread. That is fast, but after large changes the process
+//! has more than twice the memory that it uses.
+#![allow(unsafe_code, reason = "allocators have no safe interface")]
+
+use mimalloc::MiMalloc;
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::sync::atomic::{AtomicU8, Ordering};
+
+/// New blocks come from mimalloc.
+const FAST: u8 = 0;
+/// The same, but the next call makes mimalloc return its unused memory to the kernel.
+const COLLECTING: u8 = 1;
+/// New blocks come from the C library. This mode never ends.
+const FRUGAL: u8 = 2;
+
+/// `Allocator` follows it. Nothing else names mimalloc, so a program with another one does not link it.
+static MODE: AtomicU8 = AtomicU8::new(FAST);
+
+/// The allocator of the program `quorate`.
+#[derive(Debug)]
+pub struct Allocator;
+
+/// Trades speed for memory from now on. Call it before most threads start.
+pub(super) fn become_frugal() {
+    MODE.store(FRUGAL, Ordering::Relaxed);
+
+    #[cfg(target_env = "gnu")]
+    for (parameter, value) in
+        [(nix::libc::M_ARENA_MAX, 2), (nix::libc::M_MMAP_THRESHOLD, 128 << 10)]
+    {
+        // SAFETY: It takes only numbers, and locks the allocator itself.
+        unsafe { nix::libc::mallopt(parameter, value) };
+    }
+}
+
+/// Returns unused memory to the kernel. This can take some milliseconds.
+pub(super) fn give_back() {
+    // In the other modes, mimalloc has nothing to do.
+    let _mode = MODE.compare_exchange(FAST, COLLECTING, Ordering::Relaxed, Ordering::Relaxed);
+
+    // SAFETY: It frees only pages that no block uses.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        nix::libc::malloc_trim(0)
+    };
+}
+
+/// Returns whether new blocks come from the C library.
+#[inline]
+fn is_frugal() -> bool {
+    #[cold]
+    fn after_collecting() -> bool {
+        if MODE.compare_exchange(COLLECTING, FAST, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
+            // SAFETY: It frees only pages that no block uses.
+            unsafe { libmimalloc_sys::mi_collect(true) };
+        }
+        MODE.load(Ordering::Relaxed) == FRUGAL
+    }
+
+    match MODE.load(Ordering::Relaxed) {
+        FAST => false,
+        FRUGAL => true,
+        _ => after_collecting(),
+    }
+}
+
+/// Returns whether the C library has allocated a block. Whoever has such a block also sees the mode
+/// in which it was allocated.
+#[inline]
+fn is_of_system(block: *mut u8) -> bool {
+    // SAFETY: It only looks the address up in a table.
+    MODE.load(Ordering::Relaxed) == FRUGAL
+        && !unsafe { libmimalloc_sys::mi_is_in_heap_region(block.cast_const().cast()) }
+}
+
+// SAFETY: Each call goes unchanged to an allocator, and each block returns to the one that made it.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: The caller has the same duties.
+        unsafe { if is_frugal() { System.alloc(layout) } else { MiMalloc.alloc(layout) } }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: The caller has the same duties.
+        unsafe {
+            if is_frugal() { System.alloc_zeroed(layout) } else { MiMalloc.alloc_zeroed(layout) }
+        }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: The caller has the same duties.
+        unsafe {
+            if is_of_system(block) {
+                System.dealloc(block, layout);
+            } else {
+                MiMalloc.dealloc(block, layout);
+            }
+        }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+        // SAFETY: The caller has the same duties.
+        unsafe {
+            if is_of_system(block) {
+                System.realloc(block, layout, bytes)
+            } else {
+                MiMalloc.realloc(block, layout, bytes)
+            }
+        }
+    }
+}

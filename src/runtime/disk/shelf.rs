@@ -1,0 +1,136 @@
+//! Keeps earlier revisions in files without a name, while the process runs.
+//!
+//! Snapshots have these revisions too, so the files need no sync and no recovery. They are
+//! encrypted with a key that exists only in memory, because their blocks outlast the process.
+
+use super::FILE_MODE;
+use crate::base::limits::{SHELF_FILE_BYTES_MAX, SHELF_SHORT_BYTES};
+use crate::base::shelf::{Shelf, ShelvedBytes};
+use crate::runtime::{lock, random};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, Weak};
+
+/// The shelf in one directory.
+#[derive(Debug)]
+pub(super) struct FileShelf {
+    directory: PathBuf,
+    file_bytes: u64,
+    /// The newest file, and its length.
+    newest: Mutex<(Weak<ShelfFile>, u64)>,
+}
+
+/// The kernel frees the file when the last of its records is dropped.
+#[derive(Debug)]
+struct ShelfFile {
+    file: File,
+    key: LessSafeKey,
+}
+
+#[derive(Debug)]
+struct ShelfRecord {
+    file: Arc<ShelfFile>,
+    offset: u64,
+    length: usize,
+}
+
+impl FileShelf {
+    /// Creates a shelf for about this number of bytes.
+    pub(super) fn new(directory: PathBuf, bytes_max: u64) -> Self {
+        let file_bytes = (bytes_max / 8).min(SHELF_FILE_BYTES_MAX);
+        Self { directory, file_bytes, newest: Mutex::default() }
+    }
+
+    fn write(&self, mut bytes: Vec<u8>) -> io::Result<ShelfRecord> {
+        let length = bytes.len() + CHACHA20_POLY1305.tag_len();
+        let (file, offset) = self.place_for(u64::try_from(length).map_err(io::Error::other)?)?;
+
+        let sealed = file.key.seal_in_place_append_tag(nonce(offset), Aad::empty(), &mut bytes);
+        sealed.map_err(|error| io::Error::other(error.to_string()))?;
+        file.file.write_all_at(&bytes, offset)?;
+        Ok(ShelfRecord { file, offset, length })
+    }
+
+    /// Returns a place that was never used, because its offset is also its nonce.
+    fn place_for(&self, length: u64) -> io::Result<(Arc<ShelfFile>, u64)> {
+        let mut newest = lock(&self.newest);
+        let (file, offset) = match newest.0.upgrade() {
+            Some(file) if newest.1 < self.file_bytes => (file, newest.1),
+            Some(_) | None => (Arc::new(self.create()?), 0),
+        };
+
+        *newest = (Arc::downgrade(&file), offset + length);
+        Ok((file, offset))
+    }
+
+    fn create(&self) -> io::Result<ShelfFile> {
+        let key = UnboundKey::new(&CHACHA20_POLY1305, &random::bytes::<32>()?);
+        let key = LessSafeKey::new(key.map_err(|error| io::Error::other(error.to_string()))?);
+
+        // If the process ends before the name is removed, the next start removes it.
+        let path = self.directory.join(format!("history-{:016x}.tmp", random::number()?));
+        let mut options = OpenOptions::new();
+        let file = options.read(true).write(true).create_new(true).mode(FILE_MODE).open(&path)?;
+        std::fs::remove_file(&path)?;
+        Ok(ShelfFile { file, key })
+    }
+}
+
+impl Shelf for FileShelf {
+    fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn ShelvedBytes>> {
+        if bytes.len() <= SHELF_SHORT_BYTES {
+            return Some(Arc::new(bytes));
+        }
+
+        match self.write(bytes) {
+            Ok(record) => Some(Arc::new(record)),
+            Err(error) => {
+                tracing::warn!(%error, "forgot earlier revisions, for lack of memory and disk");
+                None
+            }
+        }
+    }
+}
+
+impl ShelvedBytes for ShelfRecord {
+    fn read(&self) -> Result<Vec<u8>, String> {
+        let ShelfFile { file, key } = &*self.file;
+        let mut bytes = vec![0; self.length];
+        file.read_exact_at(&mut bytes, self.offset).map_err(|error| error.to_string())?;
+
+        let opened = key.open_in_place(nonce(self.offset), Aad::empty(), &mut bytes);
+        let length = opened.map_err(|_unspecified| "the disk has changed it".to_owned())?.len();
+        bytes.truncate(length);
+        Ok(bytes)
+    }
+}
+
+fn nonce(offset: u64) -> Nonce {
+    let [a, b, c, d, e, f, g, h] = offset.to_le_bytes();
+    Nonce::assume_unique_for_key([a, b, c, d, e, f, g, h, 0, 0, 0, 0])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_encrypted_and_come_back_from_files_without_a_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let shelf = FileShelf::new(directory.path().to_owned(), 8 * 1_500);
+        let records = Vec::from_iter((0..5).map(|byte| shelf.write(vec![byte; 1_000]).unwrap()));
+
+        for (byte, record) in (0..).zip(&records) {
+            assert_eq!(record.read(), Ok(vec![byte; 1_000]));
+
+            let mut stored = [0; 64];
+            record.file.file.read_exact_at(&mut stored, record.offset).unwrap();
+            assert_ne!(stored, [byte; 64]);
+        }
+        assert!(!Arc::ptr_eq(&records[0].file, &records[2].file));
+        assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,208 @@
+//! The memory budget of this process, and how much of it is in use.
+
+use super::{allocator, clock};
+use crate::base::limits::{
+    FRUGAL_BUDGET_MAX, GIVE_BACK_PAUSE_MS, MEMORY_AFTER_MODELS, MEMORY_OF_PROGRAM,
+    MEMORY_USABLE_MIN, TIGHT_STALL_MS,
+};
+use crate::base::memory::MemoryShares;
+use portable_atomic::{AtomicU64, Ordering};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The text for a request that is refused because `is_short` holds.
+pub(crate) const SHORTAGE: &str =
+    "this node is short of memory: try again later, or raise memory-mib";
+
+const TIGHT_STALL: Duration = Duration::from_millis(TIGHT_STALL_MS);
+
+/// All nodes of a process share its memory, so the first one sets the budget.
+static BUDGET: OnceLock<ProcessBudget> = OnceLock::new();
+
+struct ProcessBudget {
+    bytes: u64,
+    /// The size that the process must not reach. It is above the budget if nothing limits the process.
+    ceiling: u64,
+    shares: MemoryShares,
+    /// The earliest time at which the allocator is asked for unused memory again.
+    give_back_at: AtomicU64,
+    /// `None` without `/proc`.
+    statm: Option<File>,
+}
+
+/// The models leave too little of the setting `memory-mib`.
+#[derive(Debug, thiserror::Error)]
+#[error("the program and its models need more memory: set memory-mib to at least {needed_mib}")]
+pub(crate) struct BudgetTooSmall {
+    needed_mib: u64,
+}
+
+/// Sets the budget. Call it when the models are compiled. Without a setting, it is the limit of the
+/// control group, or half of the machine's memory.
+///
+/// # Errors
+/// If the setting is too low for the models.
+pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall> {
+    if BUDGET.get().is_some() {
+        return Ok(());
+    }
+
+    let statm = File::open("/proc/self/statm").ok();
+    let used = statm.as_ref().and_then(anonymous_bytes).unwrap_or_default();
+    let fixed = MEMORY_OF_PROGRAM.max((used + MEMORY_AFTER_MODELS).next_multiple_of(4 << 20));
+
+    let least = fixed + MEMORY_USABLE_MIN;
+    let (bytes, ceiling) = match (setting_mib.map(|mib| mib << 20), machine_limits()) {
+        (Some(set), _) if set < least => return Err(BudgetTooSmall { needed_mib: least >> 20 }),
+        (Some(limit), _) | (None, (Some(limit), _)) => (limit, limit),
+        (None, (None, machine)) => (machine.midpoint(used), machine),
+    };
+
+    // A process with 32 bits cannot use more, whatever the machine has.
+    let addressable = u64::try_from(usize::MAX / 2).unwrap_or(u64::MAX);
+    let [bytes, ceiling] = [bytes, ceiling].map(|size| size.min(addressable).max(least));
+    if bytes <= FRUGAL_BUDGET_MAX {
+        allocator::become_frugal();
+    }
+
+    let (shares, give_back_at) = (MemoryShares::of(bytes - fixed), AtomicU64::new(0));
+    BUDGET.get_or_init(|| ProcessBudget { bytes, ceiling, shares, give_back_at, statm });
+    Ok(())
+}
+
+/// Returns the budget in bytes, if it is set.
+pub(crate) fn budget() -> Option<u64> {
+    BUDGET.get().map(|budget| budget.bytes)
+}
+
+/// Returns the shares of the budget.
+pub(crate) fn shares() -> MemoryShares {
+    BUDGET.get().map(|budget| budget.shares).unwrap_or_default()
+}
+
+/// Returns whether so much memory is in use that slow clients must give theirs back.
+pub(crate) fn is_tight() -> bool {
+    exceeds_eighths(6)
+}
+
+/// Returns whether so much memory is in use that no large work may begin.
+pub(crate) fn is_short() -> bool {
+    exceeds_eighths(7)
+}
+
+/// Waits for a write to a client. Returns `None` after `limit`, or earlier while memory is tight.
+pub(crate) async fn unless_stalled<T>(
+    limit: Duration,
+    write: impl Future<Output = T>,
+) -> Option<T> {
+    let mut write = std::pin::pin!(write);
+    let mut left = limit;
+    loop {
+        if let Ok(result) = timeout(left.min(TIGHT_STALL), &mut write).await {
+            return Some(result);
+        }
+
+        left = left.saturating_sub(TIGHT_STALL);
+        if left.is_zero() || is_tight() {
+            return None;
+        }
+    }
+}
+
+fn exceeds_eighths(eighths: u64) -> bool {
+    let Some(budget) = BUDGET.get() else { return false };
+    let exceeds = |eighths| {
+        let used = budget.statm.as_ref().and_then(anonymous_bytes);
+        used.is_some_and(|used| used > budget.ceiling / 8 * eighths)
+    };
+    if !exceeds(5) {
+        return false;
+    }
+
+    let now = clock::now().0;
+    let postponed = |due| (due <= now).then_some(now + GIVE_BACK_PAUSE_MS);
+    if budget.give_back_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
+        allocator::give_back();
+    }
+    exceeds(eighths)
+}
+
+/// Returns the resident memory without the pages of files, which the kernel can take back.
+fn anonymous_bytes(statm: &File) -> Option<u64> {
+    let mut buffer = [0; 128];
+    let length = statm.read_at(&mut buffer, 0).ok()?;
+    let text = str::from_utf8(buffer.get(..length)?).ok()?;
+
+    let mut pages = text.split(' ').skip(1).map(str::parse::<u64>);
+    let resident = pages.next()?.ok()?;
+    let of_files = pages.next()?.ok()?;
+    let page_bytes = u64::try_from(rustix::param::page_size()).ok()?;
+    Some(resident.saturating_sub(of_files) * page_bytes)
+}
+
+/// Returns the limit of the control group, if it has one, and the memory of the machine.
+fn machine_limits() -> (Option<u64>, u64) {
+    let system = rustix::system::sysinfo();
+    let machine = u128::from(system.totalram) * u128::from(system.mem_unit);
+    let machine = u64::try_from(machine).unwrap_or(u64::MAX);
+
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limit = group_limit(&groups, Path::new("/sys/fs/cgroup"));
+    (limit.filter(|limit| *limit < machine), machine)
+}
+
+/// Returns the lowest limit of the control group and of those above it. `groups` is the content of
+/// `/proc/self/cgroup`.
+fn group_limit(groups: &str, root: &Path) -> Option<u64> {
+    let mut files: Vec<PathBuf> = Vec::new();
+    for line in groups.lines() {
+        let (mount, names, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", group] => ("", &["memory.max", "memory.high"][..], group),
+            [_, "memory", group] => ("memory", &["memory.limit_in_bytes"][..], group),
+            _ => continue,
+        };
+
+        for level in Path::new(group.trim_start_matches('/')).ancestors() {
+            files.extend(names.iter().map(|name| root.join(mount).join(level).join(name)));
+        }
+    }
+
+    // A group without a limit has the word `max`.
+    files.iter().filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn check(groups: &str, files: &[(&str, &str)], expected: Option<u64>) {
+        let root = tempfile::tempdir().unwrap();
+        for (path, content) in files {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, content).unwrap();
+        }
+
+        assert_eq!(group_limit(groups, root.path()), expected);
+    }
+
+    #[test]
+    fn the_lowest_limit_on_the_way_to_the_root_counts() {
+        let unit = "0::/system.slice/quorate.service\n";
+        let own = "system.slice/quorate.service/memory.max";
+        check(unit, &[(own, "max\n")], None);
+        check(unit, &[(own, "900\n"), ("system.slice/memory.max", "800\n")], Some(800));
+        check(unit, &[(own, "900\n"), ("other.slice/memory.max", "1\n")], Some(900));
+    }
+
+    #[test]
+    fn containers_and_the_first_version_of_control_groups_are_understood() {
+        check("0::/\n", &[("memory.max", "max\n"), ("memory.high", "70\n")], Some(70));
+        check("3:cpu:/\n4:memory:/docker/1\n", &[("memory/memory.limit_in_bytes", "5\n")], Some(5));
+    }
+}

@@ -1,0 +1,25 @@
+//! Decides which long computations run at the usual priority.
+//!
+//! The kernel compares a low priority with all processes of the machine, so beside busy programs
+//! such a thread hardly runs. Therefore only the computations beyond one for each processor get it.
+//! They would otherwise take the time of the agent and its sessions.
+
+use std::sync::LazyLock;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+const NICENESS: i32 = 10;
+
+static TURNS: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
+
+/// Returns the right to compute at the usual priority, if a processor has no computation.
+pub(crate) fn usual_turn() -> Option<SemaphorePermit<'static>> {
+    TURNS.try_acquire().ok()
+}
+
+/// Gives the calling thread the low priority. It cannot get the usual one again.
+pub(crate) fn lower() {
+    if let Err(error) = rustix::process::nice(NICENESS) {
+        tracing::debug!(%error, "could not lower the priority of a computation");
+    }
+}

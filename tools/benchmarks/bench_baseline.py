@@ -1,13 +1,11 @@
-"""tools/bench --baseline and --footprint: the figures that do not depend on the load of the machine."""
+"""tools/bench --baseline: the figures that do not depend on the load of the machine."""
 
 import json
 import platform
-import signal
 import subprocess
-import time
 
 from bench_instructions import InstructionsBench
-from bench_members import ROOT, Agent
+from bench_members import ROOT
 from bench_rows import Failed, Rows
 
 BASELINE = ROOT / "tools/benchmarks/baseline.json"
@@ -18,25 +16,6 @@ def size_row(bench: Rows) -> None:
     stripped = bench.options.work / "stripped"
     subprocess.run(["strip", "-o", stripped, bench.options.agent], check=True, timeout=60)
     bench.row(None, "stripped program", stripped.stat().st_size / 1e6, "MB")
-
-
-class FootprintBench(Rows):
-    """The rows of --footprint."""
-
-    def floor(self) -> None:
-        """Does nothing, because no time is measured."""
-
-    def run(self) -> None:
-        size_row(self)
-        agent = Agent(self.options.agent, self.options.work / "agent")
-        try:
-            agent.start()
-            agent.wait()
-            time.sleep(1)
-            own = f"{agent.memory('RssAnon') / 1e6:.1f} MB of it are not pages of files"
-            self.row(None, "idle: resident memory", agent.memory("VmRSS") / 1e6, "MB", note=own)
-        finally:
-            agent.stop(signal.SIGKILL)
 
 
 class BaselineBench(InstructionsBench):

@@ -19,6 +19,7 @@ pub(crate) mod pair;
 mod participants;
 mod partition;
 mod policies;
+mod processors;
 mod reads;
 mod restarts;
 mod restored;

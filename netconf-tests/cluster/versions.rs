@@ -9,7 +9,7 @@ use crate::support::eventually;
 const CHANGES: u64 = 50;
 
 /// Waits until clients have made some changes on the members that run now.
-fn await_changes(cluster: &Cluster) {
+pub(super) fn await_changes(cluster: &Cluster) {
     let node = cluster.running()[0];
     let revision = || cluster.nodes[node].try_status()?["revision"].as_u64();
     let before = eventually("a revision", revision);
@@ -18,7 +18,7 @@ fn await_changes(cluster: &Cluster) {
 
 /// Ends a member and starts it with this runner. Then the leader crashes, so that members of both
 /// versions lead.
-fn change_version(cluster: &mut Cluster, node: usize, runner: Vec<String>) {
+pub(super) fn change_version(cluster: &mut Cluster, node: usize, runner: Vec<String>) {
     let agent = &mut cluster.nodes[node].agent;
     assert!(agent.terminate().success());
     agent.settings().runner = runner;

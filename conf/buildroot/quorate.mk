@@ -1,0 +1,32 @@
+# Quorate for Buildroot. Put the file of tools/archive into this directory. See src/docs/firmware.md.
+
+QUORATE_VERSION = 0.1.0
+QUORATE_SITE = $(QUORATE_PKGDIR)
+QUORATE_SITE_METHOD = file
+QUORATE_LICENSE = Apache-2.0
+QUORATE_LICENSE_FILES = LICENSE
+QUORATE_DEPENDENCIES = $(BR2_CMAKE_HOST_DEPENDENCY) host-pkgconf host-protobuf pcre2
+QUORATE_CARGO_ENV = CMAKE_PREFIX_PATH=$(STAGING_DIR)/usr PKG_CONFIG_ALLOW_CROSS=1 PROTOC=$(HOST_DIR)/bin/protoc
+
+define QUORATE_INSTALL_FILES
+	$(INSTALL) -D -m 644 -t $(TARGET_DIR)/usr/share/quorate/yang $(@D)/yang/standard/*.yang
+	$(INSTALL) -D -m 644 -t $(TARGET_DIR)/usr/share/quorate/linux $(@D)/tools/linux/*.yang
+	$(INSTALL) -D -m 644 -t $(TARGET_DIR)/etc/quorate $(@D)/conf/quorate.toml
+endef
+QUORATE_POST_INSTALL_TARGET_HOOKS += QUORATE_INSTALL_FILES
+
+define QUORATE_INSTALL_INIT_SYSTEMD
+	$(INSTALL) -D -m 644 -t $(TARGET_DIR)/usr/lib/systemd/system $(@D)/conf/quorate.service
+endef
+
+define QUORATE_USERS
+	- -1 quorate-applications -1 * - - - -
+	quorate -1 quorate -1 * - - quorate-applications Quorate
+endef
+
+# The file contains password hashes.
+define QUORATE_PERMISSIONS
+	/etc/quorate/quorate.toml f 600 quorate root - - - - -
+endef
+
+$(eval $(cargo-package))

@@ -1,0 +1,25 @@
+# Quorate for Yocto. Put the file of tools/archive into files/ beside this recipe. See src/docs/firmware.md.
+
+SUMMARY = "A management agent for NETCONF, RESTCONF and gNMI"
+LICENSE = "Apache-2.0"
+LIC_FILES_CHKSUM = "file://LICENSE;md5=22a53954e4e0ec258dfce4391e905dac"
+SRC_URI = "file://quorate-${PV}.tar.gz"
+DEPENDS = "cmake-native protobuf-native libpcre2"
+
+inherit cargo pkgconfig systemd useradd
+
+CARGO_VENDORING_DIRECTORY = "${S}/VENDOR"
+export CMAKE = "${S}/tools/build/cmake"
+export CMAKE_PREFIX_PATH = "${STAGING_EXECPREFIXDIR}"
+
+do_install:append() {
+    install -D -m 644 -t ${D}${datadir}/quorate/yang ${S}/yang/standard/*.yang
+    install -D -m 644 -t ${D}${datadir}/quorate/linux ${S}/tools/linux/*.yang
+    install -D -m 600 -o quorate -t ${D}${sysconfdir}/quorate ${S}/conf/quorate.toml
+    install -D -m 644 -t ${D}${systemd_system_unitdir} ${S}/conf/quorate.service
+}
+
+SYSTEMD_SERVICE:${PN} = "quorate.service"
+USERADD_PACKAGES = "${PN}"
+GROUPADD_PARAM:${PN} = "--system quorate-applications"
+USERADD_PARAM:${PN} = "--system --no-create-home --user-group --groups quorate-applications quorate"

@@ -97,6 +97,8 @@ pub fn definition() -> clap::Command {
 /// Runs the command that the arguments of the process name, and returns its exit status.
 #[must_use]
 pub fn main() -> ExitCode {
+    daemon::prepare_process();
+
     let arguments = Arguments::parse();
     let done = match arguments.command {
         Command::Run(arguments) => arguments.run(),

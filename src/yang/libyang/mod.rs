@@ -25,6 +25,7 @@ mod modules;
 mod outline;
 mod patterns;
 mod plugin;
+pub(crate) mod plugin_files;
 mod reader;
 pub(crate) mod selection;
 mod size;

@@ -33,6 +33,7 @@ fn a_member_gives_up_its_seat_and_a_stopped_one_loses_all_its_files() {
     let (leader, other) = (cluster.leader(), cluster.follower());
     let (status, output) = command(&cluster.nodes[leader].agent, &["factory-reset", "--yes"]);
     assert!(status == 0 && output.contains("has left the cluster lab"), "{output}");
+    assert!(output.contains("until it founds or joins a cluster"), "{output}");
     assert_eq!(cluster.nodes[leader].status()["phase"], "unfounded");
     cluster.session(other).edit("running", &routes([2])).ok();
     assert_eq!(cluster.nodes[other].status()["member"].as_array().unwrap().len(), 2);
@@ -78,4 +79,19 @@ fn a_reset_without_an_answer_is_not_reported_as_failed() {
     let output = agent.verify(&agent.path("data"), &[]);
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && text.contains("for a factory reset"), "{text}");
+}
+
+#[test]
+fn a_reset_by_root_leaves_an_empty_partition_to_its_owner() {
+    use std::os::unix::fs::{MetadataExt, chown};
+
+    let data = tempfile::tempdir().unwrap();
+    // Another account cannot give it away. Then it is the owner itself.
+    chown(data.path(), Some(65_534), None).ok();
+    let mut reset = Command::new(program());
+    reset.args(["factory-reset", "--yes", "--data-dir"]).arg(data.path());
+    assert!(reset.output().unwrap().status.success());
+
+    let owner = data.path().metadata().unwrap().uid();
+    assert_eq!(data.path().join("lock").metadata().unwrap().uid(), owner);
 }

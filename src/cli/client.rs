@@ -29,12 +29,15 @@ pub(super) struct NetconfClient {
 impl NetconfClient {
     /// Connects to the agent and exchanges the hello messages.
     pub(super) fn connect(socket: &Path) -> anyhow::Result<Self> {
-        let stream = UnixStream::connect(socket).with_context(|| {
-            format!(
-                "cannot reach an agent at {}: is it running? (an agent that is reading its disk or \
-                 joining a cluster does not listen yet, see its log)",
-                socket.display()
-            )
+        let stream = UnixStream::connect(socket).map_err(|error| {
+            let hint = if error.kind() == std::io::ErrorKind::PermissionDenied {
+                "run this as root, or as a member of the socket's group"
+            } else {
+                "is it running? (an agent that is reading its disk or joining a cluster does not \
+                 listen yet, see its log)"
+            };
+            let what = format!("cannot reach an agent at {}: {hint}", socket.display());
+            anyhow::Error::new(error).context(what)
         })?;
         Self::open(stream)
     }

@@ -111,7 +111,12 @@ fn reset_agent(
 
     let left =
         cluster.map(|cluster| format!("has left the cluster {cluster}, and ")).unwrap_or_default();
-    Ok(format!("{name} {left}runs with its factory settings."))
+    let next = if after.is_unfounded() {
+        "\nIt serves no clients until it founds or joins a cluster: see `quorate cluster status`."
+    } else {
+        ""
+    };
+    Ok(format!("{name} {left}runs with its factory settings.{next}"))
 }
 
 /// Waits until a card of a pair has started again, and says how it goes on.

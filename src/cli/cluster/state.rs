@@ -242,6 +242,11 @@ pub(super) fn get(
 }
 
 impl ClusterStatus {
+    /// Returns whether the node has no data, and waits for `init` or a join.
+    pub(in crate::cli) fn is_unfounded(&self) -> bool {
+        self.phase == "unfounded"
+    }
+
     /// Returns whether the rules of a pair apply.
     pub(super) fn is_pair(&self) -> bool {
         let has_level = self.feature_level >= Some(u64::from(PAIRS.0));

@@ -50,6 +50,7 @@ pub(crate) fn reset(directory: &Path) -> anyhow::Result<Vec<String>> {
     let disk = RealDisk::open(directory)?;
     Reserve::release(&disk)?;
     next_start::write(&disk, &NextStart::FactoryReset)?;
+    super::takeover::give_to_owner(directory)?;
     erase(&disk)
 }
 

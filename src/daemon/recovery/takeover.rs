@@ -201,7 +201,7 @@ pub(in crate::daemon) fn write_first(
 }
 
 /// Gives the files in a directory to its owner, because root may have written them for the agent.
-fn give_to_owner(directory: &Path) -> anyhow::Result<()> {
+pub(super) fn give_to_owner(directory: &Path) -> anyhow::Result<()> {
     let Ok(owner) = std::fs::metadata(directory) else { return Ok(()) };
     for file in std::fs::read_dir(directory)?.filter(|_| rustix::process::geteuid().is_root()) {
         let file = file?;

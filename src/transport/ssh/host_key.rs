@@ -179,8 +179,8 @@ fn make(path: &Path, storage: &StorageKeys) -> io::Result<PrivateKey> {
         // faster is kept.
         .and_then(|()| std::fs::hard_link(&temporary, path))
         .and_then(|()| File::open(directory)?.sync_all());
-    std::fs::remove_file(&temporary)?;
-    written.map(|()| key)
+    let removed = std::fs::remove_file(&temporary);
+    written.and(removed).map(|()| key)
 }
 
 fn temporary_path(path: &Path) -> PathBuf {

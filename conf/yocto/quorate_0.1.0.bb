@@ -1,7 +1,7 @@
 # Quorate for Yocto. Put the file of tools/archive into files/ beside this recipe. See src/docs/firmware.md.
 
 SUMMARY = "A management agent for NETCONF, RESTCONF and gNMI"
-LICENSE = "Apache-2.0"
+LICENSE = "Apache-2.0 & BSD-2-Clause & BSD-3-Clause & ISC & MIT & MPL-2.0 & Unicode-3.0 & Zlib"
 LIC_FILES_CHKSUM = "file://LICENSE;md5=22a53954e4e0ec258dfce4391e905dac"
 SRC_URI = "file://quorate-${PV}.tar.gz"
 DEPENDS = "cmake-native protobuf-native libpcre2"

@@ -2,12 +2,15 @@
 
 use crate::shell::{quorate, script};
 use crate::support::agent::{Agent, Settings};
+use crate::support::alarms::{alarm_texts, await_alarm, await_no_alarm};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::reply::Reply;
 use crate::support::session::Session;
 
 const SMALL: &str = "memory-mib = 96\n";
+const EMPTY_RUNNING: &str =
+    "<copy-config><target><running/></target><source><config/></source></copy-config>";
 const PUSHES: usize = 24;
 
 fn small_agent() -> Agent {
@@ -81,7 +84,8 @@ fn a_small_member_gets_the_history_in_a_snapshot_and_restores_it_as_leader() {
     assert_eq!(cluster.leader(), small);
 
     cluster.nodes[0].cluster_command(&["rollback", "2"]);
-    assert!(cluster.await_same_data().contains("push-2-"));
+    cluster.await_same_data();
+    assert!(cluster.session(1).read("running").contains("push-2-"));
 }
 
 #[test]
@@ -98,11 +102,50 @@ fn running_cannot_outgrow_the_smallest_member_but_can_still_shrink() {
     let refusal = refusal.unwrap();
     assert_eq!(refusal.app_tag.as_deref(), Some("quorate:memory-full"));
     assert!(refusal.message.contains("node-2"), "{}", refusal.message);
-    assert!(servers.start > 10, "{servers:?}");
+    assert!(servers.start > 5, "{servers:?}");
 
     session.edit("running", "<server><name>s0</name><comment>short</comment></server>").ok();
     push(&mut session, "running", 99, 0).ok();
     cluster.await_same_data();
+}
+
+#[test]
+fn a_new_leader_learns_the_budget_of_a_member_that_is_away() {
+    let mut cluster = Cluster::start(2);
+    cluster.file = SMALL.to_owned();
+    let small = cluster.join(0);
+    cluster.await_role(small, "voter");
+    let mut session = cluster.session(0);
+    (0..60).find(|server| !push(&mut session, "running", *server, 0).is_ok()).unwrap();
+
+    cluster.nodes[small].agent.kill();
+    cluster.nodes[1].agent.crash();
+    eventually("the absence", || alarm_texts(&cluster.nodes[1].agent, "member-silent")?.pop());
+    if cluster.leader() != 1 {
+        cluster.nodes[0].cluster_command(&["transfer-leadership", "--to", "node-1"]);
+    }
+
+    let refusal = push(&mut cluster.session(1), "running", 99, 0).fails_with("resource-denied");
+    assert!(refusal.message.contains("node-2"), "{}", refusal.message);
+}
+
+#[test]
+fn a_startup_beyond_a_lowered_budget_is_loaded_with_an_alarm() {
+    let startup = "[datastores]\nstartup = true\n";
+    let mut agent = Agent::start_with(Settings { file: startup.to_owned(), ..Settings::default() });
+    let mut session = agent.session();
+    (0..12).for_each(|server| push(&mut session, "running", server, server).ok());
+    session.ok("<copy-config><target><startup/></target><source><running/></source></copy-config>");
+    session.ok(EMPTY_RUNNING);
+
+    agent.terminate();
+    agent.settings().file = format!("{SMALL}{startup}");
+    agent.run();
+    assert!(agent.session().read("running").contains("push-11-"));
+    await_alarm(&agent, "memory-full", "major *more than the * MiB*\n*raise memory-mib*");
+
+    agent.session().ok(EMPTY_RUNNING);
+    await_no_alarm(&agent, "memory-full");
 }
 
 #[test]
@@ -131,7 +174,7 @@ fn a_candidate_cannot_take_all_memory() {
 }
 
 #[test]
-fn a_budget_that_the_models_exceed_names_a_value_that_works() {
+fn a_budget_that_the_models_exceed_is_raised_with_a_warning() {
     let mut agent =
         Agent::stopped(Settings { file: "memory-mib = 32\n".to_owned(), ..Settings::default() });
     let leafs = String::from_iter((0..20_000).map(|it| format!("leaf l{it} {{ type string; }}")));
@@ -141,13 +184,9 @@ fn a_budget_that_the_models_exceed_names_a_value_that_works() {
     std::fs::write(models.path().join("large.yang"), module).unwrap();
     agent.add_arguments(&["--yang-dir", models.path().to_str().unwrap(), "--module", "large"]);
 
-    agent.spawn();
-    let log = agent.await_end();
-    let (_, needed) = log.trim().rsplit_once("set memory-mib to at least ").unwrap();
-
-    agent.settings().file = format!("memory-mib = {needed}\n");
     agent.run();
-    agent.session().edit("running", "<tag>fits</tag>").ok();
+    agent.await_log("set memory-mib to at least ");
+    agent.session().edit("running", "<tag>starts</tag>").ok();
 }
 
 #[test]

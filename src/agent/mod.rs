@@ -230,6 +230,7 @@ impl Agent {
 
         self.around.update_pair_state();
         if self.around.view_is_stale {
+            self.around.measure_running();
             self.around.effects.view = Some(Arc::new(self.view()));
             self.around.view_is_stale = false;
         }

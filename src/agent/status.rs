@@ -47,6 +47,8 @@ pub(super) struct Facts {
     pub(super) snapshot_index: LogIndex,
     pub(super) join_progress: Option<JoinProgress>,
     pub(super) set_aside: Vec<String>,
+    /// The size of running in memory when it was last measured.
+    pub(super) measured_bytes: usize,
     /// The members that run, but do not work with this one, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
@@ -173,6 +175,7 @@ impl Agent {
             own_data: self.member.own_data_state(&self.around),
             before_unconfirmed: self.member.before_unconfirmed(&self.around),
             slowness: self.member.slowness(),
+            running_bytes_max: parameters.memory.configuration(),
             attend_trouble: self.around.attend_trouble(),
             held_addresses: self.around.held_addresses(),
             pair: self.around.pair_state(),
@@ -185,6 +188,15 @@ impl Agent {
 }
 
 impl Surroundings {
+    /// Replaces an estimate that says that running does not fit by its real size.
+    pub(super) fn measure_running(&mut self) {
+        let is_measured = self.facts.measured_bytes == self.state.memory_bound;
+        if !is_measured && self.state.memory_bound > self.parameters.memory.configuration() {
+            self.state.memory_bound = self.state.measure_memory();
+            self.facts.measured_bytes = self.state.memory_bound;
+        }
+    }
+
     /// Sets the names of the files in the data directory with data that did not fit the YANG
     /// modules.
     pub(super) fn set_aside(&mut self, files: Vec<String>) {
@@ -282,6 +294,7 @@ struct Snapshot {
     own_data: OwnDataState,
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
+    running_bytes_max: usize,
     attend_trouble: Option<AttendTrouble>,
     held_addresses: Option<String>,
     pair: Option<PairState>,
@@ -375,6 +388,7 @@ impl Snapshot {
             pair: self.pair.clone(),
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
+            exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
             history: history(state),
         }

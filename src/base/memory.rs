@@ -16,17 +16,20 @@ const MIB: usize = 1 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemoryShares {
     usable: u64,
+    /// The bytes that the process can take for a moment. This is more if nothing limits it.
+    reachable: u64,
 }
 
 impl MemoryShares {
-    /// Divides this number of bytes.
-    pub(crate) const fn of(usable: u64) -> Self {
-        Self { usable }
+    /// Divides `usable` bytes.
+    pub(crate) const fn of(usable: u64, reachable: u64) -> Self {
+        Self { usable, reachable }
     }
 
-    /// Returns the bytes for running. A change can need as much again for the revision before it.
+    /// Returns the bytes for running. A rollback, a switch of models, and the start after them have
+    /// up to six times as much in memory.
     pub(crate) fn configuration(self) -> usize {
-        self.part(4)
+        usize::try_from(self.reachable / 8).unwrap_or(usize::MAX)
     }
 
     /// Returns the bytes for earlier revisions. Older ones go to the disk.
@@ -110,6 +113,6 @@ impl MemoryShares {
 /// Limits nothing beyond the fixed limits.
 impl Default for MemoryShares {
     fn default() -> Self {
-        Self::of(u64::MAX)
+        Self::of(u64::MAX, u64::MAX)
     }
 }

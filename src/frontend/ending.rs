@@ -29,7 +29,7 @@ pub(super) enum Ending {
     AgentGone,
     #[error("the node is shutting down")]
     Shutdown,
-    #[error("the agent has no memory for the changes of this session")]
+    #[error("the agent has no memory for the changes of this session: commit in smaller steps")]
     Memory,
     /// RFC 5277 has no other way to say that a subscriber misses events.
     #[error("{0}")]

@@ -94,6 +94,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "not-sound",
     "read-only",
     "disk-full",
+    "memory-full",
     "application-missing",
     "application-awaited",
     "application-late",

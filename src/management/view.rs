@@ -231,6 +231,8 @@ pub(crate) struct ClusterState {
     /// True if the writes of this node take too long, or its thread is too late (PROTOCOL L10).
     pub(crate) is_disk_slow: bool,
     pub(crate) is_thread_slow: bool,
+    /// The bytes of memory that this node has for running, if running takes more (PROTOCOL M10).
+    pub(crate) exceeded_memory: Option<usize>,
     /// The reason why this node could not serve at the virtual addresses (PROTOCOL VA5).
     pub(crate) attend_trouble: Option<AttendTrouble>,
     /// The virtual addresses that are set on this machine, with their interfaces.

@@ -45,7 +45,7 @@ pub(crate) struct BudgetTooSmall {
 /// control group, or half of the machine's memory.
 ///
 /// # Errors
-/// If the setting is too low for the models.
+/// If the setting is too low for the models. The budget is then the least that suffices.
 pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall> {
     if BUDGET.get().is_some() {
         return Ok(());
@@ -57,7 +57,6 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
 
     let least = fixed + MEMORY_USABLE_MIN;
     let (bytes, ceiling) = match (setting_mib.map(|mib| mib << 20), machine_limits()) {
-        (Some(set), _) if set < least => return Err(BudgetTooSmall { needed_mib: least >> 20 }),
         (Some(limit), _) | (None, (Some(limit), _)) => (limit, limit),
         (None, (None, machine)) => (machine.midpoint(used), machine),
     };
@@ -69,9 +68,20 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
         allocator::become_frugal();
     }
 
-    let (shares, give_back_at) = (MemoryShares::of(bytes - fixed), AtomicU64::new(0));
+    let shares = MemoryShares::of(bytes - fixed, ceiling - fixed);
+    let give_back_at = AtomicU64::new(0);
     BUDGET.get_or_init(|| ProcessBudget { bytes, ceiling, shares, give_back_at, statm });
+
+    let needed_mib = least >> 20;
+    if setting_mib.is_some_and(|set| set < needed_mib) {
+        return Err(BudgetTooSmall { needed_mib });
+    }
     Ok(())
+}
+
+/// Returns whether the budget is so small that memory counts more than time.
+pub(crate) fn is_frugal() -> bool {
+    budget().is_some_and(|bytes| bytes <= FRUGAL_BUDGET_MAX)
 }
 
 /// Returns the budget in bytes, if it is set.

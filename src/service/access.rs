@@ -1,6 +1,7 @@
 //! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
+use super::computations::memory_shortage;
 use super::{ClientSession, SessionService};
 use crate::base::identity::Identity;
 use crate::base::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
@@ -136,12 +137,7 @@ impl ClientSession {
             Request::EditConfig { target: Datastore::Candidate, .. } | Request::EditData { .. }
         ) && memory::is_short()
         {
-            let error = RequestError::new(
-                ErrorType::Application,
-                ErrorTag::ResourceDenied,
-                memory::SHORTAGE,
-            );
-            return Err(error.tagged("quorate:memory-full"));
+            return Err(memory_shortage());
         }
 
         let module = match request {

@@ -16,6 +16,7 @@ use crate::base::steps::{Steps, Stopped};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
+use crate::runtime::memory;
 use crate::runtime::priority;
 use std::io;
 use std::panic::resume_unwind;
@@ -37,6 +38,8 @@ pub(crate) struct Computations {
     messages: FairQueue,
     /// Rights and readable trees. Few threads build them, because each can take much memory.
     access: FairQueue,
+    /// Requests with earlier revisions. Each can take several times the memory of running.
+    history: FairQueue,
     medium_filters: FairQueue,
     long_filters: FairQueue,
     filter_budget: Duration,
@@ -86,6 +89,13 @@ pub(super) fn filter_failed(why: FilterError) -> RequestError {
         ),
     };
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message).tagged(app_tag)
+}
+
+/// Returns the error for a request that would need more memory than is left.
+pub(super) fn memory_shortage() -> RequestError {
+    let error =
+        RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, memory::SHORTAGE);
+    error.tagged("quorate:memory-full")
 }
 
 /// The threads for computations, at the usual priority and at the low one. Each thread starts when
@@ -147,10 +157,12 @@ impl Computations {
         // A session has one request at a time, so the limit of sessions also limits the waiting
         // requests.
         let unlimited = usize::MAX;
+        let history_places = if memory::is_frugal() { 1 } else { MESSAGES_PARSED_MAX };
         Self {
             threads,
             messages: FairQueue::new(MESSAGES_PARSED_MAX, unlimited),
             access: FairQueue::new(filter_threads(), unlimited),
+            history: FairQueue::new(history_places, unlimited),
             medium_filters: FairQueue::new(filter_threads(), unlimited),
             long_filters: FairQueue::new(filter_threads(), FILTERS_WAITING_MAX),
             filter_budget,
@@ -192,6 +204,17 @@ impl Computations {
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         self.in_turn(&self.access, user, task).await
+    }
+
+    /// Waits until a request of this user may work with earlier revisions.
+    ///
+    /// # Errors
+    /// If memory is tight then.
+    pub(crate) async fn history_turn(&self, user: &Arc<str>) -> Result<QueuePermit, RequestError> {
+        match self.history.enter(user).await {
+            Ok(permit) if !memory::is_tight() => Ok(permit),
+            Ok(_) | Err(QueueFull) => Err(memory_shortage()),
+        }
     }
 
     async fn in_turn<T: Send + 'static>(

@@ -7,6 +7,7 @@ use crate::base::limits::LOG_ENTRY_BYTES_MAX;
 use crate::base::rules::Rule;
 use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::entry::{Author, Task};
 use crate::replication::entry::{Body, Entry};
 use crate::replication::state::State;
 use crate::yang::tree::Tree;
@@ -85,7 +86,11 @@ fn propose_with(
         return Err(NotProposed::Void);
     }
 
-    if matches!(&entry.body, Body::Decision(decision) if !decision.diff.is_empty()) {
+    // The next save would overwrite a startup that was not loaded.
+    if let Body::Decision(decision) = &entry.body
+        && !decision.diff.is_empty()
+        && decision.request.author != Author::Agent(Task::InitialConfiguration)
+    {
         check_memory(around, state, &mut after)?;
     }
 
@@ -111,9 +116,8 @@ fn check_memory(
     after: &mut State,
 ) -> Result<(), NotProposed> {
     let own = (around.parameters.memory.configuration(), around.parameters.incarnation);
-    let others = before.members.iter().filter_map(|member| {
-        Some((around.peers.settings.capacity_of(member.incarnation)?, member.incarnation))
-    });
+    let others = before.members.iter().map(|member| member.incarnation).filter(|it| *it != own.1);
+    let others = others.filter_map(|it| Some((around.peers.settings.capacity_of(it)?, it)));
     let (bytes_max, member) = others.fold(own, Ord::min);
     if after.memory_bound <= bytes_max {
         return Ok(());

@@ -4,7 +4,7 @@
 
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::MemberCondition;
-use crate::agent::peers::settings::CAPACITY;
+use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY};
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
 use crate::base::level;
@@ -12,6 +12,7 @@ use crate::base::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
     LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
 };
+use crate::base::memory::MemoryShares;
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::message::PeerMessage;
@@ -196,7 +197,7 @@ impl Surroundings {
             let addresses =
                 self.peers.address.configured(self.parameters.is_attended).filter(|_| may_lead);
             common.extend(addresses.map(|it| ("virtual addresses".to_owned(), it)));
-            common.insert(CAPACITY.to_owned(), self.parameters.memory.configuration().to_string());
+            common.extend(self.capacities(&members));
             self.view_is_stale |=
                 self.peers.settings.update(common, &self.peers.connected, &mut self.effects.sends);
         }
@@ -210,6 +211,22 @@ impl Surroundings {
             hand_over_if_outdone(self);
         }
         Some(silent)
+    }
+
+    /// Returns the statements about memory that go with the settings (PROTOCOL M10).
+    fn capacities(&self, members: &BTreeSet<Incarnation>) -> Vec<(String, String)> {
+        let has_budget = self.parameters.memory != MemoryShares::default();
+        if !has_budget {
+            return Vec::new();
+        }
+
+        let own = self.parameters.memory.configuration().to_string();
+        let absent = members.iter().copied().filter(|member| !self.reaches(*member));
+        let least = self.peers.settings.least_capacity(absent);
+
+        let mut statements = vec![(CAPACITY.to_owned(), own)];
+        statements.extend(least.map(|least| (ABSENT_CAPACITY.to_owned(), least)));
+        statements
     }
 }
 

@@ -9,6 +9,10 @@ use std::sync::Arc;
 /// The name under which a member states the bytes that it has for running. They may differ.
 pub(super) const CAPACITY: &str = "memory for running";
 
+/// The name under which it passes on the least of these among the members that it does not reach. The
+/// value is the member and its bytes.
+pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
+
 /// The settings of the connected members, and who knows those of this one.
 #[derive(Debug, Default)]
 pub(in crate::agent) struct SettingsExchange {
@@ -28,7 +32,24 @@ impl SettingsExchange {
             Some(bytes) => self.capacities.insert(from, bytes),
             None => self.capacities.remove(&from),
         };
+
+        // This member may have started after the other one has left. Its own word counts more.
+        let absent = settings.remove(ABSENT_CAPACITY);
+        if let Some((member, bytes)) = absent.as_deref().and_then(parse_absent) {
+            self.capacities.entry(member).or_insert(bytes);
+        }
+
         self.others.insert(from, settings);
+    }
+
+    /// Returns the value for `ABSENT_CAPACITY`, if it is known of one of these members.
+    pub(super) fn least_capacity(
+        &self,
+        absent: impl Iterator<Item = Incarnation>,
+    ) -> Option<String> {
+        let known = absent.filter_map(|member| Some((self.capacity_of(member)?, member)));
+        let (bytes, member) = known.min()?;
+        Some(format!("{} {bytes}", member.0))
     }
 
     /// Returns the bytes that a member has for running, if it has stated them.
@@ -71,6 +92,11 @@ impl SettingsExchange {
         std::mem::replace(&mut self.differences, Arc::new(differences.collect()))
             != self.differences
     }
+}
+
+fn parse_absent(text: &str) -> Option<(Incarnation, usize)> {
+    let (member, bytes) = text.split_once(' ')?;
+    Some((Incarnation(member.parse().ok()?), bytes.parse().ok()?))
 }
 
 /// Compares the settings that both have. A member leaves out those that mean nothing in its role.

@@ -9,6 +9,7 @@ use crate::restconf::print::BodyPieces;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::memory::unless_stalled;
+use crate::runtime::memory::{SHORTAGE, is_frugal};
 use crate::service::ClientSession;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -231,8 +232,7 @@ fn frame_timeout(received_bytes: usize, elapsed: Duration) -> Duration {
 fn memory_refusal(memory: &MemoryAccount) -> HttpFault {
     match memory.exceeded_limit() {
         Some(limit) => too_big(limit / BODY_WEIGHT),
-        None => HttpFault::new(ErrorTag::ResourceDenied, "too many long requests are arriving")
-            .with_status(503),
+        None => HttpFault::new(ErrorTag::ResourceDenied, SHORTAGE).with_status(503),
     }
 }
 
@@ -242,5 +242,6 @@ fn too_big(bytes_max: usize) -> HttpFault {
     } else {
         format!("{} KiB", bytes_max >> 10)
     };
-    HttpFault::new(ErrorTag::TooBig, format!("a body can have {size}"))
+    let remedy = if is_frugal() { ": divide the change, or raise memory-mib" } else { "" };
+    HttpFault::new(ErrorTag::TooBig, format!("a body can have {size}{remedy}"))
 }

@@ -68,14 +68,18 @@ impl ShellSession<'_> {
     async fn read_file(&mut self, length: usize) -> ShellResult<Vec<u8>> {
         let is_admin = self.session.client().admin;
         let limit = if is_admin { IMPORT_BYTES_MAX } else { SHELL_LOAD_BYTES_MAX };
-        let limit = limit.min(memory::shares().received());
         if length > limit {
-            return Err(ShellFault::new(format!(
-                "a file of this user can have at most {} MiB",
-                limit >> 20
-            ))
-            .into());
+            let message = format!("a file of this user can have at most {} MiB", limit >> 20);
+            return Err(ShellFault::new(message).into());
         }
+
+        let fitting = memory::shares().received();
+        if length > fitting {
+            let mib = fitting >> 20;
+            let message = format!("this node has memory for a file of {mib} MiB: raise memory-mib");
+            return Err(ShellFault::new(message).into());
+        }
+
         let candidate = self.candidate()?;
         if is_admin {
             // The parsed form of a compact file is larger than its text.

@@ -10,10 +10,20 @@ use crate::management::access::Enforcement;
 use crate::management::view::{ClusterState, NodePhase, OwnDataState};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
-    let single = [phase, fallen_back, read_only, access_control, unattended, clock]
+    let single = [phase, fallen_back, read_only, memory, access_control, unattended, clock]
         .into_iter()
         .filter_map(|it| it(state));
     single.chain(set_aside(state)).chain(own_data(state)).chain(slowness(state)).collect()
+}
+
+fn memory(state: &ClusterState) -> Option<NodeAlarm> {
+    let cause = format!(
+        "The configuration takes more than the {} MiB that this node has for it. It cannot grow, and \
+         a large change can exhaust the memory.",
+        state.exceeded_memory? >> 20
+    );
+    let remedy = "Delete configuration, or raise memory-mib and restart the agent.";
+    Some(Major.alarm("memory-full", &state.node_name, cause, remedy))
 }
 
 /// Explains the phase of this node, if it does not serve all requests.

@@ -69,6 +69,7 @@ fn of_node() -> Vec<Situation> {
         ("a failing check", changed(|it| it.attend_trouble = Some(AttendTrouble::CheckFails))),
         ("no interface", changed(|it| it.attend_trouble = Some(AttendTrouble::NoInterface))),
         ("a clock", changed(|it| it.events_ahead = Some(crate::base::time::WallTime(0)))),
+        ("too large", changed(|it| it.exceeded_memory = Some(6 << 20))),
         ("slow", changed(|it| (it.is_disk_slow, it.is_thread_slow) = (true, true))),
     ]
 }

@@ -11,6 +11,7 @@ use crate::management::member_changes::differences_by_owner;
 use crate::management::operational::cluster;
 use crate::management::read::Consistency;
 use crate::management::request::{Datastore, RevisionName};
+use crate::service::fair_queue::QueuePermit;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
 use crate::service::{ClientSession, SessionService};
@@ -26,6 +27,11 @@ pub(crate) struct OwnedChanges {
 }
 
 impl ClientSession {
+    /// Waits for the right to compare or restore a revision, which lasts until the result is dropped.
+    pub(in crate::service) async fn history_turn(&self) -> Result<QueuePermit, RequestError> {
+        self.service.computations.history_turn(&self.user).await
+    }
+
     /// Returns the data of all members at a revision. It checks no rights.
     pub(in crate::service) async fn running_at(
         &self,
@@ -71,6 +77,7 @@ impl ClientSession {
         &self,
         revision: u64,
     ) -> Result<Vec<OwnedChanges>, RequestError> {
+        let _turn = self.history_turn().await?;
         let (_, new) = self.earlier(RevisionName::Number(revision)).await?;
         let before = self.earlier(RevisionName::Number(revision.saturating_sub(1))).await;
         let (_, old) = before.map_err(|error| RequestError {

@@ -138,12 +138,13 @@ impl PrivateCandidate<'_> {
         &mut self,
         revision: Option<u64>,
     ) -> Result<Vec<TreeChange>, RequestError> {
-        let earlier = match revision {
+        let (earlier, _turn) = match revision {
             Some(number) => {
+                let turn = self.session.history_turn().await?;
                 let (_, running) = self.session.earlier(RevisionName::Number(number)).await?;
-                Some(running)
+                (Some(running), Some(turn))
             }
-            None => None,
+            None => (None, None),
         };
         let (view, access) = self.begin("get-config").await?;
 
@@ -259,6 +260,8 @@ impl PrivateCandidate<'_> {
     pub(crate) async fn roll_back(&mut self, name: RevisionName) -> Result<u64, RequestError> {
         let (view, access) = self.begin("edit-config").await?;
         self.session.authorize_rollback(&view).await?;
+
+        let _turn = self.session.history_turn().await?;
         let (revision, earlier) = self.session.earlier(name).await?;
         let revision = revision.0;
         let newest = unedited(&view, &self.scope)?;

@@ -130,6 +130,7 @@ fn leader() -> ClusterState {
         copies: Vec::new(),
         is_disk_slow: false,
         is_thread_slow: false,
+        exceeded_memory: None,
         attend_trouble: None,
         held_addresses: None,
         pair: None,

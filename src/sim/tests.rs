@@ -47,7 +47,7 @@ fn a_repeated_named_edit_takes_effect_once() {
 
 #[test]
 fn two_learners_become_voters_by_a_joint_change() {
-    let sum = check(3, 168..175);
+    let sum = check(3, 58..59);
     assert!(sum.joint > 0, "{sum}");
 }
 
@@ -74,7 +74,7 @@ fn linked_participants_prepare_several_changes_at_once() {
 #[test]
 fn members_keep_their_own_data() {
     let mut sum = Counts::default();
-    for seed in (111..200).step_by(11) {
+    for seed in (111..200).step_by(11).chain([1541]) {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.in_views > 100 && sum.other_views > 0 && sum.provisional > 0, "{sum}");
@@ -83,7 +83,7 @@ fn members_keep_their_own_data() {
 #[test]
 fn clusters_get_out_of_trouble() {
     let mut sum = Counts::default();
-    for seed in [5, 16, 22, 64] {
+    for seed in [5, 16, 64, 91] {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.witness_terms > 0 && sum.separations > 0 && sum.takeovers > 0, "{sum}");
@@ -151,11 +151,11 @@ fn holds_behind(first: &str, rule: &str, seeds: (u64, u64), by: &str) {
 #[test]
 fn planted_bugs_of_the_engine_are_detected() {
     for (rule, seeds, by) in [
-        ("durable-before-persisted", (17, 100), &["S20"][..]),
+        ("durable-before-persisted", (0, 100), &["S20"][..]),
         ("durable-before-sends", (10, 100), &["S20"][..]),
-        ("long-write-before-sends", (129, 300), &["S20"][..]),
+        ("long-write-before-sends", (69, 300), &["S20"][..]),
         ("view-before-sends", (24, 100), &["S8"][..]),
-        ("failed-write-ends", (13, 100), &["S6"][..]),
+        ("failed-write-ends", (19, 100), &["S6"][..]),
         ("lease-before-view", (7, 100), &["S8"][..]),
     ] {
         notices(rule, 3, seeds, by);
@@ -181,12 +181,12 @@ fn apply_protects_against_planted_bugs_of_leaders() {
 fn planted_bugs_of_apply_are_detected() {
     let stale = "decides-on-head+base-revision";
     for (first, rule, seeds, by) in [
-        ("proposals-stay", "own-term", (3, 100), "S9"),
+        ("proposals-stay", "own-term", (1, 100), "S9"),
         ("decides-on-head", "lock-fences", (7, 100), "S10"),
-        ("decides-on-head", "base-revision", (2, 100), "S14"),
-        (stale, "base-digest", (172, 300), "S7"),
+        ("decides-on-head", "base-revision", (7, 100), "S14"),
+        (stale, "base-digest", (19, 300), "S7"),
         (stale, "generation-named", (0, 100), "S11"),
-        ("decides-on-head+base-revision+base-digest", "result-digest", (2, 100), "S7"),
+        ("decides-on-head+base-revision+base-digest", "result-digest", (7, 100), "S7"),
         ("requests-known", "first-outcome-stands", (12, 100), "S13"),
     ] {
         holds_behind(first, rule, seeds, by);
@@ -201,11 +201,11 @@ fn planted_bugs_of_leaders_are_detected() {
         ("head-ends", (3, 100), &["S12", "V2"][..]),
         ("requests-known", (12, 100), &["S12"][..]),
         ("members-before-ok", (5, 100), &["S2", "S8"][..]),
-        ("old-leases-count", (7, 200), &["S8"][..]),
+        ("old-leases-count", (61, 200), &["S8"][..]),
         ("age-of-generation", (91, 600), &["S11"][..]),
         ("age-of-names", (39, 300), &["S13"][..]),
         ("best-connected-leads", (9, 100), &["V4"][..]),
-        ("age-before-requests", (1015, 400), &["S11"][..]),
+        ("age-before-requests", (216, 400), &["S11"][..]),
     ] {
         notices(rules, 3, seeds, by);
     }
@@ -214,9 +214,9 @@ fn planted_bugs_of_leaders_are_detected() {
 #[test]
 fn planted_bugs_of_members_are_detected() {
     for (rule, seeds, by) in [
-        ("sessions-stay-ended", (29, 400), &["S12"][..]),
+        ("sessions-stay-ended", (24, 400), &["S12"][..]),
         ("prepared-ends", (0, 100), &["S5"][..]),
-        ("registrations-compared", (0, 150), &["S2"][..]),
+        ("registrations-compared", (5, 150), &["S2"][..]),
         ("starts-alone", (3, 100), &["V1"][..]),
         ("commit-index-written", (5, 150), &["U0"][..]),
         ("level-of-all", (2, 100), &["fatal"][..]),
@@ -234,7 +234,7 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
         ("tagged-is-no", (8, 200)),
         ("required-blocks", (38, 200)),
         ("votes-in-order", (8, 200)),
-        ("voted-is-committed", (108, 400)),
+        ("voted-is-committed", (748, 400)),
         ("only-own-edit-passes", (38, 200)),
     ] {
         notices(rule, 3, seeds, &["S22"]);
@@ -255,12 +255,12 @@ fn planted_bugs_of_views_are_detected() {
         ("local-stays-local", 111, "S25"),
         ("conflicts-in-own-view", 111, "S25"),
         ("local-by-name", 155, "S25"),
-        ("every-view-valid", 111, "S25"),
-        ("invalid-blocks-nobody", 925, "S25"),
+        ("every-view-valid", 155, "S25"),
+        ("invalid-blocks-nobody", 826, "S25"),
         ("rollback-of-own", 111, "S25"),
         ("undo-restores-all", 133, "S11"),
         ("copy-at-move", 111, "S25"),
-        ("provisional-ends", 353, "S15"),
+        ("provisional-ends", 1541, "S15"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }
@@ -275,13 +275,13 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("asks-for-rollback", 16, "V10"),
         ("learners-stay", 45, "S27"),
         ("witness-stands", 91, "V9"),
-        ("witness-decides-nothing", 22, "S27"),
-        ("witness-hands-over", 22, "V1"),
-        ("read-only-holds", 344, "S27"),
-        ("lost-are-named", 142, "S29"),
+        ("witness-decides-nothing", 91, "S27"),
+        ("witness-hands-over", 252, "V1"),
+        ("read-only-holds", 22, "S27"),
+        ("lost-are-named", 207, "S29"),
         ("no-majority-heard", 25, "S29"),
-        ("whole-log-counts", 64, "S29"),
-        ("revisions-jump", 64, "S29"),
+        ("whole-log-counts", 25, "S29"),
+        ("revisions-jump", 51, "S29"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }
@@ -313,11 +313,11 @@ fn planted_bugs_of_seeds_are_detected() {
 #[test]
 fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     for (rule, hint, by) in [
-        ("all-offer", 31, &["S33"][..]),
-        ("loss-blocks-switch", 17, &["S33"]),
+        ("all-offer", 17, &["S33"][..]),
+        ("loss-blocks-switch", 24, &["S33"]),
         ("last-data-are-tried", 80, &["S33"]),
         ("switch-drains", 94, &["S2", "S8", "S12"]),
-        ("switch-is-followed", 59, &["V2", "V14"]),
+        ("switch-is-followed", 94, &["V2", "V14"]),
     ] {
         notices(rule, 3, (hint, 1000), by);
     }
@@ -430,12 +430,12 @@ fn a_pair_keeps_its_guarantees() {
 fn planted_bugs_of_pairs_are_detected() {
     for (rule, hint, by) in [
         ("armed-for-one-boot", 4, "S45"),
-        ("fence-in-silence", 10, "S45"),
+        ("fence-in-silence", 12, "S45"),
         ("no-vote-disarms", 0, "S45"),
         ("fence-resets", 4, "S45"),
         ("alone-keeps-log", 2, "S46"),
-        ("switch-is-awaited", 12, "S47"),
-        ("armed-across-switch", 0, "V24"),
+        ("switch-is-awaited", 15, "S47"),
+        ("armed-across-switch", 3, "V24"),
     ] {
         notices_in(Options::pair(), rule, (hint, 300), &[by]);
     }

@@ -24,8 +24,8 @@ fn a_follower_with_a_long_write_serves_its_sessions_and_delays_nobody() {
     cluster.nodes.get_mut(&slow).unwrap().slow_disk = true;
     let edit = long_edit(&cluster, "x");
     let reply = cluster.begin(on_leader, edit);
-    // The others wait until the read lease of this member has ended.
-    cluster.wait(3 * LEASE_MS);
+    // The others wait until the read lease of this member has ended. It then gets one more, which tells it that it is behind.
+    cluster.wait(4 * LEASE_MS);
     assert_eq!(cluster.answer(leader, reply), Some(Answer::Ok));
     assert!(!cluster.may_read(slow) && cluster.running(slow).is_empty());
     let edit = cluster.set(Datastore::Candidate, "b", Some("1"));

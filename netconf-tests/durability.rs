@@ -10,8 +10,9 @@ use crate::support::agent::{Agent, Settings};
 use crate::support::reply::Reply;
 use crate::support::session::{Session, edit_config};
 use crate::support::{eventually, is_long_run};
+use portable_atomic::AtomicU64;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The number of crashes after which an agent gives up if it has not seen enough commits.

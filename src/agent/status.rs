@@ -323,8 +323,7 @@ impl Snapshot {
         let Self { state, status, facts, .. } = self;
         let cluster_identity = state.cluster_identity.as_ref();
         ClusterState {
-            cluster_name: cluster_identity
-                .map_or_else(String::new, |cluster_identity| cluster_identity.name.clone()),
+            cluster_name: cluster_identity.map(|it| it.name.clone()).unwrap_or_default(),
             cluster_id: self.cluster_id,
             lineage: self.lineage,
             node_name: self.node_name.clone(),

@@ -307,6 +307,13 @@ async fn after_replay(replayed: oneshot::Receiver<()>, peers: impl Future<Output
     }
 }
 
+/// New firmware has two sets of models for a while. That must not keep a device from starting.
+fn set_memory_budget(settings: &Settings) {
+    if let Err(error) = memory::set_budget(settings.memory_mib) {
+        tracing::warn!("{error}");
+    }
+}
+
 impl RunningNode {
     /// Starts a node and opens its local socket.
     ///
@@ -315,11 +322,7 @@ impl RunningNode {
     pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
         let settings = &program.settings.for_served(models)?;
         let server = server(models, settings)?;
-        // New firmware has two sets of models for a while. That must not keep a device from starting.
-        if let Err(error) = memory::set_budget(settings.memory_mib) {
-            tracing::warn!("{error}");
-        }
-
+        set_memory_budget(settings);
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.

@@ -1,5 +1,4 @@
 //! The build script. It generates the messages of gNMI, and warns if russh lacks its patch.
-#![expect(clippy::print_stdout, reason = "cargo reads it")]
 
 use std::path::Path;
 

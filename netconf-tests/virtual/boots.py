@@ -51,8 +51,10 @@ chmod 700 empty
 cp -rL --parents /usr/bin/quorate /usr/share/quorate/yang $(ldd /usr/bin/quorate | grep -o '/[^ ]*') root
 docker build --quiet --tag quorate:x86_64 --file /input/Containerfile .
 cd /input
+# With emulation, the engine would spend all its time on starting health checks.
+sed --in-place 's/interval: 5s/interval: 60s/' compose.yaml
 """
-HEALTHY = "cd /input; test $(docker compose ps | grep --count '(healthy)') = 5"
+HEALTHY = "cd /input; sleep 15; test $(docker compose ps | grep --count '(healthy)') = 5"
 STATUS = "cd /input; docker compose exec --no-TTY n2 /usr/bin/quorate cluster status"
 
 

@@ -196,14 +196,19 @@ pub(crate) fn identity_of(uid: u32, gid: u32, recovery: bool) -> Identity {
 }
 
 fn text_of(file: &str) -> String {
-    fs::read_to_string(file).unwrap_or_else(|error| {
-        tracing::warn!(
-            file,
-            %error,
-            "could not read this file, so the names of local users or their groups are missing"
-        );
-        String::new()
-    })
+    match fs::read_to_string(file) {
+        Ok(text) => text,
+        // A container has no such file, and each health check would add a warning to its log.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        Err(error) => {
+            tracing::warn!(
+                file,
+                %error,
+                "could not read this file, so the names of local users or their groups are missing"
+            );
+            String::new()
+        }
+    }
 }
 
 /// Returns the first name of `uid` in a text in the format of passwd(5).

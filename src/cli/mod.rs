@@ -97,7 +97,7 @@ pub fn definition() -> clap::Command {
 /// Runs the command that the arguments of the process name, and returns its exit status.
 #[must_use]
 pub fn main() -> ExitCode {
-    daemon::prepare_process();
+    crate::runtime::plugin_files::ignore_plugin_files();
 
     let arguments = Arguments::parse();
     let done = match arguments.command {

@@ -43,11 +43,6 @@ const OPENING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Status text for the supervisor when NETCONF did not open within that time.
 const NOT_OPEN_YET: &str = "NETCONF is not open yet: see `quorate cluster status`";
 
-/// Does what must happen before the program has a second thread.
-pub(crate) fn prepare_process() {
-    crate::yang::libyang::plugin_files::ignore_plugin_files();
-}
-
 /// Runs the agent until it receives a signal to stop, or is removed from its cluster.
 ///
 /// # Errors

@@ -15,6 +15,7 @@ pub(crate) mod moving;
 pub(crate) mod operator_file;
 pub(crate) mod pace;
 pub(crate) mod plain_files;
+pub(crate) mod plugin_files;
 pub(crate) mod priority;
 pub(crate) mod random;
 pub(crate) mod rare_line;

@@ -267,6 +267,7 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
             "src/yang/libyang/",
             "src/bin/quorate-pam/libpam.rs",
             "src/runtime/allocator.rs",
+            "src/runtime/plugin_files.rs",
         ],
     ),
     ("::raft", &["src/raft/"]),

@@ -25,7 +25,6 @@ mod modules;
 mod outline;
 mod patterns;
 mod plugin;
-pub(crate) mod plugin_files;
 mod reader;
 pub(crate) mod selection;
 mod size;

@@ -2,6 +2,7 @@
 //!
 //! `cargo install --git` builds in `/tmp`, where any user could create that directory again.
 //! `tools/build/cmake` sets another one, but only builds with our settings use it.
+#![allow(unsafe_code, reason = "libyang takes the directory only from the environment")]
 
 /// A directory that exists, and never has a plugin.
 const THREADS: &str = "/proc/self/task";

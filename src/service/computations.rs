@@ -1,7 +1,7 @@
 //! Runs the long computations of sessions: filters, and the parsing of long messages.
 //!
-//! The computations run on separate threads with a lower priority, so that the threads of sessions,
-//! of members and of the agent stay free. A filter first gets some steps on the thread of its
+//! The computations run on separate threads, so that the threads of sessions, of members and of the
+//! agent stay free. A filter first gets some steps on the thread of its
 //! session, which are enough for most filters. If it needs more, it gets a few milliseconds on a
 //! thread for medium filters. If that is not enough either, it starts again on a thread for long
 //! filters. So a filter only waits for filters that take about as long as itself, and the number of

@@ -17,6 +17,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 /// The alarms that no test can see in a process, with the reasons.
 const NOT_PRODUCIBLE: [(&str, &str); 1] =
@@ -211,18 +212,24 @@ fn a_disk_is_slow_until_it_has_made_fast_writes() {
 #[test]
 fn a_thread_is_slow_until_it_runs_in_time() {
     let cluster = Cluster::start(2);
-    let agent = &cluster.nodes[cluster.follower()].agent;
-    let tasks = fs::read_dir(format!("/proc/{}/task", agent.pid())).unwrap();
-    let is_agent =
-        |it: &fs::DirEntry| fs::read(it.path().join("comm")).is_ok_and(|it| it == b"agent\n");
-    let thread = tasks.flatten().find(is_agent).expect("the thread").file_name();
-    let (calls, thread) = ("/^(epoll_p?wait|futex)$", ["-p", thread.to_str().unwrap()]);
-    let Some(hindrance) = Hindrance::until(agent, "thread-slow", calls, &thread) else { return };
+    let node = &cluster.nodes[cluster.follower()];
+    let agent = &node.agent;
     let text = "minor node-*: The agent of this node gets too little processor time: its average \
                 delay has exceeded 100 ms.\n\
                 Stop other programs that use the processors, or give the agent a higher priority.";
-    await_alarm(agent, "thread-slow", text);
-    drop(hindrance);
+
+    // Delayed system calls would not do: an agent that they slow down may never sleep, and only the
+    // end of a sleep can be late.
+    std::thread::scope(|scope| {
+        let watcher = scope.spawn(|| await_alarm(agent, "thread-slow", text));
+        while !watcher.is_finished() {
+            node.pause();
+            std::thread::sleep(Duration::from_millis(500));
+            node.resume();
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    });
+
     await_no_alarm(agent, "thread-slow");
 }
 

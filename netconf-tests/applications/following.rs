@@ -225,7 +225,7 @@ fn the_ok_waits_for_an_application_that_asks_for_it() {
     );
     assert!(command(&agent, &["applications"]).1.contains(": the port is gone"));
     let text = "major routes: The application routes could not apply revision 1. The change is \
-                committed, but the device may not use it.\n\
+                committed, but the device may not use it. (the port is gone)\n\
                 Remove the reason. The alarm ends when it applies a change. See: quorate \
                 applications";
     await_alarm(&agent, "participant-failed", text);

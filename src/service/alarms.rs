@@ -10,6 +10,7 @@ use crate::base::time::Now;
 use crate::management::alarms::tracker::{AlarmChange, AlarmTracker, DatedAlarm};
 use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::management::alarms::{AlarmSeverity, NodeAlarm, alarms, rank};
+use crate::management::operational::ietf_alarms;
 use crate::management::view::{ApplicationState, ClusterState};
 use crate::notification::event::StreamEvent;
 use crate::runtime::audit::syslog_alarms;
@@ -86,6 +87,11 @@ async fn tell_operators(sessions: &SessionService) {
             log(change, &dated.alarm);
             let notification = dated.notification(change, &cluster.node_name);
             sessions.events.tell(StreamEvent::alarm(notification));
+
+            if ietf_alarms::is_served(&sessions.server().schema) {
+                let content = ietf_alarms::notification(&dated.alarm, change, clock::wall());
+                sessions.events.tell(StreamEvent::new("/ietf-alarms:alarm-notification", content));
+            }
         }
     }
 }

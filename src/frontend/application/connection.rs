@@ -3,7 +3,7 @@
 use super::ApplicationService;
 use super::input::MessageReader;
 use super::listening::Listening;
-use super::requests::{ApplicationUser, is_for_agent};
+use super::requests::{ApplicationUser, is_for_agent, restate};
 use crate::agent::event::EndCause;
 use crate::application::attach::{Attach, ChangePhase, welcome};
 use crate::application::later_paths::without_later_paths;
@@ -242,7 +242,7 @@ impl ApplicationConnection<'_> {
     async fn read(
         &self,
         reader: &mut MessageReader,
-        AttachedApplication { user, offered, .. }: &AttachedApplication,
+        AttachedApplication { user, offered, enrolment, .. }: &AttachedApplication,
         for_agent: mpsc::Sender<Admitted>,
         others: &mut JoinSet<()>,
     ) -> Parting {
@@ -280,6 +280,11 @@ impl ApplicationConnection<'_> {
                     while others.try_join_next().is_some() {}
                     others.spawn(boxed(async move { drop((response.await, permit)) }));
                 } else if !response.await {
+                    return Parting::Closed;
+                }
+            } else if request.method == "applied" {
+                let response = restate(user, enrolment.as_ref(), &request);
+                if self.outbox.send(QueuedMessage::Line(response)).await.is_err() {
                     return Parting::Closed;
                 }
             } else if request.method == "notify" {

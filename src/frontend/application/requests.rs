@@ -6,6 +6,7 @@ use crate::application::changes::PieceSink;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters};
 use crate::application::requests;
 use crate::application::requests::{CallParameters, Get};
+use crate::base::ids::Revision;
 use crate::base::limits::{APPLICATION_PART_BYTES, OWN_QUESTION_WAIT_MS, SHORT_MESSAGE_BYTES};
 use crate::base::steps::Steps;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -18,11 +19,13 @@ use crate::service::ClientSession;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::applications::mailbox::Mailbox;
 use crate::service::applications::output::QueuedMessage;
+use crate::service::applications::registry::Enrolment;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::yang::json::print::{JsonPrinter, object_text};
 use portable_atomic::{AtomicU64, Ordering};
+use serde::Deserialize;
 use serde_json::json;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -53,6 +56,31 @@ pub(super) fn is_for_agent(request: &ApplicationRequest) -> bool {
         |call: CallParameters<'_>| call.path.starts_with(NETCONF) || call.path.starts_with(CLUSTER);
     matches!(&*request.method, "edit" | "initialize")
         || request.method == "call" && parameters(&request.params).is_ok_and(is_of_agent)
+}
+
+/// The parameters of `applied`.
+#[derive(Deserialize)]
+struct LaterOutcome {
+    revision: u64,
+    error: Option<String>,
+}
+
+/// Notes that an application has applied its last commit after all, or no longer does. Returns the
+/// response.
+pub(super) fn restate(
+    user: &ApplicationUser,
+    enrolment: Option<&Enrolment>,
+    request: &ApplicationRequest,
+) -> Vec<u8> {
+    let error = match (enrolment, parameters(&request.params)) {
+        (Some(enrolment), Ok(LaterOutcome { revision, error })) => {
+            enrolment.record.restate(Revision(revision), error);
+            return message::response(&request.id, "{}");
+        }
+        (Some(_), Err(error)) => error,
+        (None, _) => invalid("this application has attached without subscriptions"),
+    };
+    message::refusal(&request.id, &error, user.session.schema())
 }
 
 impl ApplicationUser {

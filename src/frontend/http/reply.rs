@@ -105,6 +105,7 @@ impl HttpReply {
     pub(super) fn with_commit(self, accepted: Accepted) -> Self {
         self.with_some("quorate-revision", accepted.revision)
             .with_some("quorate-unapplied", accepted.unapplied)
+            .with_some("quorate-unapplied-reason", accepted.unapplied_reason)
     }
 
     /// Adds the header field that names the missing parts of the state, if there are any.

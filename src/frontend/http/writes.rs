@@ -101,7 +101,7 @@ impl Exchange<'_> {
     }
 
     /// Returns an id that others cannot guess. A repeated request gets the same.
-    fn persist_id(&self, options: &RequestOptions) -> String {
+    pub(super) fn persist_id(&self, options: &RequestOptions) -> String {
         let name = match &options.transaction {
             Some(idempotency_key) => idempotency_key.name.clone(),
             None => random::number().unwrap_or_default().to_string(),

@@ -248,8 +248,8 @@ impl Conversation<'_> {
     }
 
     async fn reply(&mut self, result: Result<Accepted, NotAccepted>) -> Result<(), Ending> {
-        if let Ok(Accepted { unapplied: Some(applications), .. }) = &result {
-            self.machine.not_applied_by(applications);
+        if let Ok(Accepted { unapplied: Some(applications), unapplied_reason, .. }) = &result {
+            self.machine.not_applied_by(applications, unapplied_reason.as_deref());
         }
         let reply = match result {
             Ok(Accepted { is_provisional: true, .. }) => self.machine.answered_provisionally(),

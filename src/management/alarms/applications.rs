@@ -75,11 +75,12 @@ fn away(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
 }
 
 fn failed(application: &ApplicationState) -> Option<NodeAlarm> {
-    // This text only names the revision. The reason is in `last_error`.
+    // This text only names the revision. The reason is the detail.
     let (name, failure) = (&application.name, application.alarm.as_ref()?);
     let cause = format!(
         "The application {name} {failure}. The change is committed, but the device may not use it."
     );
     let remedy = format!("Remove the reason. The alarm ends when it applies a change. {SEE}");
-    Some(Major.alarm("participant-failed", name, cause, remedy))
+    let detail = application.alarm_reason.clone();
+    Some(NodeAlarm { detail, ..Major.alarm("participant-failed", name, cause, remedy) })
 }

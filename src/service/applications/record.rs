@@ -23,6 +23,8 @@ struct RecordState {
     overdue: Option<Revision>,
     /// The clients that wait until a revision is applied. Dropping a sender says that it was not.
     waiting: VecDeque<(Revision, oneshot::Sender<()>)>,
+    /// A later outcome of a revision, which has overtaken the first one on its way to this record.
+    restated: Option<(Revision, Option<String>)>,
 }
 
 /// The outcome of a revision in an application.
@@ -44,6 +46,7 @@ impl ApplicationRecord {
             answered: None,
             overdue: None,
             waiting: VecDeque::new(),
+            restated: None,
         }))
     }
 
@@ -121,24 +124,35 @@ impl ApplicationRecord {
         }
     }
 
+    /// Replaces the outcome of the last revision that the application has answered.
+    pub(crate) fn restate(&self, revision: Revision, failure: Option<String>) {
+        let mut state = lock(&self.0);
+        if state.answered >= Some(revision) {
+            show_outcome(&mut state.shown, revision, failure.as_deref());
+        } else {
+            state.restated = Some((revision, failure));
+        }
+    }
+
     /// Notes the outcome of a revision, or of the whole configuration at this revision.
     pub(crate) fn finished(&self, revision: Revision, outcome: &CommitOutcome<'_>) {
         let mut state = lock(&self.0);
-        let RecordState { shown, told, answered, overdue, waiting } = &mut *state;
+        let RecordState { shown, told, answered, overdue, waiting, restated } = &mut *state;
         *answered = Some(revision);
         overdue.take_if(|overdue| *overdue <= revision);
         let behind = told.0.saturating_sub(revision.0);
         shown.revisions_behind = shown.revisions_behind.saturating_sub(1).min(behind);
         match outcome {
-            CommitOutcome::Applied => shown.alarm = None,
+            CommitOutcome::Applied => show_outcome(shown, revision, None),
             CommitOutcome::Skipped => {}
-            CommitOutcome::Failed(reason) => {
-                // Every user can read the alarm, so it must not contain the reason.
-                let text = format!("could not apply revision {}", revision.0);
-                shown.last_error = Some((clock::wall(), printable(&format!("{text}: {reason}"))));
-                shown.alarm = Some(text);
-            }
+            CommitOutcome::Failed(reason) => show_outcome(shown, revision, Some(reason)),
         }
+        if let Some((later, failure)) = restated.take_if(|(later, _)| *later <= revision)
+            && later == revision
+        {
+            show_outcome(shown, revision, failure.as_deref());
+        }
+
         let ended = waiting.iter().take_while(|(awaited, _)| *awaited <= revision).count();
         for (_, client) in waiting.drain(..ended) {
             if !matches!(outcome, CommitOutcome::Failed(_)) {
@@ -147,4 +161,16 @@ impl ApplicationRecord {
             }
         }
     }
+}
+
+/// Raises the alarm of an application if a revision has failed, and ends it otherwise.
+fn show_outcome(shown: &mut ApplicationState, revision: Revision, failure: Option<&str>) {
+    // Every user can read the alarm, so it must not contain the reason.
+    let text = format!("could not apply revision {}", revision.0);
+    if let Some(reason) = failure {
+        shown.last_error = Some((clock::wall(), printable(&format!("{text}: {reason}"))));
+    }
+
+    shown.alarm = failure.map(|_| text);
+    shown.alarm_reason = failure.map(printable);
 }

@@ -428,6 +428,20 @@ impl AwaitedRequest<'_> {
     }
 }
 
+impl Registry {
+    /// Returns the reasons that these applications have given for their failures. Spaces separate the
+    /// names.
+    pub(crate) fn reasons_of(&self, names: &str) -> Option<String> {
+        let mut reasons = Vec::new();
+        for application in self.shown() {
+            if names.split(' ').any(|name| name == application.name) {
+                reasons.extend(application.alarm_reason);
+            }
+        }
+        (!reasons.is_empty()).then(|| reasons.join("; "))
+    }
+}
+
 impl Drop for AwaitedRequest<'_> {
     fn drop(&mut self) {
         lock(&self.registry.state).requests.remove(&self.session);

@@ -16,6 +16,7 @@ use crate::service::auth::host_keys;
 use crate::service::write::commit::{Save, changes_running};
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use crate::service::{ClientSession, not_ready};
+use crate::yang::path_text::parse_schema_path;
 use std::io;
 use std::sync::Arc;
 
@@ -62,6 +63,8 @@ pub(crate) struct Accepted {
     pub(crate) output: Option<Vec<(&'static str, String)>>,
     /// The applications that have not applied the change, although the ok has waited for them.
     pub(crate) unapplied: Option<String>,
+    /// Their reasons, if they have given any, and the user may read them.
+    pub(crate) unapplied_reason: Option<String>,
 }
 
 /// The reason why a request has no ok.
@@ -245,7 +248,21 @@ impl ClientSession {
         if let Some(awaited) = awaited {
             accepted.unapplied = awaited.unapplied(changes_running).await;
         }
+        if let Some(names) = &accepted.unapplied
+            && self.may_read_reasons(&access)
+        {
+            accepted.unapplied_reason = self.service.applications.reasons_of(names);
+        }
         Ok(accepted)
+    }
+
+    /// The reason of an application can contain any data that it has seen.
+    fn may_read_reasons(&self, access: &Authorized) -> bool {
+        let Some(rights) = access.rights() else { return true };
+
+        let path = "/quorate-cluster:cluster-state/application/last-error";
+        let leaf = parse_schema_path(self.schema(), path).and_then(|mut nodes| nodes.pop());
+        leaf.is_some_and(|leaf| rights.may_read_all_of(leaf) == Some(true))
     }
 }
 

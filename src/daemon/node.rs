@@ -258,7 +258,10 @@ fn server(models: &NodeModels, settings: &Settings) -> anyhow::Result<Arc<Server
         writable_running: datastores.writable_running(),
     };
     let capabilities = crate::netconf::hello::capabilities(schema, features);
-    Ok(Server::new(Arc::clone(schema), features, capabilities, streams, clock::wall()))
+    let server = Server::new(Arc::clone(schema), features, capabilities, streams, clock::wall());
+    let listened = settings.http.iter().flat_map(|http| http.listen.iter());
+    server.https_addresses.get_or_init(|| listened.map(ToString::to_string).collect());
+    Ok(server)
 }
 
 /// Opens the local sockets for NETCONF and for the command line. Returns their task, and the path of the

@@ -367,6 +367,13 @@ pub(crate) fn marks(schema: &Schema) -> Vec<Vec<NodeId>> {
     marked.map(|(id, _)| schema.path_to(Some(id))).collect()
 }
 
+/// Returns the paths that the extension `initially-local` marks, in the form for the log.
+pub(crate) fn initial_paths(schema: &Schema) -> LayoutPaths {
+    let nodes = (0..).map(NodeId).zip(&schema.nodes);
+    let marked = nodes.filter(|(_, node)| node.config && node.is_initially_local);
+    marked.map(|(id, _)| (schema.path_names(id), DataClass::Local)).collect()
+}
+
 fn always_shared(schema: &Schema) -> Vec<Vec<NodeId>> {
     ALWAYS_SHARED.iter().filter_map(|text| parse_schema_path(schema, text)).collect()
 }

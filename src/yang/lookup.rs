@@ -399,6 +399,16 @@ impl Schema {
 }
 
 impl Schema {
+    /// Returns whether a node comes before its namesakes for a client that writes no modules. That is one
+    /// in the module of its parent, and at the top one of OpenConfig.
+    pub(crate) fn is_preferred(&self, id: NodeId) -> bool {
+        let node = self.node(id);
+        match node.parent {
+            Some(parent) => self.node(parent).module == node.module,
+            None => self.module_of(id).name.starts_with(super::schema::OPENCONFIG_PREFIX),
+        }
+    }
+
     /// Returns the children that a name without a module can mean. The `streams` and `subscriptions` of a device come
     /// before those of RFC 8639.
     pub(crate) fn meant_by(&self, parent: Option<NodeId>, name: &str) -> &[NodeId] {

@@ -14,6 +14,8 @@ use std::sync::Arc;
 pub(crate) const ACCESS_CONTROL: &str = "ietf-netconf-acm";
 /// The module of RFC 8639.
 pub(crate) const SUBSCRIPTIONS: &str = "ietf-subscribed-notifications";
+/// The names of all modules of OpenConfig begin with this text.
+pub(crate) const OPENCONFIG_PREFIX: &str = "openconfig-";
 /// The module of RFC 8641.
 pub(crate) const YANG_PUSH: &str = "ietf-yang-push";
 
@@ -166,6 +168,10 @@ pub(crate) struct SchemaNode {
     pub(crate) nacm: NacmExtension,
     /// True if the node itself has the extension `node-local` of the module quorate-extensions.
     pub(crate) is_node_local: bool,
+    /// True if the node itself has the extension `initially-local` of the module quorate-layout.
+    pub(crate) is_initially_local: bool,
+    /// The statement `units` of a leaf or leaf-list, or that of its type.
+    pub(crate) units: Option<Box<str>>,
     /// True if the node itself has the extension `openconfig-hashed-value`.
     pub(crate) is_hashed_value: bool,
     /// The actions below this data node.

@@ -5,9 +5,10 @@ use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::conditions::{absent_member, nobody_blocks};
 use crate::agent::leader::proposals::propose;
+use crate::agent::status::pending_commit;
 use crate::agent::surroundings::Surroundings;
 use crate::base::level::LOCAL_DATA;
-use crate::datastore::layout::{Layout, LayoutPaths};
+use crate::datastore::layout::{Layout, LayoutPaths, initial_paths};
 use crate::management::error::RequestError;
 use crate::replication::entry::{Author, Body, LayoutChange, Task};
 use crate::replication::state::State;
@@ -36,6 +37,40 @@ impl LeaderRole {
             );
             propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }).is_ok()
         };
+    }
+}
+
+/// Makes the nodes node-local that are marked with `initially-local`, if the cluster has never had a
+/// second member. That member must not start with the addresses of the first one.
+///
+/// # Errors
+/// The layout cannot change now, so nobody may join.
+pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), RequestError> {
+    let head = around.head.deciding();
+    if head.next_incarnation > 2 || head.level < LOCAL_DATA {
+        return Ok(());
+    }
+
+    let current = head.running.layout_paths();
+    let wanted = [current.clone(), initial_paths(&around.schema)].concat();
+    if wanted == current {
+        return Ok(());
+    }
+    let paths = Layout::fitted(&around.schema, &wanted).paths().clone();
+    if paths == current {
+        return Ok(());
+    }
+
+    // The end of an unconfirmed commit would restore the earlier layout.
+    if let Some(pending) = pending_commit(head) {
+        return Err(fault::in_use(fault::pending_commit(&pending, None)));
+    }
+
+    let author = Author::Agent(Task::Membership);
+    let request = around.request_head(author, SmolStr::default(), around.now.wall);
+    match propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(fault::not_proposed(&error)),
     }
 }
 

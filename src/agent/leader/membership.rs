@@ -5,7 +5,7 @@ use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::fault;
 use crate::agent::head::{Head, NotProposed};
 use crate::agent::leader::LeaderRole;
-use crate::agent::leader::layout::layout_change;
+use crate::agent::leader::layout::{adopt_initial_layout, layout_change};
 use crate::agent::leader::learners::remove_silent;
 use crate::agent::leader::pair::check_free_slot;
 use crate::agent::leader::proposals::{propose, propose_membership};
@@ -217,7 +217,8 @@ impl LeaderRole {
             return self.decisions.forget(asked.txid());
         }
         let may_join = around.head.may_join(around.now, &applicant);
-        if let Err(error) = may_join.and_then(|()| check_free_slot(around)) {
+        let may_join = may_join.and_then(|()| check_free_slot(around));
+        if let Err(error) = may_join.and_then(|()| adopt_initial_layout(around)) {
             return self.abort(around, asked.txid(), vec![error]);
         }
         let Applicant { token, name, address, key, .. } = applicant;

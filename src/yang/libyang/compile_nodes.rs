@@ -163,6 +163,8 @@ impl<'c> SchemaConverter<'_, 'c> {
             whens: self.whens(view, above),
             nacm: self.protection(view, above).unwrap_or(NacmExtension::None),
             is_node_local: view.extension("quorate-extensions", "node-local").is_some(),
+            is_initially_local: self.expansion.initially_local.contains(&view.address()),
+            units: view.units(),
             is_hashed_value: view.extension(OPENCONFIG_EXTENSIONS, HASHED_VALUE).is_some(),
             actions: Vec::new(),
             notifications: Vec::new(),

@@ -113,7 +113,7 @@ fn ignored(sources: &Sources, options: &CompileOptions) -> Vec<CompileError> {
             let (owner, name) =
                 (module.module_of(&statement.keyword), local_name(&statement.keyword));
             let name = match owner {
-                ACCESS_CONTROL | "quorate-extensions" => continue,
+                ACCESS_CONTROL | "quorate-extensions" | "quorate-layout" => continue,
                 OPENCONFIG_EXTENSIONS if name == HASHED_VALUE => continue,
                 confd::MODULE if confd::HONOURED.contains(&name) => continue,
                 mounts::MODULE

@@ -9,12 +9,14 @@ use super::confd::{self, UniqueSelector};
 use super::outline::{OutlineStatement, defines_node};
 use super::view::{ModuleView, NodeView, StatementKind};
 use crate::yang::schema::{ACCESS_CONTROL, Module, NacmExtension};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The findings. Nodes are identified by their addresses.
 #[derive(Default)]
 pub(super) struct Expansion {
     pub(super) protected: BTreeMap<usize, NacmExtension>,
+    /// The nodes that have the extension `initially-local`, also from a deviation.
+    pub(super) initially_local: BTreeSet<usize>,
     /// The paths of `tailf:annotate` that lead to no node.
     pub(super) unapplied: Vec<smol_str::SmolStr>,
     /// The texts of `tailf:info`.
@@ -55,6 +57,7 @@ struct CompiledPlace<'a> {
 #[derive(Clone, Default)]
 struct PassedOn {
     nacm: Option<NacmExtension>,
+    is_initially_local: bool,
     conditions: Vec<String>,
 }
 
@@ -275,6 +278,9 @@ impl<'a> Expander<'a> {
     }
 
     fn protect(&mut self, place: &CompiledPlace<'_>, passed: &PassedOn) {
+        let marked = place.node.filter(|_| passed.is_initially_local);
+        self.found.initially_local.extend(marked.map(NodeView::address));
+
         if let Some((node, nacm)) = place.node.zip(passed.nacm) {
             let known = self.found.protected.entry(node.address()).or_insert(nacm);
             *known = nacm.max(*known);
@@ -300,6 +306,11 @@ impl<'a> Expander<'a> {
                 }
                 "default-deny-write" if is_nacm => {
                     passed.nacm = passed.nacm.or(Some(NacmExtension::DefaultDenyWrite));
+                }
+                "initially-local"
+                    if module.is_some_and(|it| &*it.facts.name == "quorate-layout") =>
+                {
+                    passed.is_initially_local = true;
                 }
                 "if-feature" => passed.conditions.extend(self.condition(scope, &child.argument)),
                 _ => {}

@@ -28,6 +28,7 @@ fn is_kept(keyword: &str) -> bool {
         || matches!(keyword, "grouping" | "uses" | "refine" | "augment" | "input" | "output")
         || matches!(keyword, "deviation" | "deviate" | "if-feature")
         || keyword.contains(":default-deny-")
+        || keyword.ends_with(":initially-local")
         || keyword.split_once(':').is_some_and(|(_, name)| super::confd::HONOURED.contains(&name))
 }
 

@@ -412,6 +412,13 @@ impl<'c> NodeView<'c> {
         (self.kind() == StatementKind::List).then(|| unsafe { &*self.raw.cast() })
     }
 
+    /// Returns the units of a leaf or leaf-list.
+    pub(super) fn units(self) -> Option<Box<str>> {
+        let units =
+            self.leaf().map(|leaf| leaf.units).or(self.leaf_list().map(|list| list.units))?;
+        (!units.is_null()).then(|| text(self.context, units).into())
+    }
+
     /// Returns the type of a leaf or leaf-list.
     pub(super) fn leaf_type(self) -> Option<TypeView<'c>> {
         let raw = match (self.leaf(), self.leaf_list()) {

@@ -1,10 +1,12 @@
 //! Finds the instances in a tree: by their path, or one after the other.
 
+use crate::base::text::natural_order;
 use crate::management::path_edit::key_of;
-use crate::yang::build::{add_entry, add_value};
+use crate::yang::build::{add_entry, add_value, order};
 use crate::yang::path::{InstanceStep, Selector};
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Child, ChildRef, Container, Key, Seed};
+use crate::yang::schema::{NodeId, OrderedBy, Schema};
+use crate::yang::tree::{Child, ChildRef, Container, Key, ListEntries, Seed};
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 /// A leaf, a container, or one entry of a list or leaf-list.
@@ -123,4 +125,27 @@ pub(crate) fn step_of(
         Child::Leaf(_) | Child::List(_) | Child::LeafList(_) | Child::Any(_) => Selector::None,
     };
     InstanceStep { node, selector }
+}
+
+/// Returns the entries of a list in the order in which people expect their keys. A list that the user
+/// orders, or that has no keys, keeps its order.
+pub(crate) fn in_natural_order<'a>(
+    schema: &Schema,
+    node: NodeId,
+    list: &'a ListEntries,
+) -> Vec<(&'a Key, &'a Container)> {
+    let keys = schema.keys(node);
+    if order(schema, node) == OrderedBy::User || keys.is_empty() {
+        return list.iter().collect();
+    }
+
+    let texts = |entry: &'a Container| -> Vec<&str> {
+        keys.iter().map(|key| entry.leaf(*key).unwrap_or_default()).collect()
+    };
+    let mut entries: Vec<_> = list.iter().map(|entry| (texts(entry.1), entry)).collect();
+    entries.sort_unstable_by(|(one, _), (other, _)| {
+        let mut orders = one.iter().zip(other).map(|(one, other)| natural_order(one, other));
+        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+    });
+    entries.into_iter().map(|(_, entry)| entry).collect()
 }

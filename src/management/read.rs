@@ -6,7 +6,9 @@ use super::filter::Filter;
 use super::filter::demand::Demand;
 use super::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
 use super::operational::mounts;
-use super::operational::{SuppliedState, cluster, monitoring, nacm, restconf, streams};
+use super::operational::{
+    SuppliedState, cluster, ietf_alarms, monitoring, nacm, restconf, streams,
+};
 use super::request::Datastore;
 use super::server::Server;
 use super::view::View;
@@ -261,6 +263,7 @@ fn answer(
         libraries.into_iter().map(|root| DeviceReport { root, ..DeviceReport::default() });
     let reports: Vec<_> = libraries.chain(device.iter().cloned()).collect();
     let mut reported = joined(Tree::empty(all.seed), &reports, steps).map_err(Failure::Stopped)?;
+    ietf_alarms::add_to_count(&server.schema, &state.root, &mut reported.root);
     if let Some(rights) = rights {
         reported = Readable::new(rights, &reported, None, steps).map_err(Failure::Stopped)?.tree;
     }
@@ -397,6 +400,11 @@ pub(crate) fn operational(
         && streams::node(&server.schema).is_some_and(wanted)
     {
         streams::add_current(server, log, &mut tree.root);
+    }
+    if ietf_alarms::node(&server.schema).is_some_and(wanted)
+        && ietf_alarms::is_served(&server.schema)
+    {
+        ietf_alarms::add_current(&server.schema, &supplied.alarms, &mut tree.root);
     }
     cluster::add_current(server, &view.cluster, supplied, wanted, &mut tree.root);
     tree

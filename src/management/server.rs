@@ -7,7 +7,7 @@ use crate::base::time::WallTime;
 use crate::management::streams::Streams;
 use crate::yang::schema::Schema;
 use crate::yang::tree::Container;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The data that all sessions share. Except for the statistics, it changes only with the schema.
 pub(crate) struct Server {
@@ -16,6 +16,8 @@ pub(crate) struct Server {
     /// The capabilities that the `<hello>` lists.
     pub(crate) capabilities: Vec<String>,
     pub(crate) statistics: Statistics,
+    /// The addresses at which this node listens for HTTPS.
+    pub(crate) https_addresses: OnceLock<Vec<String>>,
     /// Operational state that never changes: the YANG library, and the part of `netconf-state` that
     /// follows from the schema.
     pub(super) fixed_state: Container,
@@ -37,7 +39,16 @@ impl Server {
         super::operational::mounts::build(&schema, &mut fixed_state);
         monitoring::build_static(&schema, &capabilities, &mut fixed_state);
         let statistics = Statistics::new(start_time);
-        Arc::new(Self { schema, features, capabilities, statistics, fixed_state, streams })
+        let https_addresses = OnceLock::new();
+        Arc::new(Self {
+            schema,
+            features,
+            capabilities,
+            statistics,
+            https_addresses,
+            fixed_state,
+            streams,
+        })
     }
 
     /// Returns the models that this node offers to its cluster.

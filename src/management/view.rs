@@ -375,6 +375,8 @@ pub(crate) struct ApplicationState {
     pub(crate) missed_deadlines: u64,
     /// The failure of the last revision that the application has answered, if it has failed.
     pub(crate) alarm: Option<String>,
+    /// The application's own words for `alarm`. They can contain configuration data.
+    pub(crate) alarm_reason: Option<String>,
     pub(crate) last_error: Option<(WallTime, String)>,
 }
 

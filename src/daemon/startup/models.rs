@@ -8,6 +8,7 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use crate::datastore::layout::Layout;
 use crate::datastore::store::{Datastore, Datastores};
+use crate::management::operational::ietf_alarms;
 use crate::yang::error::DataError;
 use crate::yang::libyang::CompileOptions;
 use crate::yang::libyang::library::{ListedModule, read_library};
@@ -51,7 +52,7 @@ const OWN_MODULES: [&str; 18] = [
 /// The texts of these modules and of everything that they import, so that the program needs no
 /// files. Directories can provide other texts. The newest revision is used; if the revisions are
 /// equal, the text in this list is used.
-const SOURCES: [(&str, &str); 24] = [
+const SOURCES: [(&str, &str); 25] = [
     (
         "ietf-netconf-partial-lock",
         include_str!("../../../yang/ietf/ietf-netconf-partial-lock.yang"),
@@ -66,6 +67,7 @@ const SOURCES: [(&str, &str); 24] = [
     ("nc-notifications", include_str!("../../../yang/nc-notifications.yang")),
     ("quorate-notifications", include_str!("../../../yang/quorate-notifications.yang")),
     ("quorate-extensions", include_str!("../../../yang/quorate-extensions.yang")),
+    ("quorate-layout", include_str!("../../../yang/quorate-layout.yang")),
     ("quorate-netconf", include_str!("../../../yang/quorate-netconf.yang")),
     ("quorate-cluster", include_str!("../../../yang/quorate-cluster.yang")),
     ("ietf-datastores", include_str!("../../../yang/ietf/ietf-datastores.yang")),
@@ -119,10 +121,20 @@ fn standard_dir() -> Option<PathBuf> {
 /// # Errors
 /// The first error, in one line with the file, the line and the reason.
 pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Result<Arc<Schema>> {
-    let options = options(settings, datastores)?;
+    let mut options = options(settings, datastores)?;
     let names: Vec<&str> = settings.modules.iter().map(|module| &*module.name).collect();
     tracing::info!(modules = names.join(" "), "compiling the models");
-    let schema = push_models::compile_with_push(&options, settings.http.is_some())?;
+    let mut schema = push_models::compile_with_push(&options, settings.http.is_some())?;
+
+    // Only now is it known whether the device has ietf-alarms, because another module can bring it.
+    if ietf_alarms::node(&schema).is_some()
+        && schema.module_by_name(ietf_alarms::OWN_MODULE).is_none()
+    {
+        let text = include_str!("../../../yang/quorate-alarms.yang");
+        options.sources.push((ietf_alarms::OWN_MODULE.to_owned(), text.into()));
+        options.modules.push((ietf_alarms::OWN_MODULE.to_owned(), None));
+        schema = push_models::compile_with_push(&options, settings.http.is_some())?;
+    }
     check_layout(&schema)?;
     schema
         .warnings

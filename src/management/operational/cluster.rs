@@ -50,6 +50,8 @@ pub(crate) fn add_current(
     };
     if let Some(mut top) = grow(STATE) {
         state(&mut top, cluster);
+        let https_addresses = server.https_addresses.get().into_iter().flatten();
+        top.leaf_list("https-address", https_addresses.map(String::as_str));
         if let Some(cards) = &cluster.pair {
             top.container("pair", |entry| pair(entry, cards));
         }

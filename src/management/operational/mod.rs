@@ -5,6 +5,7 @@ mod applications;
 pub(crate) mod cluster;
 pub(crate) mod device;
 mod grow;
+pub(crate) mod ietf_alarms;
 pub(crate) mod library;
 pub(crate) mod monitoring;
 pub(crate) mod mounts;

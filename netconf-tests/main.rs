@@ -62,6 +62,7 @@ mod rfc8040_reads;
 mod rfc8072_patch;
 mod rfc8527_nmda;
 mod web_page;
+mod web_requests;
 
 mod rfc5277_subscriptions;
 mod rfc5280_certificates;

@@ -1,6 +1,7 @@
 //! Decodes the text files of users, in whatever encoding their tools have saved them.
 
 use std::borrow::Cow;
+use std::cmp::Ordering;
 
 /// The reason why the bytes of a file are no text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +46,24 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
 /// Returns whether `decode` takes a file that begins with these two bytes for UTF-16.
 pub(crate) fn is_utf16(beginning: &[u8]) -> bool {
     matches!(beginning, [0xff, 0xfe] | [0xfe, 0xff] | [1..=255, 0] | [0, 1..=255])
+}
+
+/// Compares texts as people sort them: `Ethernet2` comes before `Ethernet10`.
+pub(crate) fn natural_order(one: &str, other: &str) -> Ordering {
+    fn pieces(text: &str) -> impl Iterator<Item = (bool, usize, &[u8])> {
+        let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+        runs.map(|run| {
+            if !run.first().is_some_and(u8::is_ascii_digit) {
+                return (true, 0, run);
+            }
+            // Without its leading zeros, a longer number is a larger one.
+            let zeros = run.iter().take_while(|digit| **digit == b'0').count();
+            let digits = run.get(zeros..).unwrap_or_default();
+            (false, digits.len(), digits)
+        })
+    }
+
+    pieces(one).cmp(pieces(other)).then_with(|| one.cmp(other))
 }
 
 /// Returns the number of the line that contains the byte `offset`. The first line is 1.

@@ -1,6 +1,7 @@
 //! Describes schema nodes in JSON, for the forms of the web page. Its file `schema.js` has the same
 //! structure as types.
 
+use super::operation::is_offered;
 use crate::yang::schema::{
     CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, Type, TypeId,
 };
@@ -27,6 +28,19 @@ pub(crate) fn describe(schema: &Schema, node: Option<NodeId>) -> Value {
     let children: Value =
         schema.children(node).iter().map(|child| node_facts(schema, *child)).collect();
     json!({ "node": node.map(|id| node_facts(schema, id)), "children": children })
+}
+
+/// Returns the actions of a node, or the rpcs for `None`, each with the whole tree of its input.
+pub(crate) fn operations(schema: &Schema, node: Option<NodeId>) -> Value {
+    let all = node.map_or(&*schema.names.rpcs, |node| &schema.node(node).actions);
+    let offered = all.iter().filter(|id| node.is_some() || is_offered(schema, **id));
+    offered.map(|id| with_descendants(schema, *id)).collect()
+}
+
+/// The recursion is as deep as the schema.
+fn with_descendants(schema: &Schema, id: NodeId) -> Value {
+    let children = schema.node(id).children.iter().map(|child| with_descendants(schema, *child));
+    json!({ "node": node_facts(schema, id), "children": children.collect::<Value>() })
 }
 
 /// Returns the data nodes that have a word of `text` in their name, and all its words in their
@@ -78,6 +92,8 @@ fn node_facts(schema: &Schema, id: NodeId) -> Value {
         "orderedByUser": node.elements().is_some_and(|elements| elements.order == OrderedBy::User),
         "cases": node.cases.iter().map(|case| case_facts(schema, *case)).collect::<Value>(),
         "defaults": node.defaults(),
+        "units": node.units,
+        "hasActions": !node.actions.is_empty(),
         "type": node.type_id().map(|type_id| type_facts(schema, id, type_id)),
     })
 }

@@ -18,6 +18,7 @@ pub(crate) mod page;
 pub(crate) mod patch;
 pub(crate) mod print;
 pub(crate) mod query;
+pub(crate) mod search;
 pub(crate) mod selection;
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,14 @@
-//! Pages of a list: the parameters `after`, `offset` and `limit`.
+//! Pages of a list: the parameters `after`, `offset`, `limit`, `order` and `sublist-limit`.
 
 use super::fault::HttpFault;
 use super::query::Query;
 use super::uri::selector_of;
+use crate::management::instances::in_natural_order;
 use crate::management::path_edit::key_of;
 use crate::yang::path::InstanceStep;
+use crate::yang::print::LateDefaults;
 use crate::yang::schema::{NodeId, OrderedBy, Schema};
-use crate::yang::tree::{Child, Entries, EntriesBuilder, Key, Seed};
+use crate::yang::tree::{Child, ChildRef, Container, Entries, EntriesBuilder, Key, Seed};
 use std::num::NonZero;
 
 /// The part of a list that a client asks for.
@@ -15,6 +17,8 @@ pub(crate) struct ListPage {
     after: Option<Key>,
     offset: usize,
     limit: usize,
+    /// True if numbers inside keys are sorted by their value.
+    pub(crate) is_natural: bool,
 }
 
 /// The entries of a page.
@@ -42,10 +46,16 @@ impl ListPage {
         let offset = query.number::<usize>("offset")?;
         let limit = query.number("limit")?.map(NonZero::<usize>::get);
 
-        if after.is_none() && offset.is_none() && limit.is_none() {
+        let is_natural = query.one_of("order", &[("natural", ())])?.is_some();
+        if is_natural && after.is_some() {
+            return Err(HttpFault::invalid("with order, use offset instead of after"));
+        }
+        if after.is_none() && offset.is_none() && limit.is_none() && !is_natural {
             return Ok(None);
         }
-        Ok(Some(Self { after, offset: offset.unwrap_or(0), limit: limit.unwrap_or(usize::MAX) }))
+
+        let offset = offset.unwrap_or(0);
+        Ok(Some(Self { after, offset, limit: limit.unwrap_or(usize::MAX), is_natural }))
     }
 
     /// Returns the offset of the next page.
@@ -53,9 +63,19 @@ impl ListPage {
         self.offset.saturating_add(self.limit)
     }
 
-    /// Returns this page of a list or leaf-list. The time grows with `offset` and `limit`.
-    pub(crate) fn cut(&self, list: &Child) -> Result<CutPage, HttpFault> {
+    /// Returns this page of a list or leaf-list. The time grows with `offset` and `limit`, and for the
+    /// natural order with the whole list.
+    pub(crate) fn cut(
+        &self,
+        schema: &Schema,
+        node: NodeId,
+        list: &Child,
+    ) -> Result<CutPage, HttpFault> {
         match list {
+            Child::List(entries) if self.is_natural => {
+                let sorted = in_natural_order(schema, node, entries);
+                Ok(self.page_of(sorted.into_iter(), entries.len(), OrderedBy::User, Child::List))
+            }
             Child::List(entries) => self.cut_entries(entries, Child::List),
             Child::LeafList(values) => self.cut_entries(values, Child::LeafList),
             Child::Leaf(_) | Child::Container(_) | Child::Any(_) => {
@@ -79,17 +99,71 @@ impl ListPage {
             None => list.iter(),
         };
 
+        Ok(self.page_of(following, list.len(), list.order(), wrap))
+    }
+
+    fn page_of<'a, V: Clone + 'a>(
+        &self,
+        following: impl Iterator<Item = (&'a Key, &'a V)>,
+        count: usize,
+        order: OrderedBy,
+        wrap: fn(Entries<V>) -> Child,
+    ) -> CutPage {
         let mut rest = following.skip(self.offset);
-        let mut page = EntriesBuilder::new(list.order(), Seed::default());
+        let mut page = EntriesBuilder::new(order, Seed::default());
         for (key, value) in rest.by_ref().take(self.limit) {
             // The keys come from one list, so none is repeated.
             _ = page.push(key.clone(), value.clone());
         }
 
-        Ok(CutPage {
-            entries: wrap(page.finish()),
-            count: list.len(),
-            has_more: rest.next().is_some(),
-        })
+        CutPage { entries: wrap(page.finish()), count, has_more: rest.next().is_some() }
     }
+}
+
+/// Returns data in which each list inside has at most `limit` entries. If `data` is a list itself, it
+/// keeps all of its entries. The recursion is as deep as the schema.
+pub(crate) fn with_short_sublists(
+    data: ChildRef<'_>,
+    limit: usize,
+    late: &mut LateDefaults,
+) -> Child {
+    shortened(data, usize::MAX, limit, late)
+}
+
+fn shortened(data: ChildRef<'_>, own_limit: usize, limit: usize, late: &mut LateDefaults) -> Child {
+    match data {
+        ChildRef::Container(content) => Child::Container(shortened_content(content, limit, late)),
+        ChildRef::List(whole) => {
+            let mut part = EntriesBuilder::new(whole.order(), Seed::default());
+            for (key, entry) in whole.iter().take(own_limit) {
+                _ = part.push(key.clone(), shortened_content(entry, limit, late));
+            }
+            let part = part.finish();
+            late.pass_on(whole, &part);
+            Child::List(part)
+        }
+        ChildRef::LeafList(whole) => {
+            let mut part = EntriesBuilder::new(whole.order(), Seed::default());
+            for (key, value) in whole.iter().take(own_limit) {
+                _ = part.push(key.clone(), value.clone());
+            }
+            Child::LeafList(part.finish())
+        }
+        ChildRef::Leaf(_) | ChildRef::Any(_) => data.to_owned(),
+    }
+}
+
+/// Does the same for the children of a container, an entry or a datastore.
+pub(crate) fn shortened_content(
+    content: &Container,
+    limit: usize,
+    late: &mut LateDefaults,
+) -> Container {
+    let mut short = content.clone();
+    for (node, child) in content.iter() {
+        if !matches!(child, ChildRef::Leaf(_) | ChildRef::Any(_)) {
+            short.set(node, shortened(child, limit, limit, late));
+        }
+    }
+    short
 }

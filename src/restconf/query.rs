@@ -64,12 +64,12 @@ impl Query {
     }
 
     /// Takes a parameter whose value is a number.
-    pub(super) fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, HttpFault> {
+    pub(crate) fn number<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, HttpFault> {
         self.parsed(name, "a positive number", |text| text.parse().ok())
     }
 
     /// Takes a parameter that has no value, and returns whether it is present.
-    pub(super) fn flag(&mut self, name: &str) -> Result<bool, HttpFault> {
+    pub(crate) fn flag(&mut self, name: &str) -> Result<bool, HttpFault> {
         match self.text(name).as_deref() {
             None => Ok(false),
             Some("") => Ok(true),
@@ -78,7 +78,7 @@ impl Query {
     }
 
     /// Takes a parameter whose value is a keyword, and returns the meaning of that keyword.
-    pub(super) fn one_of<T: Copy>(
+    pub(crate) fn one_of<T: Copy>(
         &mut self,
         name: &str,
         choices: &[(&str, T)],

@@ -12,6 +12,7 @@ use crate::management::request::Datastore;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::Schema;
 use crate::yang::xpath::{Narrowing, Origins, RetrievalMode};
+use std::num::NonZero;
 
 const CONTENTS: [(&str, Content); 3] =
     [("config", Content::Config), ("nonconfig", Content::Nonconfig), ("all", Content::All)];
@@ -33,6 +34,10 @@ pub(crate) struct DataSelection {
     pub(crate) source: DataSource,
     pub(crate) consistency: Option<Consistency>,
     pub(crate) page: Option<ListPage>,
+    /// The number of entries for each list below the target.
+    pub(crate) sublist_limit: Option<usize>,
+    /// A text to find. The reply then has the matches instead of the data.
+    pub(crate) search: Option<String>,
     mode: RetrievalMode,
     narrowing: Narrowing,
     fields: Vec<Field>,
@@ -90,7 +95,19 @@ impl DataSelection {
             Some(list) => ListPage::parse(schema, list, query)?,
             None => None,
         };
-        Ok(Self { path, source, consistency, page, mode, narrowing, fields })
+
+        // The second read of a page, which selects the parts of its entries, would sort them again.
+        let is_natural = page.as_ref().is_some_and(|page| page.is_natural);
+        if is_natural && (!fields.is_empty() || depth.is_some() || mode != RetrievalMode::Explicit)
+        {
+            return Err(HttpFault::invalid(
+                "order cannot be used with fields, depth or with-defaults",
+            ));
+        }
+
+        let sublist_limit = query.number("sublist-limit")?.map(NonZero::<usize>::get);
+        let search = query.text("search");
+        Ok(Self { path, source, consistency, page, sublist_limit, search, mode, narrowing, fields })
     }
 
     /// Returns the read for the target. If that is a list, `entries` can name the wanted ones.

@@ -39,6 +39,8 @@ pub(crate) enum Resource {
     Module(String),
     /// The facts about a schema node that forms need.
     Description(Option<NodeId>),
+    /// The place to which a client sends a file, or a revision to restore.
+    Load,
 }
 
 /// A datastore, or data in it. Only the last step of the path can name a whole list.
@@ -87,6 +89,7 @@ impl Resource {
                 let mut nodes = parse_schema_path(schema, &path).ok_or_else(no_such_resource)?;
                 Ok(Self::Description(nodes.pop()))
             }
+            ("load", ("", "")) => Ok(Self::Load),
             ("data", _) => Self::in_store(schema, ResourceStore::Unified, rest),
             ("ds", (name, path)) => {
                 let store =
@@ -138,7 +141,7 @@ impl Resource {
     /// Returns the value of `Allow`.
     pub(crate) fn methods(&self, schema: &Schema) -> &'static str {
         match self {
-            Self::Operation { .. } => "OPTIONS, POST",
+            Self::Operation { .. } | Self::Load => "OPTIONS, POST",
             Self::Data(data) => data.methods(schema),
             _ => READ_METHODS,
         }

@@ -28,8 +28,18 @@ impl ClientSession {
     /// # Errors
     /// The text has the node-local data of another member.
     pub(crate) fn check_import(&self, member: Option<&str>) -> Result<(), RequestError> {
+        self.check_import_into(None, member)
+    }
+
+    /// Does the same for the view of `target`, which is this member by default.
+    pub(super) fn check_import_into(
+        &self,
+        target: Option<&str>,
+        member: Option<&str>,
+    ) -> Result<(), RequestError> {
         let Some(member) = member else { return Ok(()) };
         let Some(own) = self.exporting_member() else { return Ok(()) };
+        let own = target.unwrap_or(&own);
 
         let scope = ViewScope { member: Some(member.into()), is_local: false };
         if member == own || self.service.agent.view().running_in(&scope).is_err() {

@@ -80,6 +80,11 @@ class RestconfBench(Rows):
                 )
             pages = [f"{LIST}?limit={PAGE}&after={it}" for it in ids if int(it) + PAGE < entries]
             self.row(entries, f"GET of a page of {PAGE}, p50", http.median_ms(pages), "ms")
+            # Only the last entry has this text, so the search reads all of them.
+            search_ms = http.median_ms([f"?content=config&search={entries - 1:07}"] * ROUNDS)
+            self.row(entries, "search for one value, p50", search_ms, "ms", 300)
+            page = f"{LIST}?content=config&order=natural&sublist-limit=4&limit={PAGE}"
+            self.row(entries, "a table of the web page, p50", http.median_ms([page] * ROUNDS), "ms")
             # This resets the peak to the present size.
             pathlib.Path(f"/proc/{agent.process.pid}/clear_refs").write_text("5")
             before = agent.memory("VmHWM")

@@ -5,6 +5,7 @@ mod cookies;
 mod exchange;
 #[cfg(feature = "gnmi")]
 mod grpc;
+mod load;
 mod login;
 mod operations;
 mod page;

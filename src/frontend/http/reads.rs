@@ -11,9 +11,10 @@ use crate::management::path_edit::{key_of, key_path};
 use crate::management::read::{DataSource, ReadOutput};
 use crate::management::request::ViewScope;
 use crate::restconf::fault::HttpFault;
-use crate::restconf::page::{CutPage, ListPage};
+use crate::restconf::page::{CutPage, ListPage, shortened_content, with_short_sublists};
 use crate::restconf::print::{BodyPieces, ShownData};
 use crate::restconf::query::Query;
+use crate::restconf::search::search_values;
 use crate::restconf::selection::DataSelection;
 use crate::restconf::uri::{DataResource, last_node, whole_list};
 use crate::service::read::reads::{Answered, ReadOptions};
@@ -40,6 +41,17 @@ struct FoundData {
     entry_count: Option<usize>,
 }
 
+impl FoundData {
+    fn with_short_sublists(mut self, limit: usize) -> Self {
+        let late = &mut self.shown.late;
+        match &self.target {
+            Some(target) => self.target = Some(with_short_sublists(target.as_ref(), limit, late)),
+            None => self.shown.content = shortened_content(&self.shown.content, limit, late),
+        }
+        self
+    }
+}
+
 impl Exchange<'_> {
     /// Answers a GET or a HEAD.
     pub(super) async fn read(
@@ -62,11 +74,19 @@ impl Exchange<'_> {
             return self.relay(member).await;
         }
 
+        if let Some(text) = selection.search.clone() {
+            return Box::pin(self.search(&selection, &scope, text)).await;
+        }
+
         let node = last_node(&selection.path);
-        let found = match (selection.page.clone(), node) {
+        let mut found = match (selection.page.clone(), node) {
             (Some(page), Some(list)) => Box::pin(self.page(&selection, &scope, page, list)).await?,
             _ => self.find(&selection, &scope, None).await?,
         };
+
+        if let Some(limit) = selection.sublist_limit {
+            found = self.session.work(move || found.with_short_sublists(limit)).await;
+        }
 
         let content = if let Some(node) = node {
             let target = match found.target {
@@ -96,6 +116,24 @@ impl Exchange<'_> {
             .with_staleness(found.is_stale)
             .with_some("link", found.next_page)
             .with_some("quorate-count", found.entry_count))
+    }
+
+    /// Answers with the values in a selection that contain a text.
+    async fn search(
+        &self,
+        selection: &DataSelection,
+        scope: &ViewScope,
+        text: String,
+    ) -> Result<HttpReply, HttpFault> {
+        let FoundData { shown, revision, incomplete, is_stale, .. } =
+            self.find(selection, scope, None).await?;
+
+        let schema = Arc::clone(self.session.schema());
+        let search = move || search_values(&schema, &shown.content, &text).to_string();
+        Ok(HttpReply::text("application/json", self.session.work(search).await)
+            .with("quorate-revision", revision)
+            .with_incomplete(&incomplete)
+            .with_staleness(is_stale))
     }
 
     /// Reads a selection. If its target is a list, `entries` can name the wanted ones.
@@ -208,17 +246,18 @@ impl Exchange<'_> {
         let Some(list) = found.target.clone() else { return Ok(found) };
 
         let end = page.end();
+        let is_natural = page.is_natural;
+        let is_short = end <= SHORT_FILTER_ELEMENTS && !is_natural;
         let task = move || -> Result<_, HttpFault> {
-            let cut = page.cut(&list)?;
+            let cut = page.cut(&schema, node, &list)?;
             let steps: Vec<_> = instance_steps(&schema, node, Some(cut.entries.clone())).collect();
             Ok((cut, steps))
         };
-        let (cut, steps) =
-            if end <= SHORT_FILTER_ELEMENTS { task()? } else { self.session.work(task).await? };
+        let (cut, steps) = if is_short { task()? } else { self.session.work(task).await? };
         let CutPage { entries, count, has_more } = cut;
 
         let next_page = match steps.last() {
-            Some(last) if has_more => Some(self.next_page(last, end)),
+            Some(last) if has_more => Some(self.next_page(Some(last).filter(|_| !is_natural), end)),
             _ => None,
         };
 
@@ -238,22 +277,23 @@ impl Exchange<'_> {
         Ok(FoundData { next_page, entry_count: Some(count), ..found })
     }
 
-    /// Returns the link to the page after the entry `last`, which is the one before position `end`.
-    fn next_page(&self, last: &InstanceStep, end: usize) -> String {
+    /// Returns the link to the page that begins at position `end`, after the entry `last`.
+    fn next_page(&self, last: Option<&InstanceStep>, end: usize) -> String {
         let schema = self.session.schema();
         let uri = &self.head.uri;
         let mut parameters: Vec<_> = uri.query().unwrap_or_default().split('&').collect();
         parameters.retain(|parameter| !parameter.starts_with("offset="));
 
         // Unlike an offset, a key stays right when entries are added or deleted.
-        let step = resource_path(schema, &InstancePath(vec![last.clone()]));
+        let last = last.filter(|last| !schema.keys(last.node).is_empty());
+        let step = resource_path(schema, &InstancePath(Vec::from_iter(last.cloned())));
         let start = match step.split_once('=') {
-            Some((_, keys)) if !schema.keys(last.node).is_empty() => {
+            Some((_, keys)) => {
                 parameters.retain(|parameter| !parameter.starts_with("after="));
                 // The value is decoded twice: as a parameter, and then key by key.
                 format!("after={}", keys.replace('%', "%25"))
             }
-            _ => format!("offset={end}"),
+            None => format!("offset={end}"),
         };
 
         format!("<{}?{}&{start}>; rel=\"next\"", uri.path(), parameters.join("&"))

@@ -7,7 +7,7 @@ use crate::management::error::ErrorTag;
 use crate::management::read::{Read, ReadOutput, SchemaFormat};
 use crate::restconf::ROOT;
 use crate::restconf::api::api_body;
-use crate::restconf::describe::{describe, search};
+use crate::restconf::describe::{describe, operations, search};
 use crate::restconf::fault::HttpFault;
 use crate::restconf::media::{Encoding, PATCH_TYPES};
 use crate::restconf::query::Query;
@@ -74,6 +74,7 @@ impl Exchange<'_> {
                 self.subscription(&name)
             }
             Resource::Description(node) => self.description(node, query).await,
+            Resource::Load => Box::pin(self.load(query)).await,
             Resource::Api | Resource::LibraryVersion | Resource::Operations => {
                 let encoding = reply_encoding(self.head)?;
                 let body = api_body(&server.schema, encoding, &resource, query)?;
@@ -110,11 +111,13 @@ impl Exchange<'_> {
         mut query: Query,
     ) -> Result<HttpReply, HttpFault> {
         let words = query.text("search");
+        let wants_operations = query.flag("operations")?;
         query.finish()?;
 
         let schema = Arc::clone(&self.session.service().server().schema);
         let print = move || match words {
             Some(words) => search(&schema, &words).to_string(),
+            None if wants_operations => operations(&schema, node).to_string(),
             None => describe(&schema, node).to_string(),
         };
         Ok(HttpReply::text("application/json", self.session.work(print).await))

@@ -4,6 +4,7 @@ use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::Revision;
 use crate::base::steps::Steps;
 use crate::datastore::running::Running;
+use crate::management::access::operation_node;
 use crate::management::call::Call;
 use crate::management::changes::{TreeChange, changes};
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
@@ -15,7 +16,8 @@ use crate::service::fair_queue::QueuePermit;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
 use crate::service::{ClientSession, SessionService};
-use crate::yang::tree::{Container, Tree};
+use crate::yang::schema::NodeId;
+use crate::yang::tree::Container;
 use smol_str::SmolStr;
 use std::sync::Arc;
 
@@ -51,15 +53,6 @@ impl ClientSession {
                 Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, why))
             }
         }
-    }
-
-    /// Returns the view of this member at a revision. It checks no rights.
-    pub(in crate::service) async fn own_view_at(
-        &self,
-        name: RevisionName,
-    ) -> Result<(Revision, Tree), RequestError> {
-        let (revision, running) = self.running_at(name).await?;
-        Ok((revision, running.view(&self.service.cluster().node_name)))
     }
 
     /// Returns an earlier revision, if the user may see the history.
@@ -103,6 +96,20 @@ impl ClientSession {
             }
         }
         Ok(parts)
+    }
+
+    /// Returns changes in the form of the output of `get-changes`, with that operation.
+    pub(crate) async fn as_changes_output(
+        &self,
+        changes: Vec<TreeChange>,
+    ) -> Result<(NodeId, Container), RequestError> {
+        let schema = Arc::clone(self.schema());
+        let operation = operation_node(&schema, cluster::MODULE, get_changes::NAME)
+            .ok_or_else(|| RequestError::not_supported("the models lack get-changes"))?;
+
+        let parts = vec![OwnedChanges { member: None, changes }];
+        let output = self.work(move || get_changes::output(&schema, operation, parts)).await?;
+        Ok((operation, output))
     }
 
     /// Answers the operation `get-changes`.

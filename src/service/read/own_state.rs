@@ -1,7 +1,7 @@
 //! The operational state of the agent itself, as opposed to that of the device.
 
 use crate::management::filter::Filter;
-use crate::management::operational::{SuppliedState, cluster, restconf, streams};
+use crate::management::operational::{SuppliedState, cluster, ietf_alarms, restconf, streams};
 use crate::management::read::operational;
 use crate::management::server::Server;
 use crate::management::view::View;
@@ -35,7 +35,9 @@ impl OwnState {
         {
             supplied.replay_log = Some(self.events.replay_log());
         }
-        if cluster::state_node(&server.schema).is_some_and(wanted) {
+        if cluster::state_node(&server.schema).is_some_and(wanted)
+            || ietf_alarms::node(&server.schema).is_some_and(wanted)
+        {
             supplied.applications = self.applications.shown();
             supplied.alarms = self.alarms.dated(&view.cluster, &supplied.applications);
         }

@@ -1,8 +1,10 @@
 //! A candidate that belongs to one session. The agent sees it only when it is checked or committed.
 
+mod loading;
 mod requests;
 mod unconfirmed;
 
+pub(crate) use self::loading::{LoadError, LoadedText};
 use self::unconfirmed::UnconfirmedChanges;
 use crate::base::ids::Revision;
 use crate::base::limits::{SHELL_PREVIEW_STEPS_MAX, SHORT_EDIT_NODES};
@@ -91,8 +93,20 @@ impl ClientSession {
 
 impl PrivateCandidate<'_> {
     /// Returns the new candidate for the view of any member. Its commit needs the same scope.
-    pub(super) fn in_view(self, scope: &ViewScope) -> Self {
+    pub(crate) fn in_view(self, scope: &ViewScope) -> Self {
         Self { scope: ViewScope { member: scope.member.clone(), is_local: false }, ..self }
+    }
+
+    /// Returns the other member whose view it follows.
+    pub(crate) fn member(&self) -> Option<&str> {
+        self.scope.member.as_deref()
+    }
+
+    /// Returns the data of the followed view at a revision. It checks no rights.
+    async fn view_at(&self, name: RevisionName) -> Result<(Revision, Tree), RequestError> {
+        let (revision, running) = self.session.running_at(name).await?;
+        let cluster = self.session.service.cluster();
+        Ok((revision, running.view(self.member().unwrap_or(&cluster.node_name))))
     }
 
     /// Returns whether it differs from its base.
@@ -152,7 +166,10 @@ impl PrivateCandidate<'_> {
         let base = self.readable(&access, candidate.base()).await?;
         let new = self.readable(&access, candidate.tree()).await?;
         let old = match earlier {
-            Some(earlier) => self.readable(&access, &earlier.view(&view.cluster.node_name)).await?,
+            Some(earlier) => {
+                let member = self.member().unwrap_or(&view.cluster.node_name);
+                self.readable(&access, &earlier.view(member)).await?
+            }
             None => base.clone(),
         };
 
@@ -267,13 +284,14 @@ impl PrivateCandidate<'_> {
         let newest = unedited(&view, &self.scope)?;
 
         let schema = Arc::clone(self.session.schema());
+        let member = self.member().unwrap_or(&view.cluster.node_name).to_owned();
+        let present = newest.tree().clone();
         let prepare = move || -> Result<Edit, RequestError> {
-            let member = &view.cluster.node_name;
-            let edit = edit_back(&schema, &view.running, earlier.view(member))?;
+            let edit = edit_back(&schema, &present, earlier.view(&member))?;
             if edit.nodes.is_empty()
                 && let Some(running) = &view.members
             {
-                check_idle_rollback(&schema, revision, &earlier, running, member)?;
+                check_idle_rollback(&schema, revision, &earlier, running, &member)?;
             }
             Ok(edit)
         };
@@ -299,7 +317,8 @@ impl PrivateCandidate<'_> {
         let is_idle = has_no_edits && self.session.service.cluster().confirmed.is_none();
         let save = if is_idle { Save::No } else { Save::Yes };
 
-        self.transact_with(transaction, RequestOptions::new(save)).await
+        let options = RequestOptions { scope: self.scope.clone(), ..RequestOptions::new(save) };
+        self.transact_with(transaction, options).await
     }
 
     /// Returns the request that carries out `transaction` with this candidate.

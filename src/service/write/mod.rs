@@ -15,7 +15,7 @@ use crate::management::error::{ErrorTag, ErrorType, RequestError};
 /// The app tag of a change that has failed because others have changed the same data.
 const CONFLICT_TAG: &str = "quorate:conflict";
 
-fn conflict(message: &str) -> RequestError {
+pub(crate) fn conflict(message: &str) -> RequestError {
     RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged(CONFLICT_TAG)
 }
 

@@ -37,7 +37,7 @@ impl PrivateCandidate<'_> {
 
         if let Some(mut earlier) = self.unconfirmed.take() {
             let before = RevisionName::Number(earlier.revision.0.saturating_sub(1));
-            let (revision, base) = match self.session.own_view_at(before).await {
+            let (revision, base) = match self.view_at(before).await {
                 Ok(found) => found,
                 // The history may no longer have that revision.
                 Err(_) => (earlier.changes.base_revision(), earlier.changes.base().clone()),
@@ -63,7 +63,7 @@ impl PrivateCandidate<'_> {
         kept.checked = Revision(cluster.revision);
 
         let undoing = RevisionName::Undoing(kept.revision.0);
-        let Ok((revision, base)) = self.session.own_view_at(undoing).await else {
+        let Ok((revision, base)) = self.view_at(undoing).await else {
             // Another session has confirmed it, unless it is still pending.
             if cluster.confirmed.is_none() {
                 self.unconfirmed = None;

@@ -1,0 +1,72 @@
+//! Loads the text of a configuration, for the command line and the web page.
+
+use super::PrivateCandidate;
+use crate::base::text::decode;
+use crate::management::error::RequestError;
+use crate::management::export_mark::marked_member;
+use crate::shell::ShellFault;
+use crate::shell::command::{LoadMode, LoadedPart};
+use crate::shell::load::{self, Loaded};
+use crate::yang::path::InstancePath;
+use std::sync::Arc;
+
+/// A text, and what to do with it.
+pub(crate) struct LoadedText {
+    pub(crate) bytes: Vec<u8>,
+    /// The place at which commands and braces begin.
+    pub(crate) level: InstancePath,
+    pub(crate) mode: LoadMode,
+    pub(crate) part: LoadedPart,
+}
+
+/// The reason why nothing was loaded.
+pub(crate) enum LoadError {
+    Text(ShellFault),
+    Refused(RequestError),
+}
+
+impl From<RequestError> for LoadError {
+    fn from(error: RequestError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl PrivateCandidate<'_> {
+    /// Changes the candidate by a text in any format.
+    pub(crate) async fn load(&mut self, text: LoadedText) -> Result<(), LoadError> {
+        let LoadedText { bytes, level, mode, part } = text;
+        let schema = Arc::clone(self.session.schema());
+        let parse = move || {
+            let text = decode(&bytes).map_err(|error| ShellFault::new(error.to_string()))?;
+            load::parse(&schema, &level, mode, &text).map(|loaded| (loaded, marked_member(&text)))
+        };
+        let (loaded, exporter) = self.session.work(parse).await.map_err(LoadError::Text)?;
+
+        match part {
+            LoadedPart::All => self.check_import(exporter.as_deref())?,
+            // Earlier changes of node-local data would be dropped with those of the text.
+            LoadedPart::Shared if self.has_changes() => {
+                let message = "there are changes: commit or discard them first";
+                return Err(LoadError::Text(ShellFault::new(message)));
+            }
+            LoadedPart::Shared => {}
+        }
+
+        match loaded {
+            Loaded::Sequence(edits) => self.change(edits).await?,
+            Loaded::Edit(edit) if mode == LoadMode::Override => self.replace(edit).await?,
+            Loaded::Edit(edit) => self.edit(edit).await?,
+        }
+
+        if part == LoadedPart::Shared {
+            let narrowed = self.keep_only_shared().await;
+            narrowed.inspect_err(|_| self.discard())?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the followed view may get a text that `exporter` has written.
+    pub(crate) fn check_import(&self, exporter: Option<&str>) -> Result<(), RequestError> {
+        self.session.check_import_into(self.member(), exporter)
+    }
+}

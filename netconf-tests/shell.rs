@@ -6,6 +6,7 @@ mod hints;
 mod limits;
 mod rights;
 mod scripts;
+mod tasks;
 mod terminal;
 mod together;
 

@@ -43,7 +43,7 @@ impl Terminal {
     }
 
     /// Presses keys with the names that tmux has for them.
-    fn presses(&self, keys: &str) -> &Self {
+    pub(super) fn presses(&self, keys: &str) -> &Self {
         self.tmux(&Vec::from_iter(["send-keys"].into_iter().chain(keys.split(' '))));
         self
     }
@@ -55,7 +55,7 @@ impl Terminal {
 
     /// Waits for a screen that fits, and returns it.
     #[track_caller]
-    fn awaits(&self, expected: &str, fits: impl Fn(&str) -> bool) -> String {
+    pub(super) fn awaits(&self, expected: &str, fits: impl Fn(&str) -> bool) -> String {
         let mut screen = String::new();
         let found = catch_unwind(AssertUnwindSafe(|| {
             eventually(expected, || {

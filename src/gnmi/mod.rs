@@ -37,9 +37,6 @@ mod gnmi_ext {
     include!(concat!(env!("OUT_DIR"), "/gnmi_ext.rs"));
 }
 
-/// The names of all modules of OpenConfig begin with this text.
-const OPENCONFIG_PREFIX: &str = "openconfig-";
-
 /// Returns a name without the module or prefix before it.
 fn without_module(name: &str) -> &str {
     match name.rsplit_once(':') {

@@ -3,7 +3,6 @@
 mod search;
 
 use self::search::find_patterns;
-use super::OPENCONFIG_PREFIX;
 use super::proto::{Path, PathElem};
 use super::status::{at_path, too_wide};
 use crate::base::limits::DEPTH_MAX;
@@ -11,6 +10,7 @@ use crate::base::steps::Steps;
 use crate::management::filter::Filter;
 use crate::management::filter::subtree::SubtreeBuilder;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
+use crate::yang::schema::OPENCONFIG_PREFIX;
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Container, Text};
 use tonic::Status;

@@ -1,11 +1,11 @@
 //! The values in responses (2.2.3, 2.3).
 
-use super::OPENCONFIG_PREFIX;
 use super::proto::typed_value::Value;
 use super::proto::{Encoding, ScalarArray, TypedValue};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::json::any_object::push_any;
 use crate::yang::json::print::{push_string, push_value};
+use crate::yang::schema::OPENCONFIG_PREFIX;
 use crate::yang::schema::{ModuleId, NodeId, Schema, Type};
 use crate::yang::tree::{ChildRef, Container, Entries, Key};
 use crate::yang::types::short_values::short_value;

@@ -3,10 +3,11 @@
 use super::junos::{self, TerminalSetting};
 use super::names::Reach;
 use super::parser::{Keyword, WordParser, WordResult};
-use super::pipes::{DataFormat, LineFilter, Pipes};
+use super::pipe_grammar::piped;
+use super::pipes::Pipes;
 use super::reports::StateReport;
 use super::words::{Word, is_dangerous};
-use crate::base::limits::{COMMIT_COMMENT_BYTES_MAX, SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
+use crate::base::limits::COMMIT_COMMENT_BYTES_MAX;
 use crate::datastore::edit::{EditOperation, Insert};
 use crate::management::path_edit::creation;
 use crate::management::path_edit::{PathEdit, key_of};
@@ -24,6 +25,8 @@ pub(crate) enum ShellCommand {
     Print(OutputSource, Pipes),
     Configure {
         is_exclusive: bool,
+        /// The member whose view is changed, if it is not this one.
+        member: Option<String>,
     },
     /// Ends the configuration mode, or else the session.
     Exit,
@@ -45,11 +48,12 @@ pub(crate) enum ShellCommand {
 }
 
 /// The source of the lines that a command prints.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum OutputSource {
     Running(InstancePath),
     Candidate(InstancePath),
     State(InstancePath),
+    Operational(InstancePath),
     Schema(Option<NodeId>),
     Report(StateReport),
     /// The differences of the candidate from its base, or from this revision.
@@ -58,6 +62,36 @@ pub(crate) enum OutputSource {
     Revision(u64),
     /// The output of the operation at this path, with this input.
     Request(InstancePath, Vec<PathEdit>),
+    Alarms,
+    /// The recent events of this stream, or of the default one.
+    PastEvents(Option<String>),
+    LiveEvents(Option<String>),
+    Version,
+    OnMember(Box<MemberCommand>),
+}
+
+/// A command for another member.
+#[derive(Debug, Clone)]
+pub(crate) struct MemberCommand {
+    pub(crate) member: String,
+    /// The command as a text, for that member.
+    pub(crate) line: String,
+    /// The same as this member understands it.
+    pub(crate) printed: OutputSource,
+    pub(crate) pipes: Pipes,
+}
+
+impl OutputSource {
+    /// Returns the path of the shown data, if it shows data.
+    pub(super) fn path(&self) -> Option<&InstancePath> {
+        match self {
+            Self::Running(path)
+            | Self::Candidate(path)
+            | Self::State(path)
+            | Self::Operational(path) => Some(path),
+            _ => None,
+        }
+    }
 }
 
 /// The effect of the text of a `load`.
@@ -91,6 +125,10 @@ const REQUEST: Keyword<ReadRest<ShellCommand>> =
     Keyword("request", "Carry out an operation of the models.", request);
 const SHOW: Keyword<ReadRest<ShellCommand>> =
     Keyword("show", "Show the configuration, the state or the cluster.", show);
+const MONITOR: Keyword<ReadRest<ShellCommand>> =
+    Keyword("monitor", "Show events as they happen, until Ctrl-C.", monitor);
+const ON: Keyword<ReadRest<ShellCommand>> =
+    Keyword("on", "Let another member show something, or carry out an operation.", on_member);
 const HELP: Keyword<ReadRest<ShellCommand>> =
     Keyword("help", "List the commands.", |_, _| Ok(ShellCommand::Help));
 
@@ -98,6 +136,8 @@ const OPERATIONAL: &[Keyword<ReadRest<ShellCommand>>] = &[
     Keyword("configure", "Begin to change the configuration.", configure),
     Keyword("exit", "End the session.", |_, _| Ok(ShellCommand::Exit)),
     HELP,
+    MONITOR,
+    ON,
     Keyword("quit", "The same as exit.", |_, _| Ok(ShellCommand::Exit)),
     REQUEST,
     SHOW,
@@ -122,7 +162,7 @@ const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
     Keyword("quit", "The same as exit.", |_, _| Ok(ShellCommand::Exit)),
     Keyword("rollback", "Prepare the return to an earlier configuration.", rollback),
     Keyword("run", "Carry out a command of the other mode.", |parser, _| {
-        parser.keyword(&[REQUEST, SHOW])?(parser, &InstancePath::default())
+        parser.keyword(&[MONITOR, ON, REQUEST, SHOW])?(parser, &InstancePath::default())
     }),
     SET,
     Keyword("show", "Show the configuration with the changes.", show_candidate),
@@ -174,17 +214,56 @@ pub(super) fn parse_change(
 fn configure(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
     // Every candidate is private.
     parser.unlisted("private");
-    let keywords = [Keyword("exclusive", "Also keep all others from committing.", ())];
-    Ok(ShellCommand::Configure { is_exclusive: parser.maybe_keyword(&keywords)?.is_some() })
+    let exclusive = [Keyword("exclusive", "Also keep all others from committing.", ())];
+    let is_exclusive = parser.maybe_keyword(&exclusive)?.is_some();
+
+    let on = [Keyword("on", "Change the node-local data of another member.", ())];
+    let member = parser.maybe_keyword(&on)?.map(|()| member_name(parser)).transpose()?;
+    Ok(ShellCommand::Configure { is_exclusive, member })
+}
+
+fn member_name(parser: &mut WordParser<'_>) -> WordResult<String> {
+    parser.free("<member>", "A name from `show cluster`.", |name| Some(name.to_owned()))
+}
+
+fn on_member(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellCommand> {
+    let member = member_name(parser)?;
+    let line = parser.rest();
+    let ShellCommand::Print(printed, pipes) = parser.keyword(&[REQUEST, SHOW])?(parser, top)?
+    else {
+        unreachable!("these commands print")
+    };
+
+    let paging = pipes.only_paging();
+    let command = MemberCommand { member, line, printed, pipes };
+    Ok(ShellCommand::Print(OutputSource::OnMember(Box::new(command)), paging))
+}
+
+fn monitor(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {
+    parser.keyword(&[Keyword("events", "The notifications of this node.", ())])?;
+    let stream = stream_name(parser);
+    piped(parser, OutputSource::LiveEvents(stream))
+}
+
+fn stream_name(parser: &mut WordParser<'_>) -> Option<String> {
+    parser.maybe_free("<stream>", "The name of a stream. Default: NETCONF.", |name| {
+        Some(name.to_owned())
+    })
 }
 
 fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellCommand> {
-    let keywords: [Keyword<ReadRest<OutputSource>>; 6] = [
+    let keywords: [Keyword<ReadRest<OutputSource>>; 10] = [
+        Keyword("alarms", "The alarms of the device and of the agent.", |_, _| {
+            Ok(OutputSource::Alarms)
+        }),
         Keyword("cluster", "The members, the leader and the alarms.", |_, _| {
             Ok(OutputSource::Report(StateReport::Cluster))
         }),
         Keyword("configuration", "The running configuration.", |parser, top| {
             parser.path(top, Reach::Configuration).map(OutputSource::Running)
+        }),
+        Keyword("events", "The notifications of the last hour.", |parser, _| {
+            Ok(OutputSource::PastEvents(stream_name(parser)))
         }),
         Keyword("history", "The last commits.", |parser, _| {
             let revision =
@@ -193,6 +272,9 @@ fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellComm
                 });
             Ok(revision.map_or(OutputSource::Report(StateReport::History), OutputSource::Revision))
         }),
+        Keyword("operational", "The state, with the configuration in use.", |parser, top| {
+            parser.path(top, Reach::Everything).map(OutputSource::Operational)
+        }),
         Keyword("schema", "The nodes of the models.", schema_node),
         Keyword("sessions", "The sessions of this node.", |_, _| {
             Ok(OutputSource::Report(StateReport::Sessions))
@@ -200,6 +282,7 @@ fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellComm
         Keyword("state", "The state, together with the configuration.", |parser, top| {
             parser.path(top, Reach::Everything).map(OutputSource::State)
         }),
+        Keyword("version", "The version of the agent.", |_, _| Ok(OutputSource::Version)),
     ];
     let printed = parser.keyword(&keywords)?(parser, top)?;
     piped(parser, printed)
@@ -228,93 +311,6 @@ fn request(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCom
     let operation = parser.operation()?;
     let input = parser.assignments(&operation, Reach::Everything)?;
     piped(parser, OutputSource::Request(operation, input))
-}
-
-/// The word after a `|`.
-#[derive(Clone, Copy)]
-enum PipeName {
-    Compare,
-    Count,
-    Display,
-    Last,
-    Match { keeps: bool },
-    NoMore,
-}
-
-fn piped(parser: &mut WordParser<'_>, mut printed: OutputSource) -> WordResult<ShellCommand> {
-    let mut pipes = Pipes::default();
-    let is_whole_candidate = matches!(&printed, OutputSource::Candidate(path) if path.0.is_empty());
-    while parser.sign("|", "Filter or convert the output.") {
-        if pipes.filters.len() == SHELL_PIPES_MAX {
-            return Err(
-                parser.fault(format!("a command can have at most {SHELL_PIPES_MAX} filters"))
-            );
-        }
-        let mut keywords = vec![
-            Keyword("count", "Count the lines.", PipeName::Count),
-            Keyword(
-                "except",
-                "Leave out the lines that match a pattern.",
-                PipeName::Match { keeps: false },
-            ),
-            Keyword("last", "Show only the last lines.", PipeName::Last),
-            Keyword(
-                "match",
-                "Show only the lines that match a pattern.",
-                PipeName::Match { keeps: true },
-            ),
-            Keyword("no-more", "Do not wait after each page.", PipeName::NoMore),
-        ];
-        let has_data = !matches!(
-            printed,
-            OutputSource::Schema(_) | OutputSource::Report(_) | OutputSource::Request(..)
-        );
-        keywords.extend(has_data.then_some(Keyword(
-            "display",
-            "Use another format.",
-            PipeName::Display,
-        )));
-        let may_compare = is_whole_candidate && pipes.format == DataFormat::Braces;
-        keywords.extend(may_compare.then_some(Keyword(
-            "compare",
-            "Show only the changes.",
-            PipeName::Compare,
-        )));
-        match parser.keyword(&keywords)? {
-            PipeName::Compare => printed = OutputSource::Changes(None),
-            PipeName::Count => pipes.filters.push(LineFilter::count()),
-            PipeName::Display => pipes.format = format(parser, &printed)?,
-            PipeName::Last => {
-                let is_allowed = |lines: &usize| (1..=SHELL_LAST_LINES_MAX).contains(lines);
-                let lines = parser.free("<lines>", "A number from 1 to 10000.", |it| {
-                    it.parse().ok().filter(is_allowed)
-                })?;
-                pipes.filters.push(LineFilter::last(lines));
-            }
-            PipeName::Match { keeps } => {
-                let help = "A regular expression of moderate size.";
-                pipes
-                    .filters
-                    .push(parser.free("<pattern>", help, |it| LineFilter::matching(it, keeps))?);
-            }
-            PipeName::NoMore => pipes.is_unpaged = true,
-        }
-    }
-    Ok(ShellCommand::Print(printed, pipes))
-}
-
-fn format(parser: &mut WordParser<'_>, printed: &OutputSource) -> WordResult<DataFormat> {
-    let keywords = [
-        Keyword("set", "Commands that create these data.", DataFormat::Commands),
-        Keyword("json", "JSON, as in RFC 7951.", DataFormat::Json),
-        Keyword("xml", "XML, as in NETCONF.", DataFormat::Xml),
-    ];
-    let [commands, ..] = &keywords;
-    parser.keyword(if let OutputSource::Changes(_) | OutputSource::Revision(_) = printed {
-        std::slice::from_ref(commands)
-    } else {
-        &keywords
-    })
 }
 
 fn set(parser: &mut WordParser<'_>, level: &InstancePath) -> WordResult<ShellCommand> {

@@ -1,4 +1,4 @@
-//! The commands and phrases that programs written for Junos rely on, such as netmiko. A session
+//! The commands and phrases that programs written for Junos rely on, such as netmiko and Ansible. A session
 //! gets these phrases after its first `set cli`.
 
 use super::ShellFault;
@@ -9,6 +9,9 @@ use crate::management::request::TransactionKind;
 /// The answer to `configure`.
 pub(crate) const ENTERING: &str = "Entering configuration mode";
 
+/// The line before the message about a wrong command. scrapli sees a failure only by such phrases.
+pub(crate) const SYNTAX_ERROR: &str = "syntax error.";
+
 /// A setting of `set cli`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum TerminalSetting {
@@ -17,6 +20,8 @@ pub(crate) enum TerminalSetting {
     Rows(u16),
     /// A space completes no word. That is always so.
     PlainSpace,
+    /// No line has the time. That is always so.
+    NoTimestamp,
 }
 
 impl TerminalSetting {
@@ -32,6 +37,7 @@ impl TerminalSetting {
                 format!("Screen length set to {rows}")
             }
             Self::PlainSpace => "Disabling complete-on-space".to_owned(),
+            Self::NoTimestamp => "CLI timestamp disabled".to_owned(),
         }
     }
 }
@@ -40,6 +46,11 @@ impl TerminalSetting {
 pub(super) fn setting(parser: &mut WordParser<'_>) -> WordResult<TerminalSetting> {
     if !parser.unlisted("cli") {
         return Err(ShellFault::new("enter `configure` first"));
+    }
+    if parser.unlisted("timestamp") {
+        let setting = Keyword("disable", "No line has the time.", TerminalSetting::NoTimestamp);
+        let setting = parser.keyword(&[setting])?;
+        return parser.finish().map(|()| setting);
     }
     let sized = parser.keyword::<Option<fn(u16) -> TerminalSetting>>(&[
         Keyword("complete-on-space", "Can only be off.", None),

@@ -6,16 +6,19 @@
 pub(crate) mod changes;
 pub(crate) mod command;
 pub(crate) mod complete;
+pub(crate) mod events;
 pub(crate) mod junos;
 pub(crate) mod keys;
 pub(crate) mod line;
 pub(crate) mod load;
 pub(crate) mod names;
 mod parser;
+mod pipe_grammar;
 pub(crate) mod pipes;
 pub(crate) mod reports;
 pub(crate) mod request;
 pub(crate) mod show;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 pub(crate) mod words;

@@ -3,7 +3,7 @@
 
 use super::ShellFault;
 use super::names::{Reach, children, full_name, is_operation, name};
-use super::words::Word;
+use super::words::{Word, quoted};
 use crate::datastore::edit::EditOperation;
 use crate::management::path_edit::{PathEdit, creation};
 use crate::xml::{Event, Reader};
@@ -75,6 +75,16 @@ impl<'a> WordParser<'a> {
     /// Takes the next word if it is exactly this one, which completion and help do not offer.
     pub(super) fn unlisted(&mut self, keyword: &str) -> bool {
         self.words.first().is_some_and(|word| word.is(keyword)).then(|| self.advance()).is_some()
+    }
+
+    /// Returns the words that are left, as a line that has the same meaning.
+    pub(super) fn rest(&self) -> String {
+        let text = |word: &Word| match quoted(&word.text) {
+            _ if !word.is_quoted => word.text.clone(),
+            plain if plain == word.text => format!("\"{plain}\""),
+            escaped => escaped.into_owned(),
+        };
+        self.words.iter().map(text).collect::<Vec<_>>().join(" ")
     }
 
     /// Checks that no word is left.
@@ -164,6 +174,13 @@ impl<'a> WordParser<'a> {
         if found.iter().any(|id| is_other(id)) {
             found.retain(|id| is_other(id));
         }
+        let all = found.clone();
+        let yields_to = |id: NodeId, other: NodeId| {
+            schema.node(other).name == schema.node(id).name && schema.is_preferred(other)
+        };
+        found.retain(|id| {
+            schema.is_preferred(**id) || !all.iter().any(|other| yields_to(**id, **other))
+        });
         let reason = match (&*found, excluded.map(|id| schema.node(*id))) {
             ([id], _) => {
                 self.advance();

@@ -19,15 +19,19 @@ pub(crate) enum DataFormat {
 }
 
 /// The pipes of one command.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Pipes {
     pub(crate) format: DataFormat,
+    /// The leafs for a table, which replaces `format`. Without any, the table has all that fit.
+    pub(crate) table: Option<Vec<String>>,
     pub(crate) is_unpaged: bool,
+    /// The seconds after which the command is carried out again.
+    pub(crate) repeat_s: Option<u16>,
     pub(super) filters: Vec<LineFilter>,
 }
 
 /// A filter, with the state that the lines so far have given it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum LineFilter {
     Match { pattern: Regex, keeps: bool },
     Count(u64),
@@ -83,6 +87,16 @@ impl LineFilter {
 }
 
 impl Pipes {
+    /// Returns the pipes for lines that another member has filtered already.
+    pub(super) fn only_paging(&self) -> Self {
+        Self { is_unpaged: self.is_unpaged, repeat_s: self.repeat_s, ..Self::default() }
+    }
+
+    /// Returns whether any line can be held back.
+    pub(crate) fn has_filters(&self) -> bool {
+        !self.filters.is_empty()
+    }
+
     /// Returns whether filtering can take long.
     pub(crate) fn has_pattern(&self) -> bool {
         self.filters.iter().any(|filter| matches!(filter, LineFilter::Match { .. }))

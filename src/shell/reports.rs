@@ -4,6 +4,7 @@ use super::names::name;
 use super::show::Lines;
 use super::words::printable;
 use crate::base::table::Table;
+use crate::management::operational::ietf_alarms::OWN_TYPE;
 use crate::management::pair::{failover_line, role_line};
 use crate::yang::schema::{NodeId, NodeKind, Schema};
 use crate::yang::tree::Container;
@@ -117,6 +118,72 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
         );
     }
     lines
+}
+
+/// The paths of the state that `alarm_lines` shows: that of the agent, and that of the device.
+pub(crate) const ALARM_PATHS: [&str; 2] =
+    ["/quorate-cluster:cluster-state", "/ietf-alarms:alarms/alarm-list"];
+
+/// Returns the alarms of all members and of the device that are not cleared, the worst first.
+pub(crate) fn alarm_lines(schema: &Schema, [of_agent, of_device]: &[Container; 2]) -> Vec<String> {
+    let root = |content| NamedData { schema, node: None, content };
+    let mut rows = Vec::new();
+
+    if let Some(state) = root(of_agent).container("cluster-state") {
+        for alarm in [state.entries("alarm"), state.entries("member-alarm")].concat() {
+            let text = |leaf| alarm.leaf(leaf).unwrap_or_default().to_owned();
+            let member = alarm.leaf("member").or(state.leaf("member-name")).unwrap_or_default();
+            let detail = alarm.leaf("detail").map(|detail| format!(" ({detail})"));
+            let cause = text("cause") + &detail.unwrap_or_default();
+            rows.push([
+                text("severity"),
+                text("since"),
+                member.to_owned(),
+                text("id"),
+                text("resource"),
+                cause,
+            ]);
+        }
+    }
+
+    let list =
+        root(of_device).container("alarms").and_then(|alarms| alarms.container("alarm-list"));
+    for alarm in list.map(|list| list.entries("alarm")).unwrap_or_default() {
+        let text = |leaf| alarm.leaf(leaf).unwrap_or_default().to_owned();
+        let kind = text("alarm-type-id");
+        if kind != OWN_TYPE && text("is-cleared") != "true" {
+            let name = kind.split_once(':').map_or(&*kind, |(_, name)| name);
+            let name = format!("{name} {}", text("alarm-type-qualifier")).trim_end().to_owned();
+            rows.push([
+                text("perceived-severity"),
+                text("last-raised"),
+                "device".to_owned(),
+                name,
+                text("resource"),
+                text("alarm-text"),
+            ]);
+        }
+    }
+    if rows.is_empty() {
+        return vec!["No alarms.".to_owned()];
+    }
+
+    let worst_first = ["critical", "major", "minor", "warning", "indeterminate", "info"];
+    rows.sort_by_key(|[severity, ..]| worst_first.iter().position(|name| name == severity));
+    let mut table = Table::new(&["SEVERITY", "SINCE", "SOURCE", "ALARM", "RESOURCE"]);
+    for [cells @ .., _] in &rows {
+        table.line(cells.each_ref().map(|cell| printable(cell).into_owned()));
+    }
+
+    // A text is too long for a column.
+    let table = table.to_string();
+    let texts =
+        std::iter::once(None).chain(rows.iter().map(|[.., text]| Some(format!("    {text}"))));
+    table
+        .lines()
+        .zip(texts)
+        .flat_map(|(line, text)| std::iter::once(line.to_owned()).chain(text))
+        .collect()
 }
 
 fn pair(state: NamedData<'_>) -> Vec<String> {

@@ -138,7 +138,7 @@ pub(crate) fn printable_xml(xml: &str) -> Cow<'_, str> {
 }
 
 /// Returns the word that `split` turns into this text.
-pub(super) fn quoted(text: &str) -> Cow<'_, str> {
+pub(crate) fn quoted(text: &str) -> Cow<'_, str> {
     let is_special = |it: char| {
         it.is_whitespace() || ends_word(it) || is_dangerous(it) || matches!(it, '"' | '\\' | '?')
     };

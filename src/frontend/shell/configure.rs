@@ -8,11 +8,13 @@ use crate::frontend::ending::Ending;
 use crate::management::error::{ErrorTag, RequestError};
 use crate::management::request::{
     Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
+    ViewScope,
 };
 use crate::management::view::PendingCommit;
 use crate::runtime::{clock, random};
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::NOT_SAVED;
+use crate::shell::words::quoted;
 use crate::shell::{ShellFault, junos};
 use crate::yang::path::InstancePath;
 
@@ -39,8 +41,13 @@ impl<'a> ShellSession<'a> {
         self.configuring.as_mut().ok_or_else(|| ShellFault::new("enter `configure` first").into())
     }
 
-    pub(super) async fn configure(&mut self, is_exclusive: bool) -> ShellResult {
+    pub(super) async fn configure(
+        &mut self,
+        is_exclusive: bool,
+        member: Option<String>,
+    ) -> ShellResult {
         let cluster = self.session.check("edit-config").await?;
+        self.choose_view(member.filter(|name| !self.session.is_on_member(name))).await?;
         if is_exclusive {
             let pending = cluster.confirmed.as_ref();
             if let Some(pending) = pending.filter(|it| Some(it.owner.session) != self.session.id())
@@ -58,6 +65,28 @@ impl<'a> ShellSession<'a> {
         if self.console.screen.is_some() {
             self.tell_of_pending_commit();
         }
+        Ok(())
+    }
+
+    /// Lets the candidate follow the view of another member, or with `None` that of this one.
+    async fn choose_view(&mut self, member: Option<String>) -> ShellResult {
+        if self.candidate.member() == member.as_deref() {
+            return Ok(());
+        }
+        if self.candidate.has_changes() {
+            let command = self.candidate.member().map(|name| format!(" on {}", quoted(name)));
+            let message = format!(
+                "this session keeps changes: commit or discard them after `configure{}`",
+                command.unwrap_or_default()
+            );
+            return Err(ShellFault::new(message).into());
+        }
+
+        let scope = ViewScope { member: member.map(Into::into), is_local: false };
+        let mut candidate = self.session.candidate(SHELL_EDITS_BYTES_MAX).in_view(&scope);
+        // This fails if there is no such member.
+        candidate.update().await?;
+        self.candidate = candidate;
         Ok(())
     }
 

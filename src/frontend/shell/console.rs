@@ -28,6 +28,8 @@ const TURN_BYTES: usize = 8 << 10;
 
 const CTRL_C: u8 = 3;
 
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
 /// The sequences that enable and disable bracketed paste.
 const PASTE_MARKS_ON: &str = "\x1b[?2004h";
 const PASTE_MARKS_OFF: &str = "\x1b[?2004l";
@@ -47,6 +49,8 @@ pub(super) struct Console<'a> {
     output: String,
     /// `None` for a script.
     pub(super) screen: Option<ScreenSize>,
+    /// The screen of a user whose command another member has relayed.
+    pub(super) screen_elsewhere: Option<ScreenSize>,
     keys: KeyDecoder,
     pub(super) editor: LineEditor,
 }
@@ -82,6 +86,7 @@ impl<'a> Console<'a> {
             has_ended: false,
             output,
             screen,
+            screen_elsewhere: None,
             keys,
             editor,
         }
@@ -262,8 +267,7 @@ impl<'a> Console<'a> {
         if let TerminalKey::Resize(size) = key {
             self.editor.erase_row(size.columns(), &mut self.output);
         } else if key == TerminalKey::ClearScreen {
-            self.output += "\x1b[H\x1b[2J";
-            self.editor.forget_row();
+            self.clear_screen();
         } else {
             self.editor.edit(if key == TerminalKey::Tab {
                 TerminalKey::Character('\t')
@@ -279,7 +283,7 @@ impl<'a> Console<'a> {
     }
 
     pub(super) fn columns(&self) -> usize {
-        self.screen.map_or(usize::from(u16::MAX), ScreenSize::columns)
+        self.screen.or(self.screen_elsewhere).map_or(usize::from(u16::MAX), ScreenSize::columns)
     }
 
     /// Drops the rest of pasted text, and returns whether it had a command. Not every terminal marks such
@@ -318,8 +322,34 @@ impl<'a> Console<'a> {
         std::future::pending().await
     }
 
-    /// Prints the lines that pass the pipes, page by page. The user can end this at any time.
-    pub(super) async fn page(&mut self, mut lines: Lines, mut pipes: Pipes) -> Result<(), Ending> {
+    /// Waits for `work`. Returns `None` if the user presses Ctrl-C first.
+    pub(super) async fn unless_cancelled<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> Result<Option<T>, Ending> {
+        self.flush().await?;
+        let mut shutdown = self.session.service().shutdown();
+        tokio::select! {
+            biased;
+            () = shutdown.requested() => Err(Ending::Shutdown),
+            cancelled = self.cancelled() => cancelled.map(|()| None),
+            result = work => Ok(Some(result)),
+        }
+    }
+
+    /// Lets the next output begin at the top of an empty screen.
+    pub(super) fn clear_screen(&mut self) {
+        self.output += CLEAR_SCREEN;
+        self.editor.forget_row();
+    }
+
+    /// Prints the lines that pass the pipes, page by page. The user can end this at any time, and then
+    /// the result is false.
+    pub(super) async fn page(
+        &mut self,
+        mut lines: Lines,
+        mut pipes: Pipes,
+    ) -> Result<bool, Ending> {
         let mut rows = 0;
         loop {
             let is_costly = pipes.has_pattern();
@@ -329,17 +359,17 @@ impl<'a> Console<'a> {
                 if is_costly { self.session.work(turn).await } else { turn() };
             for line in passed {
                 if !pipes.is_unpaged && !self.make_room(&line, &mut rows).await? {
-                    return Ok(());
+                    return Ok(false);
                 }
                 self.print(&line);
             }
             if has_ended {
-                return Ok(());
+                return Ok(true);
             }
             self.flush().await?;
             tokio::select! {
                 biased;
-                cancelled = self.cancelled() => return cancelled,
+                cancelled = self.cancelled() => return cancelled.map(|()| false),
                 () = yield_now() => {}
             }
         }

@@ -3,13 +3,10 @@
 use super::console::Typed;
 use super::{ShellResult, ShellSession};
 use crate::base::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
-use crate::base::text::decode;
-use crate::management::export_mark::marked_member;
 use crate::runtime::memory;
+use crate::service::write::candidate::LoadedText;
 use crate::shell::ShellFault;
 use crate::shell::command::{LoadMode, LoadedPart};
-use crate::shell::load::{self, Loaded};
-use std::sync::Arc;
 
 impl ShellSession<'_> {
     pub(super) async fn load(
@@ -28,38 +25,11 @@ impl ShellSession<'_> {
         };
         let held = self.candidate()?.bytes();
         self.console.memory.hold(held, false);
-        let (text, level, schema) =
-            (text?, self.configuring()?.level.clone(), Arc::clone(self.schema));
-        let parse = move || {
-            let text = decode(&text).map_err(|error| ShellFault::new(error.to_string()))?;
-            load::parse(&schema, &level, mode, &text).map(|loaded| (loaded, marked_member(&text)))
-        };
-        let (loaded, member) = self.session.work(parse).await?;
-        match part {
-            LoadedPart::All => self.session.check_import(member.as_deref())?,
-            // Earlier changes of node-local data would be dropped with those of the text.
-            LoadedPart::Shared if self.candidate.has_changes() => {
-                return Err(
-                    ShellFault::new("there are changes: commit or discard them first").into()
-                );
-            }
-            LoadedPart::Shared => {}
-        }
 
-        match loaded {
-            Loaded::Sequence(edits) => self.candidate.change(edits).await?,
-            Loaded::Edit(edit) if mode == LoadMode::Override => {
-                self.candidate.replace(edit).await?;
-                if self.candidate.deletes_rules() {
-                    self.complain("warning: the text has no nacm, so it deletes the access rules: then only administrators can write".to_owned());
-                }
-            }
-            Loaded::Edit(edit) => self.candidate.edit(edit).await?,
-        }
-
-        if part == LoadedPart::Shared {
-            let narrowed = self.candidate.keep_only_shared().await;
-            narrowed.inspect_err(|_| self.candidate.discard())?;
+        let level = self.configuring()?.level.clone();
+        self.candidate.load(LoadedText { bytes: text?, level, mode, part }).await?;
+        if mode == LoadMode::Override && self.candidate.deletes_rules() {
+            self.complain("warning: the text has no nacm, so it deletes the access rules: then only administrators can write".to_owned());
         }
         Ok(())
     }

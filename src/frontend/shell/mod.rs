@@ -5,6 +5,8 @@ mod console;
 mod load;
 pub(crate) mod local;
 mod print;
+pub(super) mod relayed;
+mod watch;
 
 use self::configure::Configuring;
 use self::console::{Console, Typed};
@@ -15,7 +17,7 @@ use crate::management::error::RequestError;
 use crate::management::export_mark::marked_member;
 use crate::management::request::Request;
 use crate::runtime::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
-use crate::service::write::candidate::PrivateCandidate;
+use crate::service::write::candidate::{LoadError, PrivateCandidate};
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};
@@ -50,6 +52,15 @@ impl From<ShellFault> for ShellStop {
 impl From<RequestError> for ShellStop {
     fn from(error: RequestError) -> Self {
         Self::Refused(vec![error])
+    }
+}
+
+impl From<LoadError> for ShellStop {
+    fn from(error: LoadError) -> Self {
+        match error {
+            LoadError::Text(fault) => fault.into(),
+            LoadError::Refused(error) => error.into(),
+        }
     }
 }
 
@@ -97,12 +108,8 @@ struct ShellSession<'a> {
 }
 
 impl<'a> ShellSession<'a> {
-    async fn run(
-        session: &'a ClientSession,
-        console: Console<'a>,
-        ShellRequest { command, end, .. }: ShellRequest,
-    ) -> EndCause {
-        let mut session = Self {
+    fn new(session: &'a ClientSession, console: Console<'a>) -> Self {
+        Self {
             session,
             schema: session.schema(),
             console,
@@ -111,7 +118,15 @@ impl<'a> ShellSession<'a> {
             speaks_junos: false,
             awaited: None,
             complaints: Vec::new(),
-        };
+        }
+    }
+
+    async fn run(
+        session: &'a ClientSession,
+        console: Console<'a>,
+        ShellRequest { command, end, .. }: ShellRequest,
+    ) -> EndCause {
+        let mut session = Self::new(session, console);
         let stop = match command {
             Some(command) => session.run_lines(&command).await.err(),
             None => session.converse().await.err(),
@@ -253,7 +268,9 @@ impl<'a> ShellSession<'a> {
         let (user, cluster) =
             (&self.session.client().identity.user, self.session.service().cluster());
         let mode = if self.configuring.is_some() { '#' } else { '>' };
-        printable(&format!("{user}@{}{mode} ", cluster.node_name)).into_owned()
+        let member = self.candidate.member().filter(|_| self.configuring.is_some());
+        let member = member.map(|name| format!(":{name}")).unwrap_or_default();
+        printable(&format!("{user}@{}{member}{mode} ", cluster.node_name)).into_owned()
     }
 
     fn level(&self) -> Option<&InstancePath> {
@@ -274,9 +291,11 @@ impl<'a> ShellSession<'a> {
     async fn run_lines(&mut self, text: &str) -> ShellResult {
         for line in text.lines() {
             // An export can be pasted as commands, without `load`.
-            self.session.check_import(marked_member(line).as_deref())?;
-            for words in split(line)?.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
-                let command = command::parse(self.schema, self.level(), words)?;
+            self.candidate.check_import(marked_member(line).as_deref())?;
+            let words = split(line).inspect_err(|_| self.note_wrong_syntax())?;
+            for words in words.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
+                let command = command::parse(self.schema, self.level(), words);
+                let command = command.inspect_err(|_| self.note_wrong_syntax())?;
                 let held = self.candidate.bytes();
                 // A script that cancels its commit can leave without a `discard`.
                 if self.console.screen.is_some() || !matches!(command, ShellCommand::Exit) {
@@ -294,16 +313,21 @@ impl<'a> ShellSession<'a> {
         Ok(())
     }
 
+    fn note_wrong_syntax(&mut self) {
+        if self.speaks_junos {
+            self.console.print(junos::SYNTAX_ERROR);
+        }
+    }
+
     async fn carry_out(&mut self, command: ShellCommand) -> ShellResult {
         match command {
-            ShellCommand::Print(printed, pipes) => {
-                let lines = self.lines(printed, pipes.format).await?;
-                Ok(self.console.page(lines, pipes).await?)
-            }
+            ShellCommand::Print(printed, pipes) => self.print(printed, pipes).await,
             ShellCommand::Help => {
                 self.list_words(&Completing::new(self.schema, self.level(), "")?, false, "").await
             }
-            ShellCommand::Configure { is_exclusive } => self.configure(is_exclusive).await,
+            ShellCommand::Configure { is_exclusive, member } => {
+                self.configure(is_exclusive, member).await
+            }
             ShellCommand::Exit => self.exit().await,
             ShellCommand::Change(edits) => Ok(self.candidate()?.change(edits).await?),
             ShellCommand::Level(level) => self.configuring().map(|it| it.level = level),
@@ -364,7 +388,8 @@ impl<'a> ShellSession<'a> {
             self.console.leave_row(prompt);
         }
         let lines = Box::new(found.lines(self.console.columns()).into_iter());
-        Ok(self.console.page(lines, Pipes::default()).await?)
+        self.console.page(lines, Pipes::default()).await?;
+        Ok(())
     }
 
     async fn request(&mut self, request: Request) -> ShellResult<Accepted> {
@@ -379,6 +404,9 @@ impl<'a> ShellSession<'a> {
             self.complain(format!(
                 "warning: these applications have not applied the change: {applications}"
             ));
+        }
+        if let Some(reason) = &accepted.unapplied_reason {
+            self.complain(format!("warning: {reason}"));
         }
         Ok(accepted)
     }

@@ -1,23 +1,29 @@
 //! The commands that print something. They read under the same access rules as NETCONF.
 
 use super::{ShellResult, ShellSession};
+use crate::base::steps::Steps;
+use crate::management::filter::Filter;
 use crate::management::filter::xpath::by_module_names;
 use crate::management::input::decoded::Invocation;
-use crate::management::read::{Read, ReadOutput};
-use crate::management::request::Datastore;
+use crate::management::operational::ietf_alarms;
+use crate::management::read::{DataSource, Read, ReadOutput};
+use crate::management::request::{Datastore, ViewScope};
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, RequestOptions};
 use crate::shell::ShellFault;
 use crate::shell::changes::change_lines;
 use crate::shell::command::OutputSource;
-use crate::shell::pipes::DataFormat;
-use crate::shell::reports::schema_lines;
+use crate::shell::pipes::{DataFormat, Pipes};
+use crate::shell::reports::{ALARM_PATHS, alarm_lines, schema_lines};
 use crate::shell::request::{call_of, output_lines};
 use crate::shell::show::{Lines, data_lines, with_export_mark};
+use crate::shell::table::table_lines;
+use crate::yang::path::InstancePath;
 use crate::yang::path_text;
 use crate::yang::tree::Container;
-use crate::yang::xpath::RetrievalMode;
+use crate::yang::xpath::{Narrowing, Origins, RetrievalMode};
+use std::sync::Arc;
 
 fn whole_running() -> Read {
     Read::GetConfig { source: Datastore::Running, filter: None, mode: RetrievalMode::Explicit }
@@ -33,31 +39,48 @@ fn content_of(output: ReadOutput) -> Container {
 const STALE_WARNING: &str = "warning: stale data: this node may lack the newest changes";
 
 impl ShellSession<'_> {
+    /// Returns the lines of an output, before they are filtered.
     pub(super) async fn lines(
         &mut self,
         printed: OutputSource,
-        format: DataFormat,
+        pipes: &Pipes,
     ) -> ShellResult<Lines> {
         let schema = self.schema;
+        let format = pipes.format;
         Ok(match printed {
-            OutputSource::Running(path) => {
-                let running = self.read(whole_running()).await?;
-                let lines = data_lines(schema, &running, &path, format);
-                let is_export = path.0.is_empty() && !running.is_empty();
-                match self.session.exporting_member().filter(|_| is_export) {
-                    Some(member) => with_export_mark(lines, &member, format),
-                    None => lines,
-                }
-            }
+            OutputSource::Running(path) => self.running_lines(None, path, pipes).await?,
             OutputSource::Candidate(path) => {
-                data_lines(schema, &self.shown_configuration().await?, &path, format)
+                let candidate = self.shown_configuration().await?;
+                self.formatted(candidate, path, pipes).await?
             }
-            OutputSource::State(path) => data_lines(
-                schema,
-                &self.state(&path_text::print(schema, &path)).await?,
-                &path,
-                format,
-            ),
+            OutputSource::State(path) => {
+                let state = self.state(&path_text::print(schema, &path)).await?;
+                self.formatted(state, path, pipes).await?
+            }
+            OutputSource::Operational(path) => {
+                let read = Read::GetData {
+                    source: DataSource::Operational(Origins::Hidden),
+                    filter: self.filter(&path_text::print(schema, &path))?,
+                    mode: RetrievalMode::Explicit,
+                    narrowing: Narrowing::default(),
+                };
+                let data = self.read(read, ViewScope::default()).await?;
+                self.formatted(data, path, pipes).await?
+            }
+            OutputSource::Alarms => self.alarms().await?,
+            OutputSource::PastEvents(stream) => self.past_events(stream).await?,
+            OutputSource::LiveEvents(_) => {
+                return Err(ShellFault::new("live events need a session of their own").into());
+            }
+            OutputSource::Version => {
+                let name = &self.session.service().cluster().node_name;
+                let lines = [
+                    format!("Hostname: {name}"),
+                    format!("Quorate: {}", env!("CARGO_PKG_VERSION")),
+                ];
+                Box::new(lines.into_iter())
+            }
+            OutputSource::OnMember(command) => Box::pin(self.lines_of_member(*command)).await?,
             OutputSource::Schema(node) => schema_lines(schema, node),
             OutputSource::Report(report) => {
                 Box::new(report.lines(schema, &self.state(report.path()).await?).into_iter())
@@ -74,6 +97,58 @@ impl ShellSession<'_> {
                 .await?
             }
         })
+    }
+
+    /// Returns the lines for running, in the view of this member or of another one.
+    pub(super) async fn running_lines(
+        &mut self,
+        member: Option<&str>,
+        path: InstancePath,
+        pipes: &Pipes,
+    ) -> ShellResult<Lines> {
+        let scope = ViewScope { member: member.map(Into::into), is_local: false };
+        let running = self.read(whole_running(), scope).await?;
+        let is_export = path.0.is_empty() && !running.is_empty();
+
+        let lines = self.formatted(running, path, pipes).await?;
+        Ok(match self.session.exporting_member().filter(|_| is_export) {
+            Some(own) => with_export_mark(lines, member.unwrap_or(&own), pipes.format),
+            None => lines,
+        })
+    }
+
+    async fn formatted(
+        &mut self,
+        root: Container,
+        path: InstancePath,
+        pipes: &Pipes,
+    ) -> ShellResult<Lines> {
+        let Some(wanted) = pipes.table.clone() else {
+            return Ok(data_lines(self.schema, &root, &path, pipes.format));
+        };
+
+        let schema = Arc::clone(self.schema);
+        let columns = self.console.columns();
+        Ok(self.session.work(move || table_lines(&schema, &root, &path, &wanted, columns)).await?)
+    }
+
+    async fn alarms(&mut self) -> ShellResult<Lines> {
+        let [of_agent, of_device] = ALARM_PATHS;
+        let mut state = [self.state(of_agent).await?, Container::default()];
+
+        // The alarms of the agent are needed most when those of the device cannot be read.
+        if ietf_alarms::node(self.schema).is_some() {
+            match self.state(of_device).await {
+                Ok(found) => state[1] = found,
+                Err(stop) => {
+                    let reason = self.fault_of(stop)?.messages.join("; ");
+                    self.complain(format!(
+                        "warning: the alarms of the device are missing: {reason}"
+                    ));
+                }
+            }
+        }
+        Ok(Box::new(alarm_lines(self.schema, &state).into_iter()))
     }
 
     async fn revision_lines(&mut self, revision: u64, format: DataFormat) -> ShellResult<Lines> {
@@ -98,24 +173,34 @@ impl ShellSession<'_> {
         Ok(Box::new(blocks.into_iter().flatten()))
     }
 
-    async fn read(&mut self, read: Read) -> ShellResult<Container> {
-        let answered = self.session.read(read, ReadOptions::default()).await?;
+    async fn read(&mut self, read: Read, scope: ViewScope) -> ShellResult<Container> {
+        let answered =
+            self.session.read(read, ReadOptions { scope, ..ReadOptions::default() }).await?;
         if answered.is_stale {
             self.complain(STALE_WARNING.to_owned());
         }
         for path in answered.incomplete {
             self.complain(format!("warning: applications have not provided all state at {path}"));
         }
+
+        // The defaults in use are part of the operational datastore.
+        if let ReadOutput::Data(tree, late, ..) = answered.output {
+            let fill = move || late.filled(tree, &Steps::only(u64::MAX));
+            return Ok(self.session.work(fill).await.unwrap_or_default().root);
+        }
         Ok(content_of(answered.output))
     }
 
-    /// Returns the configuration and the state at a path. An empty one means everything.
+    /// Returns the filter for a path. An empty one means everything.
+    fn filter(&self, path: &str) -> ShellResult<Option<Filter>> {
+        let filter = (!path.is_empty()).then(|| by_module_names(self.schema, path));
+        Ok(filter.transpose().map_err(ShellFault::new)?)
+    }
+
+    /// Returns the configuration and the state at a path.
     async fn state(&mut self, path: &str) -> ShellResult<Container> {
-        let filter = (!path.is_empty())
-            .then(|| by_module_names(self.schema, path))
-            .transpose()
-            .map_err(ShellFault::new)?;
-        self.read(Read::Get { filter, mode: RetrievalMode::Explicit }).await
+        let read = Read::Get { filter: self.filter(path)?, mode: RetrievalMode::Explicit };
+        self.read(read, ViewScope::default()).await
     }
 
     /// Returns what the user may read of the candidate, or of running outside the configuration mode.

@@ -104,7 +104,7 @@ impl NodeSearch<'_> {
         // Most clients write no modules, although several modules may define the same name.
         let mut preferred = candidates.clone();
         preferred.retain(|node| match parent {
-            Some(parent) => schema.node(parent).module == schema.node(*node).module,
+            Some(_) => schema.is_preferred(*node),
             None => is_of_origin(schema, self.origin, *node),
         });
         for nodes in [preferred.as_slice(), candidates.as_slice(), schema.meant_by(parent, text)] {

@@ -1,0 +1,161 @@
+//! The command `on`: another member shows its state, or carries out an operation (PROTOCOL E2).
+
+use super::console::Console;
+use super::{ShellResult, ShellSession};
+use crate::base::limits::RELAYED_REPLY_BYTES_MAX;
+use crate::base::screen::ScreenSize;
+use crate::management::input::decoded::Invocation;
+use crate::service::ClientSession;
+use crate::service::relay::{RelayKind, RelayedMessage};
+use crate::shell::ShellFault;
+use crate::shell::command::{self, MemberCommand, OutputSource, ShellCommand};
+use crate::shell::pipes::Pipes;
+use crate::shell::request::call_of;
+use crate::shell::show::Lines;
+use crate::shell::words::split;
+use serde::{Deserialize, Serialize};
+
+/// The beginning of our messages, which continue in JSON. No message of NETCONF has it.
+const MARK: &[u8] = b"\0shell";
+
+/// The bytes of lines that fit a reply, also if JSON doubles them.
+const OUTPUT_BYTES_MAX: usize = RELAYED_REPLY_BYTES_MAX / 3;
+
+#[derive(Serialize, Deserialize)]
+struct RelayedCommand {
+    line: String,
+    /// The width of the screen.
+    columns: u16,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct RelayedOutput {
+    lines: Vec<String>,
+    warnings: Vec<String>,
+    errors: Vec<String>,
+}
+
+fn encode(message: &impl Serialize) -> Vec<u8> {
+    [MARK, &serde_json::to_vec(message).unwrap_or_default()].concat()
+}
+
+fn decode<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Option<T> {
+    serde_json::from_slice(bytes.strip_prefix(MARK)?).ok()
+}
+
+/// Answers the request of another member, if it is one of the command line.
+pub(in crate::frontend) async fn reply_to(
+    session: &ClientSession,
+    message: &[u8],
+) -> Option<RelayedMessage> {
+    let RelayedCommand { line, columns } = decode(message)?;
+    let reader = Box::new(tokio::io::empty());
+    let console =
+        Console::new(session, reader, Box::new(tokio::io::sink()), session.memory(), None);
+    let mut shell = ShellSession::new(session, console);
+    shell.console.screen_elsewhere = Some(ScreenSize { columns, rows: 0 });
+
+    let mut output = RelayedOutput::default();
+    match Box::pin(shell.relayed_lines(&line)).await {
+        Ok(lines) => output.lines = lines,
+        Err(stop) => {
+            let ended = ShellFault::new("the session has ended on that member");
+            output.errors = shell.fault_of(stop).unwrap_or(ended).messages;
+        }
+    }
+    output.warnings = shell.complaints;
+    Some(RelayedMessage { bytes: encode(&output), is_error: !output.errors.is_empty() })
+}
+
+impl ShellSession<'_> {
+    /// Returns the filtered lines of a command for any member.
+    pub(super) async fn lines_of_member(&mut self, command: MemberCommand) -> ShellResult<Lines> {
+        let MemberCommand { member, line, printed, mut pipes } = command;
+        let lines = match printed {
+            // Each member has the configuration of all, also of one that is away.
+            OutputSource::Running(path) => self.running_lines(Some(&member), path, &pipes).await?,
+            printed if self.session.is_on_member(&member) => self.lines(printed, &pipes).await?,
+            OutputSource::Request(..) => {
+                return self.relay(&member, line, RelayKind::Operation).await;
+            }
+            _ => return self.relay(&member, line, RelayKind::Read).await,
+        };
+
+        if !pipes.has_filters() {
+            return Ok(lines);
+        }
+        let filter = move || pipes.take(&mut { lines }, usize::MAX).0;
+        Ok(Box::new(self.session.work(filter).await.into_iter()))
+    }
+
+    async fn relay(&mut self, member: &str, line: String, kind: RelayKind) -> ShellResult<Lines> {
+        let columns = u16::try_from(self.console.columns()).unwrap_or(u16::MAX);
+        let request = encode(&RelayedCommand { line, columns });
+        self.console.flush().await?;
+        let reply = self.session.relay(member, request, kind).await?;
+
+        // An earlier version takes the request for one of NETCONF.
+        let Some(RelayedOutput { lines, warnings, errors }) = decode(&reply.bytes) else {
+            let message = format!("the program of {member} is too old for this: log in there");
+            return Err(ShellFault::new(message).into());
+        };
+        warnings.into_iter().for_each(|warning| self.complain(warning));
+        if !errors.is_empty() {
+            return Err(ShellFault { at: None, messages: errors }.into());
+        }
+        Ok(Box::new(lines.into_iter()))
+    }
+
+    /// Carries out the command of another member's client, and returns its filtered lines.
+    async fn relayed_lines(&mut self, line: &str) -> ShellResult<Vec<String>> {
+        let (printed, mut pipes) = self.relayed_output(line)?;
+        let mut lines = self.lines(printed, &pipes).await?;
+
+        let filter = move || {
+            let mut passed = Vec::new();
+            let mut bytes = 0;
+            while bytes <= OUTPUT_BYTES_MAX {
+                let (next, has_ended) = pipes.take(&mut lines, OUTPUT_BYTES_MAX / 16);
+                bytes += next.iter().map(|line| line.len() + 1).sum::<usize>();
+                passed.extend(next);
+                if has_ended {
+                    return (passed, true);
+                }
+            }
+            (passed, false)
+        };
+        let (lines, is_complete) = self.session.work(filter).await;
+
+        if !is_complete {
+            let warning = "warning: the output is cut, because members pass on no more: show a \
+                           part, or log in there";
+            self.complain(warning.to_owned());
+        }
+        Ok(lines)
+    }
+
+    /// Parses a command. The agent of this member does not know the session, so it can change nothing.
+    fn relayed_output(&self, line: &str) -> ShellResult<(OutputSource, Pipes)> {
+        let refusal =
+            || ShellFault::new("members pass on only reads, and the operations of the device");
+        let ShellCommand::Print(printed, pipes) = command::parse(self.schema, None, &split(line)?)?
+        else {
+            return Err(refusal().into());
+        };
+
+        match &printed {
+            OutputSource::OnMember(_) => return Err(refusal().into()),
+            OutputSource::Request(path, input) => {
+                let call = call_of(self.schema, path, input.clone())?;
+                if !matches!(
+                    Invocation::of(self.session.service().server(), call)?,
+                    Invocation::Call(_)
+                ) {
+                    return Err(refusal().into());
+                }
+            }
+            _ => {}
+        }
+        Ok((printed, pipes))
+    }
+}

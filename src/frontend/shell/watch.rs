@@ -1,0 +1,134 @@
+//! The output that goes on until Ctrl-C: repeated commands, and events.
+
+use super::{ShellResult, ShellSession};
+use crate::base::time::EventTime;
+use crate::frontend::ending::Ending;
+use crate::management::notification::Subscribe;
+use crate::runtime::clock;
+use crate::service::subscription::{Notice, Subscription};
+use crate::shell::ShellFault;
+use crate::shell::command::OutputSource;
+use crate::shell::events::event_line;
+use crate::shell::pipes::Pipes;
+use crate::shell::show::Lines;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The time that `show events` goes back.
+const PAST_EVENTS_US: u64 = 3600 * 1_000_000;
+
+/// The number of events that it shows.
+const PAST_EVENTS_MAX: usize = 1000;
+
+impl ShellSession<'_> {
+    /// Prints an output through its pipes.
+    pub(super) async fn print(&mut self, printed: OutputSource, pipes: Pipes) -> ShellResult {
+        // Otherwise, a terminal that somebody has left would stay logged in.
+        let limit = self.session.service().limits().idle_timeout.unwrap_or(Duration::MAX);
+        let watched = match (printed, pipes.repeat_s) {
+            (OutputSource::LiveEvents(stream), _) => {
+                timeout(limit, Box::pin(self.monitor(stream, pipes))).await
+            }
+            (printed, Some(seconds)) => {
+                timeout(limit, Box::pin(self.repeat(printed, pipes, seconds))).await
+            }
+            (printed, None) => {
+                let lines = self.lines(printed, &pipes).await?;
+                self.console.page(lines, pipes).await?;
+                return Ok(());
+            }
+        };
+        watched.map_err(|_elapsed| Ending::IdleTimeout)?
+    }
+
+    async fn repeat(
+        &mut self,
+        printed: OutputSource,
+        mut pipes: Pipes,
+        seconds: u16,
+    ) -> ShellResult {
+        pipes.is_unpaged = true;
+        loop {
+            if self.console.screen.is_some() {
+                self.console.clear_screen();
+            }
+            let time = clock::wall().date_and_time();
+            self.console.print(&format!("# {time}, every {seconds} s until Ctrl-C"));
+
+            let lines = self.lines(printed.clone(), &pipes).await?;
+            if !self.console.page(lines, pipes.clone()).await? {
+                return Ok(());
+            }
+
+            let pause = sleep(Duration::from_secs(seconds.into()));
+            if self.console.unless_cancelled(pause).await?.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn monitor(&mut self, stream: Option<String>, mut pipes: Pipes) -> ShellResult {
+        let session = self.session;
+        let mut subscription =
+            session.subscribe(Subscribe { stream, filter: None, start: None, stop: None }).await?;
+        pipes.is_unpaged = true;
+        self.console.print("# Events until Ctrl-C");
+
+        while self.console.unless_cancelled(subscription.ready()).await?.is_some() {
+            let (lines, has_ended) = self.event_lines(&mut subscription).await?;
+            if !self.console.page(Box::new(lines.into_iter()), pipes.clone()).await? {
+                break;
+            }
+            if has_ended {
+                return Err(ShellFault::new("this user may no longer get events").into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the lines of the newest events.
+    pub(super) async fn past_events(&mut self, stream: Option<String>) -> ShellResult<Lines> {
+        let session = self.session;
+        let start = EventTime(clock::event_time().0.saturating_sub(PAST_EVENTS_US));
+        let request = Subscribe { stream, filter: None, start: Some(start), stop: None };
+        let mut subscription = session.subscribe(request).await?;
+
+        let mut newest = VecDeque::new();
+        while self.console.unless_cancelled(subscription.ready()).await?.is_some() {
+            let (lines, has_ended) = self.event_lines(&mut subscription).await?;
+            newest.extend(lines);
+            newest.drain(..newest.len().saturating_sub(PAST_EVENTS_MAX));
+            if has_ended {
+                break;
+            }
+        }
+        Ok(Box::new(newest.into_iter()))
+    }
+
+    /// Returns the next lines, and whether the replay or the subscription has ended with them.
+    async fn event_lines(
+        &mut self,
+        subscription: &mut Subscription<'_>,
+    ) -> ShellResult<(Vec<String>, bool)> {
+        let notices =
+            subscription.take().await.map_err(|error| ShellFault::new(error.to_string()))?;
+
+        let schema = Arc::clone(self.schema);
+        let print = move || {
+            let mut lines = Vec::new();
+            for notice in notices {
+                match notice {
+                    Notice::Event(event) => {
+                        lines.push(event_line(&schema, event.time, &event.tree))
+                    }
+                    Notice::Missing(_) => lines.push("# Some events are missing here.".to_owned()),
+                    Notice::ReplayComplete(_) | Notice::Complete(_) => return (lines, true),
+                }
+            }
+            (lines, false)
+        };
+        Ok(self.session.work(print).await)
+    }
+}

@@ -1,8 +1,55 @@
 //! The web page in Chromium, against a cluster of three. The scenarios are in `web_page/scenarios.cjs`.
 
-use crate::support::agent::{PASSWORD, PASSWORD_HASH, Settings, root};
+use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, root};
 use crate::support::cluster::{Cluster, free_address};
-use std::process::{Command, Stdio};
+use crate::support::socket::await_listed;
+use std::process::{Child, Command, Stdio};
+
+/// The models for the tasks of an operator, also at the prompt.
+pub(crate) const MODULES: [&str; 7] = [
+    "page-test",
+    "ietf-alarms",
+    "ietf-access-control-list",
+    "ietf-interfaces",
+    "ietf-ip",
+    "ietf-system",
+    "iana-if-type",
+];
+
+/// Returns the flags that these models need.
+pub(crate) fn model_arguments() -> Vec<String> {
+    let features = [
+        "ietf-system:authentication",
+        "ietf-system:local-users",
+        "ietf-access-control-list:match-on-ipv4",
+        "ietf-access-control-list:ipv4",
+    ];
+    let directory = format!("--yang-dir={}", root().join("netconf-tests/web_page").display());
+    features.iter().map(|feature| format!("--feature={feature}")).chain([directory]).collect()
+}
+
+/// The application in `web_page/device.py`.
+pub(crate) struct Device(Child);
+
+impl Device {
+    pub(crate) fn start(agent: &Agent) -> Self {
+        let mut command = Command::new("python3");
+        command.arg("-B").arg(root().join("netconf-tests/web_page/device.py"));
+        command.env("PYTHONPATH", root().join("tools/clients/python"));
+        command.env("QUORATE_SOCKET", agent.path("applications.sock"));
+
+        let device = Self(command.stderr(Stdio::null()).spawn().unwrap());
+        await_listed(agent, "device", "presence", "present".into());
+        device
+    }
+}
+
+impl Drop for Device {
+    fn drop(&mut self) {
+        self.0.kill().unwrap();
+        self.0.wait().unwrap();
+    }
+}
 
 #[test]
 #[ignore = "it needs Chromium and Node.js: `tools/check page` installs them"]
@@ -22,10 +69,12 @@ fn an_operator_manages_the_cluster_in_a_browser() {
         let node = cluster.add();
         let Settings { file, modules, arguments, .. } = cluster.nodes[node].agent.settings();
         *file = format!("{user}[http]\nlisten = '{address}'\n");
-        *modules = Some(vec!["page-test".to_owned()]);
-        arguments.extend(["--yang-dir".to_owned(), directory.display().to_string()]);
+        *modules = Some(MODULES.map(str::to_owned).to_vec());
+        arguments.extend(model_arguments());
         cluster.start_node(node);
     }
+
+    let _devices = [0, 1].map(|node| Device::start(&cluster.nodes[node].agent));
 
     let status = Command::new("node")
         .arg(directory.join("scenarios.cjs"))

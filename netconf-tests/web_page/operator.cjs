@@ -43,6 +43,17 @@ class Operator {
     this.page.on("request", (request) => request.url().startsWith(baseURL) || this.faults.push(request.url()));
   }
 
+  /** Returns a second page that is signed in, and has learnt the addresses of the other members. */
+  async pageAt(baseURL) {
+    const other = new Operator();
+    other.page = await this.browser.newPage({ baseURL, ignoreHTTPSErrors: true });
+    await other.page.goto("/");
+    const answer = other.page.waitForResponse(/https-address.member=node-1/);
+    await other.signIn();
+    await (await answer).finished();
+    return other.page;
+  }
+
   async restconf(method, path, data) {
     const headers = { Authorization: `Basic ${btoa(`admin:${PAGE_PASSWORD}`)}`, "Content-Type": "application/yang-data+json" };
     const response = await this.page.request.fetch(`/restconf${path}`, { method, headers, data: JSON.stringify(data) });

@@ -41,7 +41,8 @@ const scenarios = {
     await operator.sees("3 of 3");
     const leader = await operator.restconf("GET", "/data/quorate-cluster:cluster-state/leader");
     const to = leader === "node-1" ? "node-2" : "node-1";
-    await operator.restconf("POST", "/operations/quorate-cluster:transfer-leadership", { "quorate-cluster:input": { to } });
+    await operator.press(`Make leader: ${to}`);
+    await operator.press("Make leader");
     await page.getByRole("img", { name: `${to} leads the cluster` }).waitFor();
     await page.getByRole("row", { name: "node-0 Follower 0 entries" }).waitFor();
     await operator.checkAccessibility();
@@ -113,8 +114,20 @@ const scenarios = {
     await operator.sees("label good");
     await operator.checkAccessibility();
     await operator.press("Roll back to this revision");
-    await operator.press("Roll back");
-    await operator.sees("was restored");
+    await operator.sees("label bad");
+    await store({ label: "worse" });
+    await operator.press("Commit for 60 seconds");
+    await operator.press("Compare with the current values");
+    await operator.sees("label worse");
+    assert.equal(await stored("label"), "worse");
+
+    await operator.press("Commit for 60 seconds");
+    await operator.press("Undo changes");
+    await operator.sees("Rollback to revision");
+    assert.equal(await stored("label"), "worse");
+    await operator.press("Commit for 60 seconds");
+    await operator.press("Keep changes");
+    await operator.sees("The changes were kept.");
     assert.equal(await stored("label"), "good");
   },
 
@@ -137,7 +150,7 @@ const scenarios = {
     await operator.open("changes");
     await seesAsText(name);
     await operator.commit();
-    assert.deepEqual(await stored("port"), [{ name, config: { name, enabled: true } }]);
+    assert.deepEqual(await stored("port?content=config"), [{ name, config: { name, enabled: true } }]);
     await operator.open(`${FORM}/port`);
     await seesAsText(name);
     await operator.checkAccessibility();
@@ -148,7 +161,7 @@ const scenarios = {
     await operator.open(`${FORM}/resolver`);
     await operator.press("Delete b");
     await operator.press("Move up c");
-    await operator.field("Search the models").fill("verb");
+    await operator.field("Search values and names").fill("verb");
     await page.getByRole("link", { name: "verbose" }).click();
     await operator.press("Create");
     await operator.field("verbose").selectOption("present");
@@ -173,6 +186,8 @@ const scenarios = {
     assert(bytes > 0 && bytes < 5000, `${bytes} bytes were read`);
   },
 
+  ...require("./tasks.cjs")(operator),
+
   // This one is the last, because it kills a member.
   async "a draft stays with its member when another one answers"(page) {
     const labels = async () => [await stored("label?member=node-0"), await stored("label?member=node-1")];
@@ -181,7 +196,10 @@ const scenarios = {
     await page.reload();
     await editLabel("down");
 
+    const direct = await operator.pageAt(process.env.PAGE_URL);
     operator.failOver();
+    assert.equal(await direct.getByRole("link", { name: "Open node-1" }).getAttribute("href"), `${process.env.OTHER_URL}/`);
+    await direct.close();
     await operator.sees("the data of node-0, although node-1 answers");
     await page.reload();
     await operator.sees("Pending (1) for node-0");
@@ -193,14 +211,15 @@ const scenarios = {
     await operator.open("history");
     await page.getByText("before-the-failure").click();
     await operator.sees("only node-0");
+    await operator.field("Member").selectOption("node-1");
+    await page.getByText("before-the-failure").click();
     await operator.press("Roll back to this revision");
-    await operator.checkAccessibility();
-    await page.getByLabel("With the node-local data of").selectOption("node-1");
-    await operator.press("Roll back");
     await operator.sees("differs only in the node-local data of node-0");
-    await page.getByLabel("With the node-local data of").selectOption("node-0");
-    await operator.press("Roll back");
-    await operator.sees("was restored");
+    await operator.field("Member").selectOption("node-0");
+    await page.getByText("before-the-failure").click();
+    await operator.press("Roll back to this revision");
+    await operator.sees("label down");
+    await operator.commit();
     assert.deepEqual(await labels(), ["first", "first"]);
   },
 };

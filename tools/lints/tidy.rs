@@ -145,6 +145,7 @@ const ROOMS: &[Room] = &[
             "storage",
             "api",
             "application",
+            "shell",
             "agent",
             "runtime",
             "peer",

@@ -1,6 +1,7 @@
 // Requests to the agent (RFC 8040).
 
 import { Cell } from "./cell.js";
+import { isOperational } from "./path.js";
 
 /** @typedef {{"error-tag"?: string, "error-app-tag"?: string, "error-path"?: string, "error-message"?: string}} Problem */
 /** @typedef {Record<string, string | number | true | undefined>} Query */
@@ -9,10 +10,22 @@ import { Cell } from "./cell.js";
 export const user = new Cell(/** @type {string | null} */ (null));
 
 /**
- * The member whose node-local data this tab reads and edits, or null if all data are shared.
+ * The member whose node-local data this tab reads and edits, or null if all data are shared and the user has chosen none.
  * Requests name it, because a load balancer or a virtual address can pass them to any member.
  */
 export const member = new Cell(/** @type {string | null} */ (null));
+
+/** Counts the beginnings and ends of changes of the cookie. It is odd during one. */
+let cookieChanges = 0;
+
+/**
+ * Runs an action that replaces the cookie. Other requests may still have the old one, and their refusal must not end the session.
+ * @param {() => Promise<unknown>} action
+ */
+export async function replacingCookie(action) {
+  cookieChanges += 1;
+  return action().finally(() => (cookieChanges += 1));
+}
 
 export class ApiError extends Error {
   /**
@@ -60,58 +73,78 @@ function queryText(query) {
  * @returns {Promise<{body: any, headers: Headers}>}
  */
 export async function request(path, query = {}, options = {}) {
+  const changesBefore = cookieChanges;
   const unanswered = () => Promise.reject(new ApiError(0, []));
   const response = await fetch(path + queryText(query), { cache: "no-store", signal: AbortSignal.timeout(120_000), ...options }).catch(
     unanswered,
   );
   const text = await response.text().catch(unanswered);
   const body = text && response.headers.get("Content-Type")?.includes("json") ? JSON.parse(text) : {};
-  if (response.status === 401) user.set(null);
+  if (response.status === 401 && changesBefore === cookieChanges && cookieChanges % 2 === 0) user.set(null);
   if (!response.ok) throw new ApiError(response.status, problemsOf(body));
   return { body, headers: response.headers };
 }
 
-/**
- * Reads a data resource. Its value is undefined if it does not exist.
- * @param {string} path
- * @param {Query} query
- * @param {RequestInit} options
- * @returns {Promise<{value?: any, revision?: string, count?: number}>}
- */
-export async function read(path, query = {}, options = {}) {
-  const owner = path.startsWith("/quorate-cluster:") ? null : member.value;
+/** @typedef {{value?: any, revision?: string, count?: number, incomplete?: boolean}} Found The value is undefined if it does not exist. */
+
+/** @type {(url: string, query: Query, options?: RequestInit) => Promise<Found>} */
+async function find(url, query, options) {
   try {
-    const { body, headers } = await request(`/restconf/data${path}`, { member: owner ?? undefined, ...query }, options);
+    const { body, headers } = await request(url, query, options);
     return {
-      value: Object.values(body)[0],
+      value: query.search ? body : Object.values(body)[0],
       revision: headers.get("Quorate-Revision") ?? undefined,
       count: Number(headers.get("Quorate-Count")),
+      incomplete: headers.has("Quorate-Incomplete"),
     };
   } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    if (error.status === 404) return {};
-    // The others have the configuration of a member that is away, but not its state.
-    if (owner && !query.content && error.hasTag("quorate:member-unreachable")) return read(path, { ...query, content: "config" }, options);
+    if (error instanceof ApiError && error.status === 404) return {};
     throw error;
   }
 }
 
 /**
- * Calls an rpc, and returns its output.
- * @param {string} module
- * @param {string} name
- * @param {object} input
- * @param {Query} query
+ * Reads running with the state.
+ * @type {(path: string, query?: Query, options?: RequestInit) => Promise<Found>}
  */
-export async function invoke(module, name, input, query = {}) {
-  const options = {
+export async function read(path, query = {}, options = {}) {
+  const owner = path.startsWith("/quorate-cluster:") ? null : member.value;
+  try {
+    return await find(`/restconf/data${path}`, { member: owner ?? undefined, ...query }, options);
+  } catch (error) {
+    // The others have the configuration of a member that is away, but not its state.
+    const isAway = error instanceof ApiError && error.hasTag("quorate:member-unreachable");
+    if (isAway && owner && !query.content) return read(path, { ...query, content: "config" }, options);
+    throw error;
+  }
+}
+
+/** @type {(path: string, query?: Query) => Promise<Found>} */
+export const readOperational = (path, query) =>
+  find(`/restconf/ds/ietf-datastores:operational${path}`, { member: member.value ?? undefined, ...query });
+
+/**
+ * Reads the datastore of the present view.
+ * @type {(path: string, query?: Query) => Promise<Found>}
+ */
+export const readShown = (path, query) => (isOperational() ? readOperational(path, query) : read(path, { content: "config", ...query }));
+
+/**
+ * Calls an rpc or action, and returns its output.
+ * @type {(url: string, module: string, input: unknown, query: Query) => Promise<any>}
+ */
+export async function post(url, module, input, query) {
+  const headers = { "Content-Type": "application/yang-data+json" };
+  const { body } = await request(url, query, {
     method: "POST",
-    headers: { "Content-Type": "application/yang-data+json" },
-    body: JSON.stringify({ [`${module}:input`]: input }),
-  };
-  const { body } = await request(`/restconf/operations/${module}:${name}`, query, options);
+    headers,
+    body: input ? JSON.stringify({ [`${module}:input`]: input }) : "",
+  });
   return body[`${module}:output`] ?? {};
 }
+
+/** @type {(module: string, name: string, input: object) => Promise<any>} */
+export const invoke = (module, name, input) => post(`/restconf/operations/${module}:${name}`, module, input, {});
 
 /**
  * Sends edits as one YANG Patch (RFC 8072).

@@ -1,5 +1,6 @@
 // The entry point: shows the login or the frame with the views.
 
+import { followDeviceAlarms } from "./alarms.js";
 import { member, user } from "./api.js";
 import { unconfirmed } from "./countdown.js";
 import { fill } from "./dom.js";
@@ -9,6 +10,7 @@ import { followCluster } from "./live.js";
 import { loginView } from "./login-view.js";
 import { toast, toasts } from "./overlays.js";
 import { renewOnInput, signIn } from "./session.js";
+import { staged } from "./staged.js";
 import { errorNotice } from "./widgets.js";
 
 let session = new AbortController();
@@ -28,7 +30,9 @@ function show() {
   if (draft.value.length === 0 && !unconfirmed.value) sessionStorage.removeItem(memberKey);
   member.persist(signal, memberKey, member.value);
   renewOnInput(signal);
+  staged.set(null);
   followCluster(signal);
+  followDeviceAlarms(signal);
   fill(document.body, frame(signal), toasts);
 }
 

@@ -2,11 +2,13 @@
 
 import { ApiError, member, patch } from "./api.js";
 import { unconfirmed } from "./countdown.js";
-import { difference } from "./difference.js";
+import { difference, differences } from "./difference.js";
 import { div, fill, html } from "./dom.js";
 import { baseRevision, discard, draft, rebase } from "./draft.js";
+import { askForImport, exportConfiguration } from "./files.js";
 import { ask, toast } from "./overlays.js";
 import { linkTo, nameOf } from "./path.js";
+import { load, stageLoad, staged } from "./staged.js";
 import { button, card, emptyState, errorNotice, heading, labelled, notice } from "./widgets.js";
 
 const COUNTDOWNS_S = [10, 60, 300, 600];
@@ -30,29 +32,57 @@ function editRow(edit) {
 }
 
 /**
+ * Sends the staged import or rollback, or else the edits.
+ * @param {import("./api.js").Query} query
+ */
+function send(query) {
+  const source = staged.value;
+  return source ? load(source, { base: source.revision, ...query }) : patch(draft.value, { base: baseRevision(), ...query });
+}
+
+/**
  * @param {string} comment
  * @param {number} seconds 0 commits without a countdown.
  */
 async function commit(comment, seconds) {
-  const edits = draft.value;
+  const source = staged.value ? { title: staged.value.title, query: staged.value.query, file: staged.value.file } : undefined;
+  const edits = source ? [] : draft.value;
   const id = crypto.randomUUID();
   const deadline = Date.now() + 1000 * seconds;
-  const { headers } = await patch(edits, { base: baseRevision(), comment, ...(seconds > 0 && { confirmed: seconds, persist: id }) });
+  const { headers } = await send({ comment: comment || source?.title, ...(seconds > 0 && { confirmed: seconds, persist: id }) });
+
   const revision = headers.get("Quorate-Revision") ?? "0";
-  const unapplied = headers.get("Quorate-Unapplied");
+  staged.set(null);
   draft.set(draft.value.filter((edit) => !edits.includes(edit)));
-  if (seconds > 0) unconfirmed.set({ id, revision, seconds, deadline, edits });
-  if (unapplied) toast(notice("warning", `Committed, but not applied by: ${unapplied}`));
+  if (seconds > 0) unconfirmed.set({ id, revision, seconds, deadline, edits, source });
+
+  const unapplied = headers.get("Quorate-Unapplied");
+  const reason = headers.get("Quorate-Unapplied-Reason");
+  if (unapplied) toast(notice("warning", `Committed, but not applied by ${unapplied}${reason ? `: ${reason}` : "."}`));
   else if (seconds === 0) toast(notice("good", `Committed as revision ${revision}.`));
+}
+
+/** @param {import("./staged.js").Staged} source */
+function stagedCard({ title, changes }) {
+  const deletesRules = changes.some(({ operation, target }) => operation === "delete" && target.startsWith("/ietf-netconf-acm:nacm"));
+  return card(
+    `${title}${member.value ? ` for ${member.value}` : ""}`,
+    [
+      deletesRules && div("padded", notice("warning", "This deletes access rules or groups.")),
+      ...(changes.length > 0 ? differences(changes) : [div("padded muted", "This changes nothing.")]),
+    ],
+    button("Discard", () => staged.set(null)),
+  );
 }
 
 /** @param {unknown} error */
 function advice(error) {
   if (!(error instanceof ApiError)) return null;
   if (error.isOutcomeUnknown) return notice("warning", "A commit may have taken effect. Look at the history before you try again.");
+  const compare = () => (staged.value ? stageLoad(staged.value) : rebase());
   return (
     error.hasTag("quorate:conflict") &&
-    notice("warning", div("grow", "The same data were changed after you read them."), button("Compare with the current values", rebase))
+    notice("warning", div("grow", "The same data were changed after you read them."), button("Compare with the current values", compare))
   );
 }
 
@@ -68,13 +98,14 @@ function commitForm(signal) {
   /** @param {Promise<unknown>} attempt */
   const report = (attempt) => attempt.catch((error) => fill(outcome, errorNotice(error), advice(error)));
   async function check() {
-    await patch(draft.value, { base: baseRevision(), "dry-run": true });
+    await send({ "dry-run": true });
     fill(outcome, notice("good", "The changes are valid."));
   }
   const label = () => `Commit for ${seconds.value} seconds`;
   const timed = button(label(), () => report(commit(comment.value, Number(seconds.value))), { class: "primary" });
   seconds.addEventListener("change", () => fill(timed, label()));
   draft.watch(signal, () => fill(outcome));
+  staged.watch(signal, () => fill(outcome));
   return div(
     "padded stack",
     div("row", div("grow", labelled("Comment", comment)), labelled("Countdown", seconds)),
@@ -97,9 +128,19 @@ export function changesView(signal) {
     ask("Discard all changes?", ["The device stays as it is."], "Discard", () => draft.set([])),
   );
   const nothing = div("card", emptyState("changes", "No pending changes", html("a", { href: linkTo("") }, "Edit the configuration")));
-  draft.watch(signal, (edits) => {
+  function show() {
+    const edits = draft.value;
     const title = `Pending (${edits.length})${member.value ? ` for ${member.value}` : ""}`;
-    fill(content, edits.length > 0 ? [card(title, edits.map(editRow), discardAll), form] : nothing);
-  });
-  return div("page stack", heading("Changes", "Your edits stay in this browser tab until you commit them as one transaction."), content);
+    if (staged.value) {
+      const others = edits.length > 0 && notice("info", "Your other pending changes are not part of this commit.");
+      fill(content, stagedCard(staged.value), others, staged.value.changes.length > 0 && form);
+    } else {
+      fill(content, edits.length > 0 ? [card(title, edits.map(editRow), discardAll), form] : nothing);
+    }
+  }
+  draft.watch(signal, show);
+  staged.watch(signal, show);
+
+  const text = "Your edits stay in this browser tab until you commit them as one transaction.";
+  return div("page stack", heading("Changes", text, button("Export", exportConfiguration), button("Import", askForImport)), content);
 }

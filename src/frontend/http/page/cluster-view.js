@@ -1,12 +1,14 @@
-// The members, the leader and the alarms.
+// The members, the leader, the alarms and the sessions.
 
 /** @import { Alarm, ClusterState, Member, Pair } from "./live.js" */
+import { alarmsCard, allAlarms, deviceAlarms } from "./alarms.js";
+import { invoke } from "./api.js";
 import { div, fill, html } from "./dom.js";
 import { cluster, failure } from "./live.js";
+import { ask } from "./overlays.js";
+import { sessionsCard } from "./sessions.js";
 import { roleOf, topology } from "./topology.js";
-import { badge, card, emptyState, heading, localTime, spinner, table } from "./widgets.js";
-
-const SEVERITIES = /** @type {const} */ ({ critical: "bad", major: "bad", minor: "warning", info: "info" });
+import { badge, button, card, emptyState, heading, localTime, spinner, table } from "./widgets.js";
 
 /** @type {(label: string, value: string, detail: string) => HTMLElement} */
 const figure = (label, value, detail) => div("card figure", div("muted", label), html("strong", {}, value), div("muted small", detail));
@@ -45,6 +47,15 @@ function figures(state) {
   );
 }
 
+/** @type {(state: ClusterState, member: Member) => HTMLElement | false} */
+function leadButton(state, { name, voting, active, witness }) {
+  const role = state.pair ? "active" : "leader";
+  const move = () => invoke("quorate-cluster", "transfer-leadership", { to: name });
+  const confirm = () => ask(`Make ${name} ${role}?`, ["Clients are not interrupted."], `Make ${role}`, move);
+  const isFit = Boolean(voting && active && !witness && state.leader && name !== state.leader);
+  return isFit && button(`Make ${role}`, confirm, { class: "quiet", "aria-label": `Make ${role}: ${name}` });
+}
+
 /** @type {(state: ClusterState, member: Member) => import("./dom.js").Child[]} */
 function memberRow(state, member) {
   const { text, tone } = roleOf(state, member);
@@ -54,52 +65,39 @@ function memberRow(state, member) {
     badge(text, tone),
     lag ? `${lag} ${lag === "1" ? "entry" : "entries"}` : "Unknown",
     div("code", member.address),
+    leadButton(state, member),
   ];
-}
-
-/** @param {Alarm} alarm */
-function alarmRow(alarm) {
-  return div(
-    "alarm",
-    div(
-      "row",
-      badge(alarm.severity, SEVERITIES[alarm.severity]),
-      html("strong", { class: "grow" }, `${alarm.id}: ${alarm.resource}`),
-      div("muted small", alarm.member && `Reported by ${alarm.member} · `, localTime(alarm.since)),
-    ),
-    div("message", alarm.cause),
-    div("message muted", alarm.remedy),
-  );
 }
 
 /** @type {(state: ClusterState, alarms: Alarm[]) => HTMLElement} */
 function health(state, alarms) {
   if (failure.value) return badge("Unknown");
   if (!state.leader) return badge("No leader", "bad");
+  if (alarms.length === 0 && deviceAlarms.value.gaps.length > 0) return badge("Unknown");
   return alarms.some(({ severity }) => severity !== "info") ? badge("Needs attention", "warning") : badge("Healthy", "good");
 }
 
 /** @param {ClusterState} state */
 function overview(state) {
-  const order = Object.keys(SEVERITIES);
-  const alarms = [...(state.alarm ?? []), ...(state["member-alarm"] ?? [])].sort(
-    (a, b) => order.indexOf(a.severity) - order.indexOf(b.severity),
-  );
   const members = (state.member ?? []).map((member) => memberRow(state, member));
   const applications = state.application?.map((it) => [it.name, it.presence, it["revisions-behind"]]);
   return div(
     "stack",
-    heading(`Cluster ${state["cluster-name"] ?? ""}`, `Live, as ${state["member-name"]} sees it`, health(state, alarms)),
+    heading(`Cluster ${state["cluster-name"] ?? ""}`, `Live, as ${state["member-name"]} sees it`, health(state, allAlarms())),
     figures(state),
-    div("columns", card("Topology", topology(state)), card("Members", table("Members", ["Name", "Role", "Lag", "Address"], members))),
-    card("Alarms", alarms.length > 0 ? alarms.map(alarmRow) : emptyState("check", "No alarms", "Nothing needs your attention.")),
+    div(
+      "columns",
+      card("Topology", topology(state)),
+      card("Members", table("Members", ["Name", "Role", "Lag", "Address", "Actions"], members)),
+    ),
+    alarmsCard(),
     applications && card("Applications", table("Applications", ["Name", "Presence", "Revisions behind"], applications)),
   );
 }
 
 /** @param {AbortSignal} signal */
 export function clusterView(signal) {
-  const page = div("page");
+  const page = div("deferred");
   function show() {
     const waiting = failure.value ? emptyState("cluster", "The state is not available", failure.value) : spinner();
     const content = cluster.value ? overview(cluster.value) : waiting;
@@ -108,5 +106,6 @@ export function clusterView(signal) {
   }
   cluster.watch(signal, show);
   failure.watch(signal, show);
-  return page;
+  deviceAlarms.watch(signal, show);
+  return div("page stack", page, sessionsCard(signal));
 }

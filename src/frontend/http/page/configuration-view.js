@@ -1,15 +1,16 @@
-// The tree of the models beside the data at the current path.
+// The tree of the models beside the data at the current path, of running or of the operational datastore.
 
 import { unconfirmed } from "./countdown.js";
 import { div, fill, html } from "./dom.js";
 import { nodePanel } from "./node-panel.js";
-import { currentPath, linkTo } from "./path.js";
+import { currentPath, isOperational, linkTo } from "./path.js";
 import { tree } from "./tree.js";
 import { deferred } from "./widgets.js";
 
 /** @param {AbortSignal} signal */
 export function configurationView(signal) {
   const panel = html("div", { class: "panel", tabindex: -1 });
+  const isState = isOperational();
   async function load() {
     const path = currentPath();
     const content = await nodePanel(path, show);
@@ -20,7 +21,7 @@ export function configurationView(signal) {
     return content;
   }
   function show() {
-    if (!location.hash.startsWith(linkTo(""))) return;
+    if (!location.hash.startsWith(linkTo("", isState))) return;
     // The focus moves first, so that a field that is being edited reports its change.
     panel.focus({ preventScroll: true });
     scrollTo(0, 0);

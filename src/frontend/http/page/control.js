@@ -6,6 +6,9 @@ import { referredValues } from "./leafref.js";
 import { PRESENT } from "./values.js";
 import { badge } from "./widgets.js";
 
+/** A longer menu is a field with suggestions, so that typing searches it. */
+const MENU_ITEMS_MAX = 15;
+
 /** @type {(node: SchemaNode) => string[]} */
 const namedValues = ({ type }) =>
   type?.members.flatMap((member) => (member.encoding === "empty" ? PRESENT : (member.values ?? member.bits ?? []))) ?? [];
@@ -15,7 +18,8 @@ function inputFor(node, text) {
   const { type, defaults } = node;
   const placeholder = defaults.length > 0 ? `${defaults.join(", ")} (default)` : "Not set";
   if (!type || text.includes("\n")) return html("textarea", { rows: 5, placeholder, spellcheck: "false" });
-  if (type.members.every((member) => member.values || member.encoding === "empty")) {
+  const isMenu = type.members.every((member) => member.values || member.encoding === "empty");
+  if (isMenu && namedValues(node).length <= MENU_ITEMS_MAX) {
     return html(
       "select",
       {},
@@ -37,7 +41,7 @@ function suggestions(input, node, path) {
   if (!leafref && namedValues(node).length === 0) return null;
   const list = html("datalist", { id: uniqueId() });
   async function load() {
-    const values = leafref ? await referredValues(path, leafref).catch(() => []) : namedValues(node);
+    const values = leafref ? await referredValues(path, leafref, node.config ? "config" : undefined).catch(() => []) : namedValues(node);
     fill(
       list,
       [...new Set(values)].map((value) => html("option", { value })),
@@ -49,10 +53,12 @@ function suggestions(input, node, path) {
 }
 
 /** @param {SchemaNode} node */
-function typeHint({ type }) {
+function typeHint({ type, units }) {
   if (!type) return "JSON";
   const bits = type.members[0]?.bits;
-  return bits ? `Any of these, with spaces: ${bits.join(" ")}` : [type.name, type.text !== "text" && type.text].filter(Boolean).join(" · ");
+  return bits
+    ? `Any of these, with spaces: ${bits.join(" ")}`
+    : [units && `In ${units}`, type.name, type.text !== "text" && type.text].filter(Boolean).join(" · ");
 }
 
 /**
@@ -95,7 +101,7 @@ export function control(node, path, text) {
       input,
       input instanceof HTMLInputElement && suggestions(input, node, path),
       error,
-      !(input instanceof HTMLSelectElement) && div("muted small", typeHint(node)),
+      !(input instanceof HTMLSelectElement) && div("muted small excerpt", typeHint(node)),
     ),
   );
   /** @param {string} message */

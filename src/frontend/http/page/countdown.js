@@ -6,6 +6,7 @@ import { div, fill, html } from "./dom.js";
 import { draft, editAt } from "./draft.js";
 import { cluster } from "./live.js";
 import { toast } from "./overlays.js";
+import { stageLoad } from "./staged.js";
 import { button, notice } from "./widgets.js";
 
 /**
@@ -15,6 +16,7 @@ import { button, notice } from "./widgets.js";
  * @property {number} seconds
  * @property {number} deadline By the clock of the browser.
  * @property {import("./draft.js").Edit[]} edits
+ * @property {import("./staged.js").Source} [source] The import or rollback that it has made.
  * @property {boolean} [mayBeKept] A confirmation was sent, and has no reply.
  */
 
@@ -27,7 +29,12 @@ export const unconfirmed = new Cell(/** @type {Unconfirmed | null} */ (null));
 function undone(commit) {
   draft.set([...commit.edits.filter((edit) => !editAt(edit.target)), ...draft.value]);
   unconfirmed.set(null);
-  toast(notice("warning", "The commit was undone. Your changes are pending again."));
+
+  // A reload of the page loses the file of an import.
+  const { source } = commit;
+  const isLost = source?.query.mode && !(source.file instanceof Blob);
+  if (source && !isLost) stageLoad(source);
+  toast(notice("warning", isLost ? "The commit was undone." : "The commit was undone. Your changes are pending again."));
 }
 
 /** @param {Unconfirmed} commit */

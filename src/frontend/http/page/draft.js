@@ -10,7 +10,7 @@ import { isWithin, nameOf } from "./path.js";
  * @property {"create" | "replace" | "remove" | "move"} operation
  * @property {string} target
  * @property {Record<string, any>} [value]
- * @property {"before" | "after"} [where]
+ * @property {"before" | "after" | "first" | "last"} [where]
  * @property {string} [point]
  * @property {Record<string, unknown>} [before] The old value of a leaf.
  * @property {boolean} [secret]

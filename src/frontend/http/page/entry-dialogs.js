@@ -1,23 +1,25 @@
 // The dialogs that ask for the keys of an entry.
 
 /** @import { SchemaNode } from "./schema.js" */
-import { read } from "./api.js";
+import { read, readOperational } from "./api.js";
 import { control } from "./control.js";
+import { div, html } from "./dom.js";
 import { editAt, stage } from "./draft.js";
 import { checkValue } from "./form.js";
 import { ask } from "./overlays.js";
-import { entryOf } from "./path.js";
+import { entryOf, isOperational, keysOf } from "./path.js";
 import { describe, qualified } from "./schema.js";
 import { parseValue } from "./values.js";
+import { labelled } from "./widgets.js";
 
 /**
- * Selects as little as possible, because a list below the node can be of any size.
+ * Cuts the lists, because one below the node can be of any size.
  * @type {(path: string, node: SchemaNode) => Promise<boolean>}
  */
 export async function exists(path, node) {
-  const leaf = (await describe(path)).children.find((child) => child.kind === "leaf");
-  const query = !leaf && node.presence ? { content: "nonconfig" } : { fields: leaf?.step };
-  return (await read(path, query)).value !== undefined;
+  const query = { "sublist-limit": 1 };
+  const found = isOperational() || !node.config ? readOperational(path, query) : read(path, { ...query, content: "config" });
+  return (await found).value !== undefined;
 }
 
 /**
@@ -77,5 +79,38 @@ export function findEntry(list, node, done) {
     const target = entryOf(list, values);
     if (!editAt(target) && !(await exists(target, node))) throw new Error("There is no such entry.");
     done(target);
+  });
+}
+
+/**
+ * @param {string} target
+ * @param {SchemaNode} node
+ * @param {string[]} neighbours The entries to suggest. Any other one can be typed.
+ * @param {(place: Pick<import("./draft.js").Edit, "where" | "point">) => void} done
+ */
+export async function moveEntry(target, node, neighbours, done) {
+  const list = target.replace(/=[^/]*$/, "");
+  const keys = node.kind === "list" ? (await describe(list)).children.slice(0, node.keys.length) : [node];
+  const inputs = keys.map((_, index) => html("input", { list: `neighbours-${index}`, autocomplete: "off" }));
+  const fields = keys.map((key, index) => {
+    const values = new Set(neighbours.map((entry) => keysOf(entry)[index]));
+    const options = [...values].map((value) => html("option", { value }));
+    return div("deferred", labelled(key.name, inputs[index]), html("datalist", { id: `neighbours-${index}` }, options));
+  });
+  const other = div("stack", fields);
+
+  const places = { before: "Before another entry", after: "After another entry", first: "To the beginning", last: "To the end" };
+  const options = Object.entries(places).map(([value, text]) => html("option", { value }, text));
+  const place = html("select", {}, options);
+  place.addEventListener("change", () => (other.hidden = ["first", "last"].includes(place.value)));
+
+  ask(`Move ${keysOf(target).join(" ")}`, [labelled("Place", place), other], "Move", async () => {
+    const where = /** @type {keyof typeof places} */ (place.value);
+    if (other.hidden) return done({ where });
+
+    const values = keys.map((key, index) => parseValue(key, inputs[index].value) ?? "");
+    const point = entryOf(list, values);
+    if (point === target || (!editAt(point) && !(await exists(point, node)))) throw new Error("There is no such other entry.");
+    done({ where, point });
   });
 }

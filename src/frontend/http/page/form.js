@@ -1,13 +1,16 @@
 // The leafs of a container or list entry. Only they are read, because a list below them can be of any size.
 
 /** @import { SchemaNode } from "./schema.js" */
-import { ApiError, patch, read } from "./api.js";
+import { ApiError, patch, read, readOperational } from "./api.js";
 import { control } from "./control.js";
-import { html } from "./dom.js";
+import { Meter } from "./counters.js";
+import { div, fill, html } from "./dom.js";
 import { editAround, editAt, revert, stage } from "./draft.js";
 import { stepsOf } from "./path.js";
+import { poll } from "./polling.js";
 import { qualified } from "./schema.js";
 import { parseValue, valueText } from "./values.js";
+import { errorNotice } from "./widgets.js";
 
 /**
  * Throws if the agent refuses a value. Other errors can depend on later edits, so the commit reports them.
@@ -50,37 +53,61 @@ function field(node, target, stored, revision) {
   return row;
 }
 
-/** @type {(path: string, leafs: SchemaNode[], content?: string) => Promise<{values: Record<string, unknown>, revision?: string}>} */
-async function readLeafs(path, leafs, content) {
+/** @type {(leafs: SchemaNode[]) => string} */
+const fieldsOf = (leafs) => leafs.map((leaf) => leaf.step).join(";");
+
+/** @type {(path: string, leafs: SchemaNode[]) => Promise<{values: Record<string, unknown>, revision?: string}>} */
+async function readSettings(path, leafs) {
   const creation = editAround("create", path);
   if (creation) {
     const [created] = Object.values(creation.value ?? {}).flat();
     return { values: stepsOf(path.slice(creation.target.length)).reduce((data, step) => data[step] ?? {}, created) };
   }
-  const { value = {}, revision } = await read(path, { fields: leafs.map((leaf) => leaf.step).join(";"), content });
+  const { value = {}, revision } = await read(path, { fields: fieldsOf(leafs), content: "config" });
   return { values: Array.isArray(value) ? value[0] : value, revision };
 }
 
 /** @type {(path: string, leafs: SchemaNode[]) => Promise<HTMLElement[]>} */
 export async function configurationForm(path, leafs) {
-  const { values, revision } = await readLeafs(path, leafs, "config");
+  const { values, revision } = await readSettings(path, leafs);
   return leafs.map((leaf) => field(leaf, `${path}/${leaf.step}`, values[leaf.step], revision));
 }
 
-/** @type {(path: string, leafs: SchemaNode[]) => Promise<HTMLElement>} */
+/**
+ * Returns the values in the operational datastore. They update themselves while they are shown.
+ * @type {(path: string, leafs: SchemaNode[]) => Promise<HTMLElement>}
+ */
 export async function stateValues(path, leafs) {
-  const { values } = await readLeafs(path, leafs);
-  const items = leafs
-    .filter((leaf) => Object.hasOwn(values, leaf.step))
-    .map((leaf) =>
-      html(
-        "div",
-        { title: leaf.description },
-        html("dt", { class: "muted small" }, leaf.name),
-        html("dd", { class: "code" }, valueText(values[leaf.step])),
-      ),
-    );
-  return items.length > 0
-    ? html("dl", { class: "padded" }, items)
-    : html("div", { class: "padded muted" }, "The device reports no values here.");
+  const meter = new Meter();
+  const body = div("deferred");
+  const outcome = div("outcome");
+
+  async function refresh() {
+    const [values] = [(await readOperational(path, { fields: fieldsOf(leafs) })).value ?? {}].flat();
+    const time = performance.now();
+    const items = leafs
+      .filter((leaf) => Object.hasOwn(values, leaf.step))
+      .map((leaf) => {
+        const shown = leaf.type?.secret ? "••••••••" : meter.show(leaf.step, leaf, values[leaf.step], time);
+        return html(
+          "div",
+          { title: leaf.description },
+          html("dt", { class: "muted small" }, leaf.name),
+          html("dd", { class: "code" }, shown),
+        );
+      });
+
+    const content =
+      items.length > 0 ? html("dl", { class: "padded" }, items) : div("padded muted nothing", "The device reports no values here.");
+    // An unchanged view keeps the selected text.
+    if (!content.isEqualNode(body.firstChild)) fill(body, content);
+  }
+
+  await refresh();
+  poll(
+    () => body.isConnected,
+    refresh,
+    (error) => fill(outcome, error !== undefined && errorNotice(error)),
+  );
+  return div("deferred", outcome, body);
 }

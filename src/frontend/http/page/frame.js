@@ -1,5 +1,6 @@
-// The top bar, and the view that the address selects: #VIEW or #configuration/PATH.
+// The top bar, and the view that the address selects: #VIEW, #configuration/PATH or #state/PATH.
 
+import { allAlarms, deviceAlarms } from "./alarms.js";
 import { member, user } from "./api.js";
 import { changesView } from "./changes-view.js";
 import { clusterView } from "./cluster-view.js";
@@ -7,18 +8,25 @@ import { configurationView } from "./configuration-view.js";
 import { countdown } from "./countdown.js";
 import { div, fill, html } from "./dom.js";
 import { draft } from "./draft.js";
+import { eventsView } from "./events-view.js";
 import { historyView } from "./history-view.js";
 import { icon } from "./icons.js";
-import { cluster, failure } from "./live.js";
+import { cluster } from "./live.js";
+import { connectionNotice, memberChooser, memberNotice } from "./members.js";
+import { operationsView } from "./operations-view.js";
 import { ask } from "./overlays.js";
 import { askForNewPassword } from "./password-dialog.js";
 import { signOut } from "./session.js";
+import { staged } from "./staged.js";
 import { switchTheme } from "./theme.js";
-import { badge, button, notice } from "./widgets.js";
+import { badge, button } from "./widgets.js";
 
 const VIEWS = /** @type {const} */ ([
   { name: "cluster", title: "Cluster", render: clusterView },
   { name: "configuration", title: "Configuration", render: configurationView },
+  { name: "state", title: "State", render: configurationView },
+  { name: "operations", title: "Operations", render: operationsView },
+  { name: "events", title: "Events", render: eventsView },
   { name: "changes", title: "Changes", render: changesView },
   { name: "history", title: "History", render: historyView },
 ]);
@@ -27,23 +35,27 @@ function leave() {
   return draft.value.length === 0 ? signOut() : ask("Sign out?", ["Your pending changes will be discarded."], "Sign out", signOut);
 }
 
-/** @param {AbortSignal} signal */
-function memberNotice(signal) {
-  const place = div("outcome");
-  cluster.watch(signal, (state) => {
-    const connected = state?.["member-name"];
-    const text =
-      `This tab shows and edits the data of ${member.value}, although ${connected} answers now. ` +
-      `To edit those of ${connected}, commit or discard your changes, and reload the page.`;
-    fill(place, member.value && connected && connected !== member.value && notice("info", text));
-  });
-  return place;
+/**
+ * Returns the numbers beside the names of views.
+ * @type {(signal: AbortSignal) => Record<string, HTMLElement>}
+ */
+function counts(signal) {
+  const changes = badge("", "warning");
+  const events = badge("", "bad");
+  function show() {
+    const pending = draft.value.length + (staged.value?.changes.length ?? 0);
+    const alarms = allAlarms().filter(({ severity }) => severity !== "info").length;
+    fill(changes, pending > 0 && String(pending));
+    fill(events, alarms > 0 && String(alarms));
+  }
+  for (const cell of [draft, staged, cluster, deviceAlarms]) cell.watch(signal, show);
+  return { changes, events };
 }
 
 /** @type {(links: HTMLElement[], signal: AbortSignal) => HTMLElement} */
 function topBar(links, signal) {
   const place = div("place");
-  cluster.watch(signal, (state) => fill(place, user.value, state && ` @ ${state["member-name"]}`));
+  cluster.watch(signal, (state) => fill(place, user.value, state && (state.member?.[1] ? " @" : ` @ ${state["member-name"]}`)));
   return html(
     "header",
     {},
@@ -52,6 +64,7 @@ function topBar(links, signal) {
     div(
       "row end grow",
       place,
+      memberChooser(signal),
       button(icon("theme"), switchTheme, { "aria-label": "Switch between light and dark" }),
       button("Password", askForNewPassword),
       button("Sign out", leave),
@@ -61,11 +74,8 @@ function topBar(links, signal) {
 
 /** @param {AbortSignal} signal */
 export function frame(signal) {
-  const count = badge("", "warning");
-  draft.watch(signal, (edits) => fill(count, edits.length > 0 && String(edits.length)));
-  const connection = div("outcome");
-  failure.watch(signal, (text) => fill(connection, text && notice("bad", `The page may be out of date. ${text}`)));
-  const links = VIEWS.map(({ name, title }) => html("a", { href: `#${name}` }, icon(name), title, name === "changes" && count));
+  const badges = counts(signal);
+  const links = VIEWS.map(({ name, title }) => html("a", { href: `#${name}` }, icon(name), title, badges[name]));
   const main = html("main", { tabindex: -1 });
   let lifetime = new AbortController();
 
@@ -83,7 +93,10 @@ export function frame(signal) {
   }
 
   addEventListener("hashchange", route, { signal });
-  route();
-  const notices = [connection, memberNotice(signal), countdown(signal)];
+  member.watch(signal, () => {
+    delete main.dataset.view;
+    route();
+  });
+  const notices = [connectionNotice(signal), memberNotice(signal), countdown(signal)];
   return [topBar(links, signal), html("section", { class: "banners", "aria-label": "Notices" }, notices), main];
 }

@@ -1,43 +1,24 @@
 // The commit history, with differences and the rollback.
 
-import { invoke, member, read } from "./api.js";
-import { difference } from "./difference.js";
+import { invoke, read } from "./api.js";
+import { differences } from "./difference.js";
 import { div, fill, html } from "./dom.js";
 import { icon } from "./icons.js";
 import { cluster } from "./live.js";
-import { ask, toast } from "./overlays.js";
-import { badge, button, deferred, emptyState, heading, labelled, localTime, notice } from "./widgets.js";
+import { toast } from "./overlays.js";
+import { stageLoad } from "./staged.js";
+import { badge, button, deferred, emptyState, errorNotice, heading, localTime } from "./widgets.js";
 
 /** @typedef {{number: string, revision: string, user?: string, time?: string, origin?: string, comment?: string}} Commit */
 
-const CHANGES_PER_PAGE = 100;
-
 /** @param {string} revision */
-function rollBack(revision) {
-  const text =
-    "A new commit restores the configuration of this revision at once, without a countdown. Later revisions stay in the history.";
-  const others = (cluster.value?.member ?? []).map(({ name }) => name).filter((name) => name !== member.value);
-  const owner = html(
-    "select",
-    {},
-    [member.value, ...others].map((name) => html("option", {}, name)),
-  );
-  const choice = member.value !== null && labelled("With the node-local data of", owner);
-  ask(`Roll back to revision ${revision}?`, [text, choice], "Roll back", async () => {
-    await invoke("quorate-cluster", "rollback-to-revision", { revision }, choice ? { member: owner.value } : {});
-    toast(notice("good", `Revision ${revision} was restored.`));
-  });
-}
-
-/** @type {(changes: import("./difference.js").Change[]) => HTMLElement[]} */
-function differences(changes) {
-  const shown = changes.slice(0, CHANGES_PER_PAGE).map((change) => difference(change));
-  const rest = changes.slice(CHANGES_PER_PAGE);
-  const more = div(
-    "padded",
-    button(`Show more (${rest.length.toLocaleString()})`, () => more.replaceWith(...differences(rest))),
-  );
-  return rest.length > 0 ? [...shown, more] : shown;
+async function rollBack(revision) {
+  try {
+    await stageLoad({ title: `Rollback to revision ${revision}`, query: { revision } });
+    location.assign("#changes");
+  } catch (error) {
+    toast(errorNotice(error));
+  }
 }
 
 /** @param {string} revision */

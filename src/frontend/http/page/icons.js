@@ -5,6 +5,9 @@ import { svg } from "./dom.js";
 const OUTLINES = {
   cluster: "M9 3h6v6H9zM3 15h6v6H3zM15 15h6v6h-6zM12 9v3M6 15v-3h12v3",
   configuration: "M4 6h16M4 12h16M4 18h16M9 4v4M16 10v4M8 16v4",
+  state: "M3 12h4l3-7 4 14 3-7h4",
+  operations: "M7 4v16l13-8z",
+  events: "M6 17V11a6 6 0 0 1 12 0v6l2 2H4zM10 22h4",
   changes: "M6 3h9l4 4v14H6zM10 10h5M12.5 7.5v5M10 17h5",
   history: "M3 12a9 9 0 1 0 3-6.7L3 8M3 3v5h5M12 8v4l3 2",
   container: "M3 5h6l2 3h10v11H3z",

@@ -7,20 +7,22 @@ import { describe, hasEntries } from "./schema.js";
 
 const SUGGESTIONS_MAX = 100;
 
-/** @type {(path: string, steps: string[]) => Promise<string[]>} */
-async function follow(path, [step, ...rest]) {
+/** @type {(path: string, steps: string[], content?: string) => Promise<string[]>} */
+async function follow(path, [step, ...rest], content) {
   if (step === undefined) return [];
-  if (step === "..") return follow(parentOf(path), rest);
+  if (step === "..") return follow(parentOf(path), rest, content);
   // The path has the prefixes of its module, so all nodes with the name are tried.
   const nodes = (await describe(path)).children.filter((node) => node.name === nameOf(step));
   const found = await Promise.all(
-    nodes.map((node) => (hasEntries(node) ? entries(`${path}/${node.step}`, node, rest) : follow(`${path}/${node.step}`, rest))),
+    nodes.map((node) =>
+      hasEntries(node) ? entries(`${path}/${node.step}`, node, rest, content) : follow(`${path}/${node.step}`, rest, content),
+    ),
   );
   return found.flat();
 }
 
-/** @type {(list: string, node: import("./schema.js").SchemaNode, rest: string[]) => Promise<string[]>} */
-async function entries(list, node, rest) {
+/** @type {(list: string, node: import("./schema.js").SchemaNode, rest: string[], content?: string) => Promise<string[]>} */
+async function entries(list, node, rest, content) {
   const key = rest
     .map(nameOf)
     .join("/")
@@ -28,7 +30,7 @@ async function entries(list, node, rest) {
   const position = node.kind === "list" ? node.keys.indexOf(key) : 0;
   if (position < 0) return [];
   /** @type {any[]} */
-  const stored = (await read(list, { limit: SUGGESTIONS_MAX, fields: key })).value ?? [];
+  const stored = (await read(list, { limit: SUGGESTIONS_MAX, fields: key, content })).value ?? [];
   const added = draft.value.filter((edit) => edit.operation === "create" && listOf(edit.target) === list);
   return [...added.map((edit) => keysOf(edit.target)[position]), ...stored.map((entry) => String(key ? entry[key] : entry))];
 }
@@ -36,7 +38,8 @@ async function entries(list, node, rest) {
 /**
  * @param {string} leaf The path of the leaf that has the type.
  * @param {string} leafref
+ * @param {string} [content] Configuration can refer only to configuration.
  */
-export function referredValues(leaf, leafref) {
-  return follow(leafref.startsWith("/") ? "" : leaf, stepsOf(leafref.replace(/\[[^\]]*\]|\s/g, "")));
+export function referredValues(leaf, leafref, content) {
+  return follow(leafref.startsWith("/") ? "" : leaf, stepsOf(leafref.replace(/\[[^\]]*\]|\s/g, "")), content);
 }

@@ -1,41 +1,29 @@
 // Reads one page of a list or leaf-list, and applies the draft to it.
 
 /** @import { SchemaNode } from "./schema.js" */
-import { read } from "./api.js";
+import { read, readOperational } from "./api.js";
 import { draft } from "./draft.js";
-import { entryOf, listOf, stepsOf } from "./path.js";
-import { describe, isWrapper } from "./schema.js";
+import { entryOf, isOperational, listOf, stepsOf } from "./path.js";
 
 /** @typedef {{path: string, data: any}} Entry */
 
 export const PAGE_SIZE = 100;
-const COLUMNS_MAX = 5;
 
-/**
- * Returns the relative paths of the columns. An entry without keys has no address, so its row shows all that it has.
- * @type {(list: string, node: SchemaNode) => Promise<string[]>}
- */
-export async function columnsOf(list, node) {
-  const { children } = await describe(list);
-  if (node.keys.length === 0) return children.map((child) => child.step);
-  /** @type {(nodes: SchemaNode[]) => string[]} */
-  const leafs = (nodes) =>
-    nodes.filter((it) => it.kind === "leaf" && !it.type?.secret && !node.keys.includes(it.step)).map((it) => it.step);
-  const wrapper = children.find(isWrapper)?.step;
-  const wrapped = wrapper ? leafs((await describe(`${list}/${wrapper}`)).children).map((step) => `${wrapper}/${step}`) : [];
-  return [...node.keys, ...[...leafs(children), ...wrapped].slice(0, COLUMNS_MAX)];
-}
+/** A cell names this many entries of an inner list. */
+export const NAMED_ENTRIES_MAX = 3;
 
 /** @type {(entry: Entry, column: string) => unknown} */
 export function valueAt({ path, data }, column) {
-  const edit = draft.value.find(({ target }) => target === `${path}/${column}`);
+  const edit = !isOperational() && draft.value.find(({ target }) => target === `${path}/${column}`);
   return edit ? Object.values(edit.value ?? {})[0] : stepsOf(column).reduce((parent, step) => parent?.[step], data);
 }
 
-/** @type {(list: string, node: SchemaNode, columns: string[], offset: number) => Promise<{entries: Entry[], count: number, revision?: string}>} */
-export async function readPage(list, node, columns, offset) {
-  const fields = node.keys.length > 0 ? columns.join(";") : undefined;
-  const { value = [], count = 0, revision } = await read(list, { limit: PAGE_SIZE, offset: offset || undefined, fields });
+/** @type {(list: string, node: SchemaNode, offset: number) => Promise<{entries: Entry[], count: number, revision?: string}>} */
+export async function readPage(list, node, offset) {
+  const order = node.keys.length > 0 && !node.orderedByUser ? "natural" : undefined;
+  const query = { limit: PAGE_SIZE, offset: offset || undefined, order, "sublist-limit": NAMED_ENTRIES_MAX + 1 };
+  const found = isOperational() || !node.config ? readOperational(list, query) : read(list, { ...query, content: "config" });
+  const { value = [], count = 0, revision } = await found;
   /** @type {(data: any) => Entry} */
   const entry = (data) => ({ path: entryOf(list, node.kind === "list" ? node.keys.map((key) => data[key]) : [data]), data });
   return { entries: value.map(entry), count, revision };
@@ -51,10 +39,11 @@ export function withDraft(list, stored) {
   const position = (path) => entries.findIndex((entry) => entry.path === path);
   for (const { operation, target, value = {}, where, point } of draft.value.filter((edit) => listOf(edit.target) === list)) {
     if (operation === "create") entries.push({ path: target, data: Object.values(value)[0][0] });
-    if (operation === "move" && position(target) >= 0 && position(point) >= 0) {
-      const moved = entries.splice(position(target), 1);
-      entries.splice(position(point) + (where === "after" ? 1 : 0), 0, ...moved);
-    }
+    if (operation !== "move" || position(target) < 0 || (point && position(point) < 0)) continue;
+
+    const moved = entries.splice(position(target), 1);
+    const places = { first: 0, last: entries.length, before: position(point), after: position(point) + 1 };
+    entries.splice(places[where ?? "last"], 0, ...moved);
   }
   return entries;
 }

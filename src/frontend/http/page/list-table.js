@@ -1,21 +1,39 @@
-// A list or leaf-list as a table with pages.
+// A list or leaf-list as a table with pages. A table of state updates itself.
 
+/** @import { Column } from "./columns.js" */
 /** @import { Entry } from "./list-page.js" */
+import { chooseColumns, columnsOf, pathsWithData } from "./columns.js";
+import { Meter } from "./counters.js";
 import { div, fill, html } from "./dom.js";
-import { editAt, revert, stage } from "./draft.js";
-import { addEntry, findEntry } from "./entry-dialogs.js";
-import { PAGE_SIZE, columnsOf, readPage, valueAt, withDraft } from "./list-page.js";
-import { keysOf, linkTo, nameOf } from "./path.js";
+import { draft, editAt, revert, stage } from "./draft.js";
+import { addEntry, findEntry, moveEntry } from "./entry-dialogs.js";
+import { NAMED_ENTRIES_MAX, PAGE_SIZE, readPage, valueAt, withDraft } from "./list-page.js";
+import { isOperational, keysOf, linkTo } from "./path.js";
+import { poll } from "./polling.js";
 import { valueText } from "./values.js";
-import { badge, button, card, emptyState, table } from "./widgets.js";
+import { badge, button, card, emptyState, errorNotice, table } from "./widgets.js";
+
+/**
+ * Names the first entries of an inner list. Without keys, their content does that.
+ * @type {(node: import("./schema.js").SchemaNode, entries: any[]) => string}
+ */
+function entryNames({ kind, keys }, entries) {
+  /** @type {(entry: any) => unknown[]} */
+  const values = (entry) => (keys.length > 0 ? keys.map((key) => entry[key]) : Object.values(entry));
+  const names = entries.slice(0, NAMED_ENTRIES_MAX).map((entry) => (kind === "list" ? values(entry) : [entry]).map(valueText).join(" "));
+  return [...names, ...(entries.length > NAMED_ENTRIES_MAX ? ["…"] : [])].join(", ");
+}
 
 export class ListTable {
   #body = div("deferred");
+  #outcome = div("outcome");
   #range = html("div", { class: "muted small", role: "status" });
   #previous = button("Previous", () => this.#load(this.#offset - PAGE_SIZE));
   #next = button("Next", () => this.#load(this.#offset + PAGE_SIZE));
+  #meter = new Meter();
   #offset = 0;
-  /** @type {string[]} */
+  #readAt = 0;
+  /** @type {Column[]} */
   #columns = [];
   /** @type {Awaited<ReturnType<typeof readPage>>} */
   #page = { entries: [], count: 0 };
@@ -29,29 +47,54 @@ export class ListTable {
     this.list = list;
     this.node = node;
     this.rest = rest;
+    this.isEditable = node.config && !isOperational();
   }
 
   async render() {
     const { list, node } = this;
-    this.#columns = await columnsOf(list, node);
     await this.#load(0);
+    if (!this.isEditable) {
+      const report = (/** @type {unknown} */ error) => fill(this.#outcome, error !== undefined && errorNotice(error));
+      poll(
+        () => this.#body.isConnected,
+        () => this.#load(this.#offset),
+        report,
+      );
+    }
+
     /** @param {string} entry */
     const open = (entry) => (node.kind === "list" ? location.assign(linkTo(entry + this.rest)) : this.#show());
+    const choose = () => {
+      const paths = pathsWithData(node, this.#entries()).slice(node.keys.length);
+      chooseColumns(list, paths, this.#columns, () => this.#load(this.#offset));
+    };
     return card(
       "Entries",
-      this.#body,
+      div("deferred", this.#outcome, this.#body),
       this.#range,
       this.#page.count > PAGE_SIZE && div("row", this.#previous, this.#next),
+      node.kind === "list" && this.#page.count > 0 && button("Columns", choose),
       node.keys.length > 0 && button("Find by key", () => findEntry(list, node, open)),
-      node.config && button("Add entry", () => addEntry(list, node, open), { class: "primary" }),
+      this.isEditable && button("Add entry", () => addEntry(list, node, open), { class: "primary" }),
     );
+  }
+
+  #entries() {
+    return this.isEditable ? withDraft(this.list, this.#page.entries) : this.#page.entries;
   }
 
   /** @param {number} offset */
   async #load(offset) {
-    this.#page = await readPage(this.list, this.node, this.#columns, offset);
     this.#offset = offset;
-    const { entries, count } = this.#page;
+    const page = await readPage(this.list, this.node, offset);
+    // The user has turned the page meanwhile.
+    if (offset !== this.#offset) return;
+
+    this.#page = page;
+    this.#readAt = performance.now();
+    if (this.node.kind === "list") this.#columns = await columnsOf(this.list, this.node, this.#entries());
+
+    const { entries, count } = page;
     const end = offset + entries.length;
     fill(this.#range, entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()} of ${count.toLocaleString()}`);
     this.#previous.disabled = offset === 0;
@@ -59,30 +102,39 @@ export class ListTable {
     this.#show();
   }
 
-  #show() {
-    const { node } = this;
-    const entries = withDraft(this.list, this.#page.entries);
-    const columns = this.#columns.filter((column) => entries.some((entry) => valueAt(entry, column) !== undefined));
-    const titles = node.kind === "list" ? columns.map(nameOf) : [node.name];
-    const rows = entries.map((entry, index) => {
-      const [first, ...others] =
-        node.kind === "list" ? columns.map((column) => valueText(valueAt(entry, column))) : [valueText(entry.data)];
-      const cells = [node.keys.length > 0 ? html("a", { href: linkTo(entry.path + this.rest) }, first) : first, ...others];
-      return node.config ? [...cells, this.#actions(entry.path, entries.slice(0, index))] : cells;
-    });
-    const nothing = emptyState(
-      "list",
-      "No entries",
-      node.defaults.length > 0 ? `The default is ${node.defaults.join(", ")}.` : "The list is empty, or you may not read it.",
-    );
-    fill(this.#body, rows.length > 0 ? table(node.name, node.config ? [...titles, "Actions"] : titles, rows) : nothing);
+  /** @type {(entry: Entry, column: Column) => import("./dom.js").Child} */
+  #cell(entry, { path, node }) {
+    const value = valueAt(entry, path);
+    if (value === undefined) return "";
+    if (node?.kind === "container") return "present";
+    if (node?.kind.endsWith("list")) return entryNames(node, [value].flat());
+    // Entries without keys cannot be recognized in the next read, so they have no rates.
+    const place = this.node.keys.length > 0 ? `${entry.path}/${path}` : path;
+    return html("span", {}, this.node.keys.length > 0 ? this.#meter.show(place, node, value, this.#readAt) : valueText(value));
   }
 
-  /**
-   * @param {string} target
-   * @param {Entry[]} above
-   */
-  #actions(target, above) {
+  #show() {
+    const { node } = this;
+    const entries = this.#entries();
+    const titles = node.kind === "list" ? this.#columns.map(({ title }) => title) : [node.name];
+    const rows = entries.map((entry, index) => {
+      const [first, ...others] = node.kind === "list" ? this.#columns.map((column) => this.#cell(entry, column)) : [valueText(entry.data)];
+      const cells = [node.keys.length > 0 ? html("a", { href: linkTo(entry.path + this.rest) }, first) : first, ...others];
+      return this.isEditable ? [...cells, this.#actions(entry.path, entries, index)] : cells;
+    });
+
+    const hint = node.defaults.length > 0 ? `The default is ${node.defaults.join(", ")}.` : "The list is empty, or you may not read it.";
+    const content =
+      rows.length > 0 ? table(node.name, this.isEditable ? [...titles, "Actions"] : titles, rows) : emptyState("list", "No entries", hint);
+    if (content.isEqualNode(this.#body.firstChild)) return;
+
+    const scrolled = this.#body.firstElementChild?.scrollLeft ?? 0;
+    fill(this.#body, content);
+    content.scrollLeft = scrolled;
+  }
+
+  /** @type {(target: string, entries: Entry[], index: number) => HTMLElement} */
+  #actions(target, entries, index) {
     const { revision } = this.#page;
     const operation = editAt(target)?.operation;
     if (operation === "remove")
@@ -91,12 +143,22 @@ export class ListTable {
         this.#action("Restore", target, () => revert(target)),
         badge("Deleted", "bad"),
       );
-    const point = this.node.orderedByUser && above.findLast(({ path }) => editAt(path)?.operation !== "remove")?.path;
+
+    const others = entries.map(({ path }) => path).filter((path) => path !== target && editAt(path)?.operation !== "remove");
+    const above = entries.slice(0, index).findLast(({ path }) => others.includes(path))?.path;
+    /** @param {Pick<import("./draft.js").Edit, "where" | "point">} place */
+    const move = (place) => {
+      stage({ operation: "move", target, revision, ...place });
+      this.#show();
+    };
+    const isMovable = this.node.orderedByUser;
     return div(
       "actions",
       this.#action("Delete", target, () => stage({ operation: "remove", target, revision })),
-      point && this.#action("Move up", target, () => stage({ operation: "move", target, where: "before", point, revision })),
+      isMovable && this.#action("Move…", target, () => moveEntry(target, this.node, others, move)),
+      isMovable && above && this.#action("Move up", target, () => move({ where: "before", point: above })),
       operation === "create" && badge("Added", "good"),
+      draft.value.some((edit) => edit.operation === "move" && edit.target === target) && badge("Moved", "info"),
     );
   }
 
@@ -104,7 +166,7 @@ export class ListTable {
    * Returns a button that changes the draft. The focus stays in its row.
    * @param {string} verb
    * @param {string} target
-   * @param {() => void} change
+   * @param {() => unknown} change
    */
   #action(verb, target, change) {
     const act = () => {

@@ -8,7 +8,8 @@ import { Cell } from "./cell.js";
  *   name: string, address?: string, voting?: boolean, active?: boolean, witness?: boolean, "broken-link"?: string[], progress?: {lag?: string}
  * }} Member
  * @typedef {{
- *   id: string, resource: string, severity: "info" | "minor" | "major" | "critical", cause: string, remedy?: string, since?: string, member?: string
+ *   id: string, resource: string, cause: string, detail?: string, remedy?: string, since?: string, member?: string,
+ *   severity: "info" | "indeterminate" | "warning" | "minor" | "major" | "critical"
  * }} Alarm
  * @typedef {{role: string, partner?: string, active?: string, "failover-possible"?: boolean, obstacle?: string}} Pair
  * @typedef {{
@@ -27,6 +28,13 @@ export const cluster = new Cell(/** @type {ClusterState | null} */ (null));
 
 /** The reason why the last read failed, or an empty text. */
 export const failure = new Cell("");
+
+/** Returns the names of the members that can be asked now. A node that is alone is one, too. */
+export function activeMembers() {
+  const state = cluster.value;
+  const others = (state?.member ?? []).filter(({ name, active }) => active && name !== state?.["member-name"]);
+  return state ? [state["member-name"], ...others.map(({ name }) => name)].sort() : [];
+}
 
 /**
  * Only the leader knows the lag of the members. Without its answer, the lag stays unknown.

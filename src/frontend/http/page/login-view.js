@@ -1,6 +1,6 @@
 // The form for the name and the password.
 
-import { ApiError, request } from "./api.js";
+import { ApiError, replacingCookie, request } from "./api.js";
 import { div, fill, html } from "./dom.js";
 import { signIn } from "./session.js";
 import { errorNotice, exclusive, heading, labelled } from "./widgets.js";
@@ -17,7 +17,7 @@ export function loginView() {
 
   async function submit() {
     try {
-      await signIn(`${name.value}:${password.value}`);
+      await replacingCookie(() => signIn(`${name.value}:${password.value}`));
     } catch (error) {
       fill(outcome, errorNotice(error instanceof ApiError && error.status === 401 ? "The user name or the password is wrong." : error));
       password.select();

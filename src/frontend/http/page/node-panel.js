@@ -2,76 +2,112 @@
 
 /** @import { Child } from "./dom.js" */
 /** @import { SchemaNode } from "./schema.js" */
+import { readShown } from "./api.js";
 import { caseBadges, help } from "./control.js";
-import { div, fill, html } from "./dom.js";
+import { dataText } from "./difference.js";
+import { div, html } from "./dom.js";
 import { editAround, editAt, revert, stage } from "./draft.js";
 import { exists } from "./entry-dialogs.js";
 import { configurationForm, stateValues } from "./form.js";
 import { icon } from "./icons.js";
 import { ListTable } from "./list-table.js";
-import { keysOf, linkTo, listOf, nameOf, parentOf, prefixesOf } from "./path.js";
+import { actionsCard } from "./operations-view.js";
+import { inform } from "./overlays.js";
+import { isOperational, keysOf, linkTo, listOf, nameOf, prefixesOf } from "./path.js";
+import { childrenWithData, markData } from "./presence.js";
 import { describe, hasEntries, isField, isWrapper, qualified } from "./schema.js";
 import { badge, button, card, deferred, emptyState, heading, notice } from "./widgets.js";
 
+/** The text of a subtree has this many entries of each list. */
+const TEXT_ENTRIES_MAX = 100;
+
+/** @type {(path: string, node: SchemaNode | null) => void} */
+function showAsText(path, node) {
+  async function load() {
+    const isList = node && hasEntries(node) && keysOf(path).length === 0;
+    const { value } = await readShown(path, { "sublist-limit": TEXT_ENTRIES_MAX, limit: isList ? TEXT_ENTRIES_MAX : undefined });
+    const text = dataText(node ? { [node.name]: value ?? [] } : (value ?? {}));
+    return [div("muted small", `Each list shows its first ${TEXT_ENTRIES_MAX} entries. Pending changes are not included.`), text];
+  }
+  inform([node?.name ?? "All data", ...keysOf(path)].join(" "), deferred(load, "stack"));
+}
+
 /** @type {(path: string, node: SchemaNode | null, action?: Child) => Child[]} */
 function title(path, node, action) {
-  if (!node) return [heading("Configuration", "The configuration and the state of the device, as its YANG models define them")];
+  const isState = isOperational();
+  const other = (!node || node.config) && html("a", { href: linkTo(path, !isState) }, isState ? "Configure" : "Show state");
+  const asText = (isState || node?.config !== false) && button("Show as text", () => showAsText(path, node));
+  if (!node) {
+    const text = isState ? "The operational datastore: what the device really uses and reports" : "Running, as the YANG models define it";
+    return [heading(isState ? "State" : "Configuration", text, asText)];
+  }
+
   const links = prefixesOf(path).flatMap((prefix) => [
     html("a", { href: linkTo(listOf(prefix)) }, nameOf(prefix)),
     keysOf(prefix).length > 0 && html("a", { href: linkTo(prefix) }, keysOf(prefix).join(" ")),
   ]);
   return [
     html("nav", { class: "crumbs small", "aria-label": "Path" }, html("a", { href: linkTo("") }, "Device"), links),
-    heading([node.name, ...keysOf(path)].join(" "), help(node.description), badge(node.module), action),
+    heading([node.name, ...keysOf(path)].join(" "), help(node.description), badge(node.module), other, asText, action),
   ];
 }
 
 /** @type {(path: string, node: SchemaNode) => HTMLElement} */
 function tile(path, node) {
-  return html(
+  const link = html(
     "a",
-    { class: "card tile", href: linkTo(`${path}/${node.step}`) },
+    { class: "card tile", href: linkTo(`${path}/${node.step}`, isOperational() || !node.config) },
     div(
       "row",
       icon(hasEntries(node) ? "list" : "container"),
       html("strong", {}, node.name),
-      !node.config && badge("state"),
+      !node.config && !isOperational() && badge("state"),
       caseBadges(node),
     ),
     div("muted small excerpt", path ? node.description : node.module),
   );
+  childrenWithData(path).then((steps) => markData(link, steps.includes(node.step)));
+  return link;
 }
 
 /**
  * State loads by itself, so that a slow application does not delay the form.
- * @type {(path: string, leafs: SchemaNode[]) => HTMLElement}
+ * @type {(title: string, path: string, leafs: SchemaNode[]) => HTMLElement}
  */
-function stateCard(path, leafs) {
-  const values = div("deferred");
-  const load = () =>
-    fill(
-      values,
-      deferred(() => stateValues(path, leafs)),
-    );
-  load();
-  return card("State", values, button("Refresh", load, { class: "quiet" }));
+function stateCard(title, path, leafs) {
+  const values = deferred(() => stateValues(path, leafs));
+  return card(title, values);
 }
 
-/** @type {(path: string) => Promise<{cards: HTMLElement[], tiles: HTMLElement[]}>} */
-async function contents(path) {
+/**
+ * Returns whether a container is shown as part of its parent. In the state, that includes one with only leafs, such as counters.
+ * @type {(path: string, child: SchemaNode) => Promise<boolean>}
+ */
+async function isInline(path, child) {
+  if (isWrapper(child)) return true;
+  if (!isOperational() || !path || child.kind !== "container" || child.config || child.hasActions) return false;
+  return (await describe(`${path}/${child.step}`)).children.every(isField);
+}
+
+/** @type {(path: string, stateTitle?: string) => Promise<{cards: HTMLElement[], tiles: HTMLElement[]}>} */
+async function contents(path, stateTitle = "State") {
   const { node, children } = await describe(path);
   const leafs = children.filter((child) => isField(child) && !node?.keys.includes(child.step));
-  const settings = leafs.filter((leaf) => leaf.config);
-  const state = leafs.filter((leaf) => !leaf.config);
-  const branches = children.filter((child) => !isField(child) && !isWrapper(child)).sort((a, b) => Number(b.config) - Number(a.config));
-  const wrapped = await Promise.all(children.filter(isWrapper).map((child) => contents(`${path}/${child.step}`)));
+  const settings = leafs.filter((leaf) => leaf.config && !isOperational());
+  const state = leafs.filter((leaf) => !settings.includes(leaf));
+
   const cards = [];
   if (settings.length > 0) cards.push(card("Settings", await configurationForm(path, settings)));
-  if (state.length > 0) cards.push(stateCard(path, state));
-  return {
-    cards: [...cards, ...wrapped.flatMap((it) => it.cards)],
-    tiles: [...branches.map((child) => tile(path, child)), ...wrapped.flatMap((it) => it.tiles)],
-  };
+  if (state.length > 0) cards.push(stateCard(stateTitle, path, state));
+  if (node?.hasActions) cards.push(await actionsCard(path));
+
+  const branches = children.filter((child) => !isField(child)).sort((a, b) => Number(b.config) - Number(a.config));
+  const parts = branches.map(async (child) => {
+    const ownTitle = child.name === "state" ? "State" : child.name === "config" ? "Settings in use" : child.name;
+    return (await isInline(path, child)) ? contents(`${path}/${child.step}`, ownTitle) : { cards: [], tiles: [tile(path, child)] };
+  });
+  const inner = await Promise.all(parts);
+  return { cards: [...cards, ...inner.flatMap((it) => it.cards)], tiles: inner.flatMap((it) => it.tiles) };
 }
 
 /**
@@ -81,8 +117,8 @@ async function contents(path) {
 async function resolve(wanted) {
   const places = await Promise.all(prefixesOf(wanted).map(async (path) => ({ path, ...(await describe(path)) })));
   const list = places.find(({ path, node }) => node && hasEntries(node) && keysOf(path).length === 0);
-  const last = places.at(-1)?.node;
-  return list?.path ?? (last && isField(last) ? parentOf(wanted) : wanted);
+  const owner = places.findLast(({ node }) => node && !isField(node) && !isWrapper({ ...node, step: node.name }));
+  return list?.path ?? owner?.path ?? "";
 }
 
 /** @type {(wanted: string, reload: () => void) => Promise<Child[]>} */
@@ -95,7 +131,7 @@ export async function nodePanel(wanted, reload) {
       change();
       reload();
     });
-  const removal = editAround("remove", path);
+  const removal = !isOperational() && editAround("remove", path);
   if (removal)
     return [
       ...title(path, node),
@@ -116,16 +152,19 @@ export async function nodePanel(wanted, reload) {
     ];
   }
   const isOptional = node && (isEntry || (node.presence && node.config));
-  if (isOptional && !editAt(path) && !(await exists(path, node))) {
-    const create = node.presence && action("Create", () => stage({ operation: "create", target: path, value: { [qualified(node)]: {} } }));
+  const isEditable = node?.config && !isOperational();
+  if (isOptional && !(isEditable && editAt(path)) && !(await exists(path, node))) {
+    const create =
+      isEditable && node.presence && action("Create", () => stage({ operation: "create", target: path, value: { [qualified(node)]: {} } }));
     return [
       ...title(path, node, create),
       div("card", emptyState("container", "Not present", "This node does not exist, or you may not read it.")),
     ];
   }
-  const head = title(path, node, isOptional && node.config && action("Delete", () => stage({ operation: "remove", target: path })));
+  const head = title(path, node, isOptional && isEditable && action("Delete", () => stage({ operation: "remove", target: path })));
   const [only] = children;
-  if (children.length === 1 && only.kind === "list") return [...head, await new ListTable(`${path}/${only.step}`, only, "").render()];
+  if (children.length === 1 && only.kind === "list" && !node?.hasActions)
+    return [...head, await new ListTable(`${path}/${only.step}`, only, "").render()];
   const { cards, tiles } = await contents(path);
   return [...head, ...cards, div("tiles", tiles)];
 }

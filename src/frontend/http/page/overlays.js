@@ -12,7 +12,7 @@ export function toast(message) {
 }
 
 /**
- * Opens a dialog. It stays open and shows the error if the action fails.
+ * Opens a dialog. It stays open if the action fails, or returns an element to show.
  * @param {string} title
  * @param {import("./dom.js").Child[]} content
  * @param {string} verb
@@ -23,20 +23,29 @@ export function ask(title, content, verb, action) {
   const outcome = div("outcome");
   async function submit() {
     try {
-      await action();
-      dialog.close();
+      const result = await action();
+      if (result instanceof Element) fill(outcome, result);
+      else dialog.close();
+      if (dialog.open) fill(cancel, "Close");
     } catch (error) {
       fill(outcome, errorNotice(error));
     }
   }
-  const actions = div(
-    "row end",
-    button("Cancel", () => dialog.close()),
-    html("button", { class: "primary" }, verb),
-  );
+  const cancel = button("Cancel", () => dialog.close());
+  const actions = div("row end", cancel, html("button", { class: "primary" }, verb));
   dialog.append(html("form", { class: "stack", onsubmit: exclusive(submit) }, html("h2", {}, title), content, outcome, actions));
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.querySelector("input, select, textarea")?.setAttribute("autofocus", "");
+  dialog.showModal();
+}
+
+/** @type {(title: string, content: HTMLElement) => void} */
+export function inform(title, content) {
+  const dialog = html("dialog", { "aria-label": title, class: "wide" });
+  const close = button("Close", () => dialog.close());
+  dialog.append(div("stack", div("row", html("h2", { class: "grow" }, title), close), content));
+  dialog.addEventListener("close", () => dialog.remove());
+  document.body.append(dialog);
   dialog.showModal();
 }

@@ -1,6 +1,6 @@
 // The dialog in which users change their own password.
 
-import { invoke, user } from "./api.js";
+import { invoke, replacingCookie, user } from "./api.js";
 import { html } from "./dom.js";
 import { ask, toast } from "./overlays.js";
 import { signIn } from "./session.js";
@@ -22,5 +22,5 @@ export function askForNewPassword() {
   }
 
   const fields = [labelled("Old password", old), labelled("New password", next), labelled("Repeat the new one", repeated)];
-  ask("Change your password", fields, "Change", change);
+  ask("Change your password", fields, "Change", () => replacingCookie(change));
 }

@@ -27,8 +27,11 @@ export const entryOf = (list, keys) => `${list}=${keys.map((key) => encodeURICom
 /** @type {(path: string, ancestor: string) => boolean} */
 export const isWithin = (path, ancestor) => path === ancestor || path.startsWith(`${ancestor}/`);
 
-/** @type {(path: string) => string} */
-export const linkTo = (path) => `#configuration${path}`;
+/** True in the view of the operational datastore. */
+export const isOperational = () => location.hash.startsWith("#state");
+
+/** @type {(path: string, toState?: boolean) => string} */
+export const linkTo = (path, toState = isOperational()) => `#${toState ? "state" : "configuration"}${path}`;
 
 export const currentPath = () => location.hash.replace(/^[^/]*/, "");
 

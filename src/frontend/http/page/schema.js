@@ -7,6 +7,7 @@ import { withoutKeys } from "./path.js";
  * @typedef {{encoding: "string" | "number" | "boolean" | "empty", values?: string[], bits?: string[], ranges?: [number, number][]}} MemberType
  * @typedef {{name: string | null, text: string, leafref: string | null, secret: boolean, members: MemberType[]}} Type
  * @typedef {{node: SchemaNode | null, children: SchemaNode[]}} Description
+ * @typedef {{node: SchemaNode, children: OperationTree[]}} OperationTree An rpc or action, or a node of its input.
  */
 
 /**
@@ -22,6 +23,8 @@ import { withoutKeys } from "./path.js";
  * @property {boolean} orderedByUser
  * @property {string[]} keys
  * @property {string[]} defaults
+ * @property {string | null} units
+ * @property {boolean} hasActions
  * @property {{choice: string, case: string}[]} cases
  * @property {Type | null} type
  */
@@ -58,3 +61,9 @@ export async function describe(path) {
 
 /** @type {(text: string) => Promise<string[]>} */
 export const search = async (text) => (await request("/restconf/describe", { search: text })).body;
+
+/**
+ * Returns the actions of a node, or for the root the rpcs.
+ * @type {(path: string) => Promise<OperationTree[]>}
+ */
+export const operationsOf = async (path) => (await request(`/restconf/describe${withoutKeys(path)}`, { operations: true })).body;

@@ -1,17 +1,20 @@
-// The models as a tree that loads on demand, and the search in it.
+// The models as a tree that loads on demand, and the search for names and values.
 
 /** @import { SchemaNode } from "./schema.js" */
+import { readShown } from "./api.js";
 import { div, fill, html } from "./dom.js";
 import { icon } from "./icons.js";
-import { currentPath, isWithin, linkTo, nameOf, withKeysOf, withoutKeys } from "./path.js";
+import { cluster } from "./live.js";
+import { currentPath, isOperational, isWithin, linkTo, nameOf, parentOf, withKeysOf, withoutKeys } from "./path.js";
+import { childrenWithData, markData } from "./presence.js";
 import { describe, isField, isWrapper, search } from "./schema.js";
 import { button, deferred } from "./widgets.js";
 
-const TYPING_PAUSE_MS = 200;
+const TYPING_PAUSE_MS = 150;
 
 /** @type {(path: string, node: SchemaNode, label: string, signal: AbortSignal) => HTMLElement} */
 function branch(path, node, label, signal) {
-  const link = html("a", { title: node.module, class: !node.config && "muted" }, label);
+  const link = html("a", { title: node.module, class: !node.config && !isOperational() && "muted" }, label);
   const children = html("div", { class: "branches", hidden: true });
   const toggle = button(icon("chevron"), () => expand(children.hidden), {
     "aria-label": `Children of ${label}`,
@@ -29,7 +32,14 @@ function branch(path, node, label, signal) {
     link.href = linkTo(withKeysOf(path, currentPath()));
     link.ariaCurrent = shown === path ? "page" : null;
     if (isWithin(shown, path)) expand(true);
+    mark();
   }
+  let markedRevision = cluster.value?.revision;
+  function mark() {
+    markedRevision = cluster.value?.revision;
+    childrenWithData(parentOf(withKeysOf(path, currentPath()))).then((steps) => markData(link, steps.includes(node.step)));
+  }
+  cluster.addEventListener("change", () => markedRevision !== cluster.value?.revision && !isOperational() && mark(), { signal });
   addEventListener("hashchange", followAddress, { signal });
   followAddress();
   return html("li", {}, div("branch", toggle, link), children);
@@ -39,7 +49,7 @@ function branch(path, node, label, signal) {
 function level(path, signal) {
   return deferred(async () => {
     const nodes = (await describe(path)).children.filter((node) => !isField(node) && !isWrapper(node));
-    nodes.sort((a, b) => Number(b.config) - Number(a.config) || a.name.localeCompare(b.name));
+    nodes.sort((a, b) => (isOperational() ? 0 : Number(b.config) - Number(a.config)) || a.name.localeCompare(b.name));
     /** @param {SchemaNode} node */
     const label = (node) =>
       nodes.some((other) => other !== node && other.name === node.name) ? `${node.name} (${node.module})` : node.name;
@@ -51,24 +61,44 @@ function level(path, signal) {
   });
 }
 
+/** @type {(path: string, title: string) => HTMLElement} */
+function match(path, title) {
+  const place = decodeURIComponent(path.replace(/\/[\w.-]+:/g, "/"));
+  return html("a", { class: "match", href: linkTo(path) }, html("strong", {}, title), div("muted small", place));
+}
+
 /** @param {string} text */
-async function matches(text) {
-  const links = (await search(text)).map((path) =>
-    html("a", { class: "match", href: linkTo(path) }, html("strong", {}, nameOf(path)), div("muted small", path)),
-  );
+async function valueMatches(text) {
+  /** @type {{matches: {path: string, value: string}[], more: boolean}} */
+  const { matches, more } = (await readShown("", { search: text })).value;
+  const links = matches.map(({ path, value }) => match(path, value));
+  return links.length > 0 ? [...links, more && div("padded muted", "There are more.")] : div("padded muted", "No value has this text.");
+}
+
+/** @param {string} text */
+async function nameMatches(text) {
+  const links = (await search(text)).map((path) => match(path, nameOf(path)));
   return links.length > 0 ? links : div("padded muted", "No node of the models has this name.");
 }
+
+/** @type {(text: string) => HTMLElement[]} */
+const results = (text) => [
+  html("h2", {}, "Values"),
+  deferred(() => valueMatches(text)),
+  html("h2", {}, "Names in the models"),
+  deferred(() => nameMatches(text)),
+];
 
 /** @param {AbortSignal} signal */
 export function tree(signal) {
   const top = level("", signal);
   const content = div("tree-content", top);
-  const input = html("input", { type: "search", placeholder: "Search the models", "aria-label": "Search the models" });
+  const input = html("input", { type: "search", placeholder: "Search values and names", "aria-label": "Search values and names" });
   let timer = 0;
   input.addEventListener("input", () => {
     clearTimeout(timer);
     const text = input.value.trim();
-    timer = setTimeout(() => fill(content, text ? deferred(() => matches(text)) : top), TYPING_PAUSE_MS);
+    timer = setTimeout(() => fill(content, text ? results(text) : top), TYPING_PAUSE_MS);
   });
   content.addEventListener("click", ({ target }) => {
     if (!(target instanceof Element && target.closest(".match"))) return;

@@ -13,9 +13,24 @@ export function valueText(value) {
   return typeof value === "object" ? JSON.stringify(value, null, 2) : String(value);
 }
 
+/**
+ * Returns a value for reading: an identity without its module, and with the units of its node.
+ * @type {(node: SchemaNode | undefined, value: unknown) => string}
+ */
+export function withUnits(node, value) {
+  const text = valueText(value);
+  const isIdentity = node?.type?.text.includes("identity") && node.type.members.length === 1;
+  if (isIdentity) return text.replace(/^[\w.-]+:/, "");
+  return text && node?.units ? `${text} ${node.units}` : text;
+}
+
 /** @type {(member: MemberType, text: string) => unknown} */
 function parseAs({ encoding, values, ranges = [] }, text) {
-  if (values && !values.includes(text)) return undefined;
+  if (values && !values.includes(text)) {
+    // The module of an identity can be left out.
+    const identities = values.filter((value) => value.endsWith(`:${text}`));
+    return identities.length === 1 ? identities[0] : undefined;
+  }
   switch (encoding) {
     case "boolean":
       return text === "true";
@@ -39,6 +54,8 @@ function parseAs({ encoding, values, ranges = [] }, text) {
 export function parseValue({ name, type }, text) {
   if (text === "") return undefined;
   if (!type) return JSON.parse(text);
+  // With this prefix, the agent hashes a password (RFC 7317, 3.5).
+  if (type.name?.endsWith("crypt-hash") && !/^\$\d\$/.test(text)) return `$0$${text}`;
   const value = type.members.map((member) => parseAs(member, text)).find((it) => it !== undefined);
   if (value === undefined) throw new Error(`“${text}” is not a valid ${name}. Allowed: ${type.text}`);
   return value;

@@ -1,0 +1,94 @@
+// The alarms, and the notifications of the member that answers as they happen.
+
+import { alarmsCard, deviceAlarms } from "./alarms.js";
+import { dataLines } from "./difference.js";
+import { div, fill, html } from "./dom.js";
+import { cluster } from "./live.js";
+import { nameOf } from "./path.js";
+import { badge, card, heading, localTime } from "./widgets.js";
+
+const PAST_MS = 3_600_000;
+const EVENTS_MAX = 500;
+const LINES_MAX = 40;
+const RETRY_MS = 2000;
+
+/** @typedef {{time: string, name: string, text: string}} DeviceEvent */
+
+/** @type {(json: string) => DeviceEvent} */
+function parse(json) {
+  const { eventTime, ...content } = JSON.parse(json)["ietf-restconf:notification"];
+  const [[name, data]] = Object.entries(content);
+  const lines = dataLines([data].flat()[0]).map((line) => line.trim());
+  return { time: eventTime, name: nameOf(name), text: lines.slice(0, LINES_MAX).join("  ") + (lines.length > LINES_MAX ? " …" : "") };
+}
+
+/**
+ * After an interruption, the stream goes on behind the last event.
+ * @type {(signal: AbortSignal, start: string | null, receive: (event: DeviceEvent) => void) => void}
+ */
+function listen(signal, start, receive) {
+  if (signal.aborted) return;
+  const source = new EventSource(`/restconf/streams/NETCONF/json${start ? `?start-time=${encodeURIComponent(start)}` : ""}`);
+  let next = /** @type {string | null} */ (null);
+
+  source.addEventListener("open", () => (next = start));
+  source.addEventListener("message", ({ data }) => {
+    const event = parse(data);
+    next = event.time;
+    if (event.name !== "replayComplete") receive(event);
+  });
+  // The agent refuses a start in its future, so an attempt that has not opened is repeated without one.
+  source.addEventListener("error", () => {
+    source.close();
+    setTimeout(() => listen(signal, next, receive), RETRY_MS);
+  });
+  signal.addEventListener("abort", () => source.close());
+}
+
+/** @param {DeviceEvent} event */
+function eventRow({ time, name, text }) {
+  return div("event", div("row", badge(name, "info"), div("muted small", localTime(time))), div("code", text));
+}
+
+/** @param {AbortSignal} signal */
+function eventsCard(signal) {
+  const filter = html("input", { type: "search", placeholder: "Filter", "aria-label": "Filter the events", class: "short" });
+  const withSessions = html("input", { type: "checkbox" });
+  const list = div("deferred");
+
+  // Each reading client causes events of sessions. They must not push the others out.
+  /** @type {Record<"sessions" | "others", DeviceEvent[]>} */
+  const kept = { sessions: [], others: [] };
+  let frame = 0;
+  function show() {
+    const wanted = filter.value.trim().toLowerCase();
+    const events = [...kept.others, ...(withSessions.checked ? kept.sessions : [])]
+      .filter(({ name, text }) => `${name} ${text}`.toLowerCase().includes(wanted))
+      .sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
+    fill(list, events.length > 0 ? events.reverse().map(eventRow) : div("padded muted", "No events so far."));
+  }
+  listen(signal, new Date(Date.now() - PAST_MS).toISOString(), (event) => {
+    const events = event.name.startsWith("netconf-session-") ? kept.sessions : kept.others;
+    events.push(event);
+    if (events.length > EVENTS_MAX) events.shift();
+    cancelAnimationFrame(frame);
+    frame = requestAnimationFrame(show);
+  });
+
+  for (const input of [filter, withSessions]) input.addEventListener("input", show);
+  show();
+  return card("Events", list, html("label", { class: "choice" }, withSessions, "With logins"), filter);
+}
+
+/** @param {AbortSignal} signal */
+export function eventsView(signal) {
+  const alarms = div("deferred");
+  function showAlarms() {
+    const content = alarmsCard();
+    if (!content.isEqualNode(alarms.firstChild)) fill(alarms, content);
+  }
+  cluster.watch(signal, showAlarms);
+  deviceAlarms.watch(signal, showAlarms);
+  const text = "The alarms of all members, and the events of the last hour on the member that answers";
+  return div("page stack", heading("Alarms and events", text), alarms, eventsCard(signal));
+}

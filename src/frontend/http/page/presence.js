@@ -1,0 +1,44 @@
+// Finds out which children of a node have data.
+
+import { member, readShown } from "./api.js";
+import { cluster } from "./live.js";
+import { isOperational, keysOf, prefixesOf } from "./path.js";
+import { describe, hasEntries } from "./schema.js";
+
+const KEPT_MS = 5000;
+const SAMPLE_ENTRIES = 20;
+
+/** @type {Map<string, Promise<string[]>>} */
+const known = new Map();
+
+/** @param {string} path */
+async function find(path) {
+  const places = await Promise.all(prefixesOf(path).map(async (prefix) => ({ prefix, ...(await describe(prefix)) })));
+  const list = places.find(({ prefix, node }) => node && hasEntries(node) && keysOf(prefix).length === 0);
+  if (list && list.prefix !== path) return [];
+
+  const { value = {} } = await readShown(path, { "sublist-limit": 1, limit: list && SAMPLE_ENTRIES });
+  return [value].flat().flatMap(Object.keys);
+}
+
+/**
+ * Returns the steps of the children with data. For a list, its first entries count.
+ * @param {string} path
+ */
+export function childrenWithData(path) {
+  const key = JSON.stringify([path, isOperational(), member.value, cluster.value?.revision]);
+  const cached = known.get(key);
+  if (cached) return cached;
+
+  // The marks are only a help, so a failure leaves them out.
+  const steps = find(path).catch(() => /** @type {string[]} */ ([]));
+  known.set(key, steps);
+  setTimeout(() => known.delete(key), KEPT_MS);
+  return steps;
+}
+
+/** @type {(element: HTMLElement, hasData: boolean) => void} */
+export function markData(element, hasData) {
+  element.classList.toggle("has-data", hasData);
+  element.setAttribute("aria-description", hasData ? "has data" : "");
+}

@@ -2,5 +2,7 @@
 
 mod cluster;
 mod device;
+mod links;
 mod single;
+mod system;
 mod telemetry;

@@ -4,7 +4,7 @@ use super::device::{Device, ETH0, add_models, cli, try_commit};
 use crate::interop::program;
 use crate::support::agent::{PASSWORD, PASSWORD_HASH, Ssh, root};
 use crate::support::bridge::Bridge;
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, free_address};
 use crate::support::eventually;
 
 const PING: &str = "ping -c1 -W1 198.51.100.1";
@@ -25,7 +25,6 @@ fn start() -> Option<(Bridge, Cluster, [Device; 3])> {
         device.start(&cluster.nodes[node].agent);
         device
     });
-    cluster.nodes[0].cluster_command(&["layout", "local", "/ietf-interfaces:interfaces"]);
     Device::new(&bridge, bridge.outside)
         .sh("ip address add 192.0.2.254/24 dev eth0; ip address add 198.51.100.1/32 dev lo");
     let mut client = bridge.command(bridge.outside, python);
@@ -77,4 +76,29 @@ fn the_kernel_agrees_with_running_after_each_process_was_killed() {
     devices.iter().for_each(|device| {
         device.until("[ -z \"$(ip route show proto 113)\" ]; ping -c1 -W1 192.0.2.254")
     });
+}
+
+#[test]
+fn the_second_member_starts_without_the_interfaces_of_the_first() {
+    let mut cluster = Cluster::start_at_with([], "");
+    let add = |cluster: &mut Cluster, node: usize| {
+        cluster.add_at(free_address(), Vec::new());
+        add_models(cluster.nodes[node].agent.settings());
+        cluster.start_node(node);
+    };
+    let has_port = |cluster: &Cluster, node| cluster.session(node).read("running").contains("eth0");
+
+    add(&mut cluster, 0);
+    let commands = format!("set {ETH0} type ethernetCsmacd; set system location lab hostname one");
+    try_commit(&cluster.nodes[0].agent, &commands).unwrap();
+    add(&mut cluster, 1);
+    let second = cluster.session(1).read("running");
+    assert!(has_port(&cluster, 0) && !has_port(&cluster, 1), "{second}");
+    assert!(second.contains("lab") && !second.contains("hostname"), "{second}");
+
+    // The choice of an operator stays.
+    try_commit(&cluster.nodes[1].agent, &commands).unwrap();
+    cluster.nodes[0].cluster_command(&["layout", "shared", "/ietf-interfaces:interfaces"]);
+    add(&mut cluster, 2);
+    assert!(has_port(&cluster, 2));
 }

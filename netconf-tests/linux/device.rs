@@ -16,6 +16,8 @@ pub(super) struct Device {
     /// It keeps the namespaces while the application is away.
     holder: Child,
     application: Option<Child>,
+    /// A script that prepares a mount namespace with an empty /run. With it, the application gets `--systemd`.
+    pub(super) mounts: Option<String>,
 }
 
 /// Adds the models to the settings of an agent.
@@ -27,6 +29,10 @@ pub(super) fn add_models(settings: &mut Settings) {
             root().join("tools/linux").to_str().unwrap(),
             "--feature",
             "ietf-interfaces:*",
+            "--feature",
+            "ietf-system:ntp",
+            "--feature",
+            "ietf-system:timezone-name",
         ]
         .map(str::to_owned),
     );
@@ -39,10 +45,29 @@ pub(super) fn commit(agent: &Agent, commands: &str) {
 }
 
 pub(super) fn try_commit(agent: &Agent, commands: &str) -> Result<(), String> {
-    cli(agent, &format!("configure\n{commands}\ncommit\n"))
+    cli(agent, &format!("configure\n{commands}\ncommit\n")).map(drop)
 }
 
-pub(super) fn cli(agent: &Agent, script: &str) -> Result<(), String> {
+/// Commits, and returns the warnings.
+#[track_caller]
+pub(super) fn warnings(agent: &Agent, commands: &str) -> String {
+    cli(agent, &format!("configure\n{commands}\ncommit\n")).unwrap()
+}
+
+/// Starts an agent and a device. Others have given its `eth0` the addresses 10.77.0.1/24 and fd77::1/64.
+pub(super) fn start(mounts: Option<String>) -> Option<(Bridge, Agent, Device)> {
+    let (bridge, mut settings) = (Bridge::new(1)?, Settings::default());
+    add_models(&mut settings);
+    let (agent, mut device) = (Agent::start_with(settings), Device::new(&bridge, 0));
+    device.mounts = mounts;
+    device.until("ip link show eth0 | grep 'state UP'");
+    device.start(&agent);
+    commit(&agent, &format!("set {ETH0} type ethernetCsmacd"));
+    Some((bridge, agent, device))
+}
+
+/// Runs a script of the command line, and returns its standard error.
+pub(super) fn cli(agent: &Agent, script: &str) -> Result<String, String> {
     std::fs::write(agent.path("script"), script).unwrap();
     let mut cli = Command::new(crate::support::agent::program());
     let output = cli
@@ -51,7 +76,8 @@ pub(super) fn cli(agent: &Agent, script: &str) -> Result<(), String> {
         .stdin(std::fs::File::open(agent.path("script")).unwrap())
         .output()
         .unwrap();
-    output.status.success().then_some(()).ok_or(String::from_utf8(output.stderr).unwrap())
+    let complaints = String::from_utf8(output.stderr).unwrap();
+    if output.status.success() { Ok(complaints) } else { Err(complaints) }
 }
 
 /// Reads the operational datastore. `origin` selects configuration with this origin.
@@ -77,7 +103,7 @@ impl Device {
             .spawn()
             .unwrap();
         holder.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
-        Self { holder, application: None }
+        Self { holder, application: None, mounts: None }
     }
 
     /// Returns the program and the arguments that run another program in the device.
@@ -96,11 +122,15 @@ impl Device {
     /// Starts the application, and waits until it has applied the configuration.
     pub(super) fn start(&mut self, agent: &Agent) {
         let mut command = self.command();
+        if let Some(script) = &self.mounts {
+            let script = format!("mount -t tmpfs none /run\n{script}\nexec \"$@\" --systemd");
+            command.args(["unshare", "--mount", "sh", "-ec", &script, "sh"]);
+        }
         command.args([
             "setpriv",
             "--no-new-privs",
             "--inh-caps=-all",
-            "--bounding-set=-all,+net_admin",
+            "--bounding-set=-all,+net_admin,+net_raw,+net_bind_service",
             env!("CARGO_BIN_EXE_quorate-linux"),
         ]);
         command
@@ -109,10 +139,32 @@ impl Device {
             .arg("--state-dir")
             .arg(agent.path("linux"));
         let process = self.application.insert(command.stderr(Stdio::null()).spawn().unwrap()).id();
-        for name in ["linux", "linux-checks", "linux-state", "linux-links"] {
+        for name in ["linux", "linux-checks", "linux-state", "linux-links", "linux-system"] {
             await_listed(agent, name, "process", process.into());
             await_listed(agent, name, "presence", "present".into());
         }
+    }
+
+    /// Runs `quorate-linux adopt`, and returns its output.
+    pub(super) fn adopt(&self, agent: &Agent, flags: &str) -> String {
+        let (program, socket) =
+            (env!("CARGO_BIN_EXE_quorate-linux"), agent.path("applications.sock"));
+        self.sh(&format!("{program} adopt --socket {} {flags}", socket.display()))
+    }
+
+    /// Returns a file below /run, as the application sees it.
+    pub(super) fn runtime_file(&self, path: &str) -> Option<String> {
+        let process = self.application.as_ref().unwrap().id();
+        std::fs::read_to_string(format!("/proc/{process}/root/run/{path}")).ok()
+    }
+
+    /// Lets this device give 10.77.0.100 to a client, with itself as the router.
+    pub(super) fn serve_dhcp(&mut self, own_address: &str) {
+        let mut command = self.command();
+        command.args(["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping"]);
+        command.args(["--leasefile-ro", "--dhcp-range=10.77.0.100,10.77.0.100,2m"]);
+        command.arg(format!("--dhcp-option=option:dns-server,{own_address}"));
+        self.application = Some(command.stderr(Stdio::null()).spawn().unwrap());
     }
 
     pub(super) fn kill(&mut self) {

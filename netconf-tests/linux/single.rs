@@ -11,13 +11,7 @@ const KERNEL: &str = "hostname; ip link show eth0 | grep -E -o 'mtu [0-9]+|alias
     cd /proc/sys/net; grep . ipv4/conf/eth0/forwarding ipv4/conf/eth0/promote* ipv6/conf/eth0/mtu ipv6/conf/eth0/dad*";
 
 fn start() -> Option<(Bridge, Agent, Device)> {
-    let (bridge, mut settings) = (Bridge::new(1)?, Settings::default());
-    add_models(&mut settings);
-    let (agent, mut device) = (Agent::start_with(settings), Device::new(&bridge, 0));
-    device.until("ip link show eth0 | grep 'state UP'");
-    device.start(&agent);
-    commit(&agent, &format!("set {ETH0} type ethernetCsmacd"));
-    Some((bridge, agent, device))
+    super::device::start(None)
 }
 
 fn everything() -> String {

@@ -37,6 +37,16 @@ class Guest:
         )
         self.shell = socket.socket(socket.AF_UNIX)
         eventually("qemu runs", lambda: self.shell.connect_ex(str(self.place / "shell")) == 0)
+        self.await_shell()
+
+    def await_reboot(self, boot_id):
+        """Waits until the machine has another id than this one, in /proc."""
+        console = self.place / "console.log"
+        eventually("a reboot", lambda: b"reboot: Restarting system" in console.read_bytes())
+        self.await_shell()
+        assert self.run("cat /proc/sys/kernel/random/boot_id") != boot_id
+
+    def await_shell(self):
         eventually("the shell answers", self.answers)
 
         # Earlier questions may still get their answers.

@@ -71,7 +71,7 @@ class LinuxBench(Rows):
                 ]
             )
             self.linux.wait_until(
-                "its connections", lambda: self.linux.log.read_text().count("attached") == 4
+                "its connections", lambda: self.linux.log.read_text().count("attached") == 5
             )
             with socket.socket(socket.AF_UNIX) as self.session:
                 self.session.settimeout(TASK_TIMEOUT_S)

@@ -1,14 +1,15 @@
 //! The IP addresses of the kernel.
 
 use crate::configuration::{Interface, Prefix};
+use crate::leases::Leases;
 use crate::links::{Link, Links};
 use crate::netlink::{Netlink, OWN_PROTOCOL, Request, family_of};
-use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL, Parseable};
+use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, Parseable};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{
-    AddressAttribute, AddressFlags, AddressMessage, AddressProtocol, AddressScope,
+    AddressAttribute, AddressFlags, AddressMessage, AddressProtocol, AddressScope, CacheInfo,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -51,17 +52,36 @@ impl Address {
     }
 }
 
-/// Adds the configured addresses that are missing, and deletes our other ones. Returns the faults.
+/// Adds the configured and leased addresses that are missing, and deletes our other ones. Returns the faults.
 pub(crate) fn synchronize(
     kernel: &mut Netlink,
     links: &Links,
     configured: &[(&Link, &Interface)],
+    leases: &Leases,
 ) -> io::Result<Vec<String>> {
     let addresses = configured.iter().flat_map(|(link, it)| {
         it.versions().flat_map(|it| &it.address).map(|prefix| (link.index, *prefix))
     });
     let mut missing: BTreeSet<_> = addresses.collect();
     let mut stale = Address::all(kernel, 0)?;
+
+    // A configured address needs no lease.
+    let mut lifetimes = BTreeMap::new();
+    for (link, lease) in leases {
+        if missing.insert((*link, lease.address)) {
+            lifetimes.insert((*link, lease.address), lease.seconds_left());
+        }
+    }
+    let mut renewals = Vec::new();
+    for present in stale.iter().filter(|address| address.protocol == Some(OWN)) {
+        let place = (present.link, present.prefix);
+        let lifetime = lifetimes.get(&place).copied();
+        let expires = !present.flags.contains(AddressFlags::Permanent);
+        if missing.contains(&place) && (expires || lifetime.is_some()) {
+            renewals.push((place, addition(place, lifetime, NLM_F_REPLACE)));
+        }
+    }
+
     let with_secondaries: BTreeSet<u32> = stale
         .iter()
         .filter(|it| it.flags.contains(AddressFlags::Secondary))
@@ -94,7 +114,10 @@ pub(crate) fn synchronize(
             )
         })
     };
-    let additions = missing.iter().map(|&(link, prefix)| ((link, prefix), addition(link, prefix)));
+    let additions = missing
+        .iter()
+        .map(|place| (*place, addition(*place, lifetimes.get(place).copied(), NLM_F_EXCL)))
+        .chain(renewals);
     let failed = kernel.change(deletions(false).chain(additions).chain(deletions(true)));
     promoted.iter().try_for_each(|file| std::fs::write(file, "0"))?;
     Ok(failed?
@@ -103,8 +126,14 @@ pub(crate) fn synchronize(
         .collect())
 }
 
-fn addition(link: u32, prefix: Prefix) -> Request {
+fn addition((link, prefix): (u32, Prefix), lifetime_s: Option<u32>, flag: u16) -> Request {
     let mut message = message(link, prefix);
+    if let Some(seconds) = lifetime_s {
+        let mut lifetimes = CacheInfo::default();
+        lifetimes.ifa_preferred = seconds;
+        lifetimes.ifa_valid = seconds;
+        message.attributes.push(AddressAttribute::CacheInfo(lifetimes));
+    }
     message.attributes.push(AddressAttribute::Protocol(OWN));
     match prefix.ip {
         ip if ip.is_loopback() => message.header.scope = AddressScope::Host,
@@ -113,7 +142,7 @@ fn addition(link: u32, prefix: Prefix) -> Request {
             .push(AddressAttribute::Broadcast(ip | Ipv4Addr::from(u32::MAX >> prefix.len))),
         _ => {}
     }
-    (RouteNetlinkMessage::NewAddress(message), NLM_F_CREATE | NLM_F_EXCL)
+    (RouteNetlinkMessage::NewAddress(message), NLM_F_CREATE | flag)
 }
 
 fn message(link: u32, Prefix { ip, len }: Prefix) -> AddressMessage {

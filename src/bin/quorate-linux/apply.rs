@@ -3,22 +3,28 @@
 use crate::configuration::{
     Entry, HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE, Interface, Interfaces, StaticRoute,
 };
-use crate::job::{Job, wait};
-use crate::links::Link;
+use crate::dhcp::DhcpClients;
+use crate::dropped_routes::DroppedRoutes;
+use crate::job::{Job, NAMED_FAULTS_MAX, Outcome, wait};
+use crate::links::{Link, Links};
 use crate::neighbours::Neighbour;
 use crate::netlink::{Netlink, Packet};
-use crate::routes::{Route, metric};
-use crate::settings::{Setting, Settings};
+use crate::routes::{OWN, Route};
+use crate::settings::{Place, Setting, Settings};
 use crate::state::Intended;
 use crate::static_routes::StaticRoutes;
-use crate::{addresses, clock, neighbours};
+use crate::system::LeaseSignal;
+use crate::{addresses, clock, leases, neighbours, virtual_links};
 use anyhow::Result;
 use nix::libc::{
     RTM_DELNEIGH, RTM_DELROUTE, RTM_NEWNEIGH, RTM_NEWROUTE, RTNLGRP_IPV4_IFADDR,
     RTNLGRP_IPV4_ROUTE, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV6_ROUTE, RTNLGRP_LINK, RTNLGRP_NEIGH,
 };
-use quorate_client::protocol::{Answer, Attach, Connection, Message};
-use quorate_client::{Failure, Subscription};
+use quorate_client::Subscription;
+use quorate_client::protocol::{Attach, Connection, Message};
+use std::collections::BTreeMap;
+use std::os::fd::AsFd;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -32,8 +38,14 @@ pub(crate) struct Applier {
     hostname: Option<String>,
     interfaces: Arc<Interfaces>,
     routes: StaticRoutes,
-    /// Each commit repeats them, so that their alarm stays.
+    dhcp: DhcpClients,
+    dropped_routes: DroppedRoutes,
+    /// The failures. Each commit tries these parts again.
     faults: Vec<String>,
+    /// The interfaces that wait for their link or their lease. Events tell when these come.
+    waiting: Vec<String>,
+    /// True if interfaces have changed, so that the kernel may drop the routes of others.
+    endangers_routes: bool,
     /// The uptime at which everything is compared with the kernel.
     due: Option<Duration>,
     intended: Arc<Mutex<Intended>>,
@@ -43,6 +55,7 @@ pub(crate) struct Applier {
 #[derive(Default)]
 struct Commit {
     is_first: bool,
+    revision: Option<u64>,
     hostname: Vec<Entry<String>>,
     interfaces: Vec<Entry<Interface>>,
     routes: Vec<Entry<StaticRoute>>,
@@ -69,46 +82,57 @@ impl Job for Applier {
             RTNLGRP_IPV4_ROUTE,
             RTNLGRP_IPV6_ROUTE,
         ])?;
+        let mut outcome = Outcome::default();
+
         // Nothing may be deleted before the whole content is known.
         let mut has_message = true;
         loop {
             let commit = if has_message { Commit::read(agent)? } else { None };
-            let mut is_affected = false;
+            let mut is_affected = self.dhcp.has_news();
             if !events.drain(|event| is_affected = is_affected || self.is_affected_by(event))?
                 || is_affected
             {
                 self.due.get_or_insert(clock::uptime() + EVENT_PAUSE);
             }
+
             if let Some((id, commit)) = commit {
+                let revision = commit.revision;
                 self.configure(commit);
                 self.synchronize();
-                let answer = match self.fault() {
-                    Some(fault) => Answer::Failed(Failure::new(fault)),
-                    None => Answer::Done,
-                };
-                agent.writer().answer(id, &answer)?;
+                outcome.answer(agent, id, revision, &self.unapplied())?;
             } else if self.due.is_some_and(|due| due <= clock::uptime()) {
                 self.synchronize();
+                outcome.restate(agent, &self.unapplied())?;
             }
 
-            let time = self.due.map(|due| due.saturating_sub(clock::uptime()));
-            has_message = wait(agent, &events.socket, time)?;
+            let due = self.due.or(self.dhcp.due());
+            let time = due.map(|due| due.saturating_sub(clock::uptime()));
+            let sources: Vec<_> = self.dhcp.outputs().chain([events.socket.as_fd()]).collect();
+            has_message = wait(agent, &sources, time)?;
         }
     }
 }
 
 impl Applier {
     /// Creates the job. It keeps `intended` up to date.
-    pub(crate) fn new(settings: Settings, intended: Arc<Mutex<Intended>>) -> Result<Self> {
-        let (hostname, interfaces, routes, faults, due) = Default::default();
+    pub(crate) fn new(
+        settings: Settings,
+        state_dir: &Path,
+        intended: Arc<Mutex<Intended>>,
+        lease_signal: LeaseSignal,
+    ) -> Result<Self> {
         Ok(Self {
             kernel: Netlink::open(&[])?,
             settings,
-            hostname,
-            interfaces,
-            routes,
-            faults,
-            due,
+            hostname: None,
+            interfaces: Arc::default(),
+            routes: StaticRoutes::default(),
+            dhcp: DhcpClients::new(state_dir, lease_signal),
+            dropped_routes: DroppedRoutes::open(state_dir),
+            faults: Vec::new(),
+            waiting: Vec::new(),
+            endangers_routes: false,
+            due: None,
             intended,
         })
     }
@@ -116,8 +140,11 @@ impl Applier {
     fn is_affected_by(&self, event: &Packet<'_>) -> bool {
         match event.message_type() {
             _ if event.port_number() == self.kernel.port => false,
-            RTM_NEWROUTE | RTM_DELROUTE => Route::parse(event.payload())
-                .is_some_and(|it| it.metric == metric(it.prefix) || it.is_on_link()),
+            RTM_NEWROUTE | RTM_DELROUTE => Route::parse(event.payload()).is_some_and(|route| {
+                [OWN, leases::PROTOCOL].contains(&route.protocol)
+                    || self.routes.has_place_of(&route)
+                    || route.is_on_link()
+            }),
             RTM_NEWNEIGH | RTM_DELNEIGH => {
                 Neighbour::parse(event.payload()).is_some_and(|it| it.is_own)
             }
@@ -125,7 +152,7 @@ impl Applier {
         }
     }
 
-    fn configure(&mut self, Commit { is_first, mut hostname, interfaces, routes }: Commit) {
+    fn configure(&mut self, Commit { is_first, mut hostname, interfaces, routes, .. }: Commit) {
         if is_first {
             (self.hostname, self.interfaces, self.routes, self.settings.settled) =
                 Default::default();
@@ -138,6 +165,7 @@ impl Applier {
         {
             self.due = Some(Duration::ZERO);
         }
+        self.endangers_routes |= is_first || !interfaces.is_empty();
         if let Some(item) = hostname.pop() {
             self.hostname = item.after;
         }
@@ -149,11 +177,8 @@ impl Applier {
     }
 
     fn synchronize(&mut self) {
-        let reported = self.fault();
         self.faults = self.change_kernel().unwrap_or_else(|error| vec![format!("{error:#}")]);
-        if let Some(reason) = self.fault().filter(|fault| Some(fault) != reported.as_ref()) {
-            tracing::error!(reason, "could not apply a part of the configuration");
-        }
+
         let (interfaces, instance, missing_routes) = (
             Arc::clone(&self.interfaces),
             self.routes.instance.clone(),
@@ -164,40 +189,69 @@ impl Applier {
     }
 
     fn change_kernel(&mut self) -> Result<Vec<String>> {
-        let (kernel, mut faults) = (&mut self.kernel, Vec::new());
-        if self.due.take().is_some() {
-            let links = Link::all(kernel)?;
-            let configured: Vec<_> = self
-                .interfaces
-                .values()
-                .filter_map(|it| Some((links.get(&it.name)?, &**it)))
-                .collect();
-            let wanted = configured.iter().flat_map(|(link, it)| {
-                Setting::of(it).map(|(setting, value)| ((link.index, setting), value))
-            });
-            let wanted = wanted
-                .chain(self.hostname.clone().map(|name| ((0, Setting::Hostname), name)))
-                .collect();
-            faults = self
-                .settings
-                .synchronize(kernel, &links, &wanted)
-                .unwrap_or_else(|error| vec![format!("{error:#}")]);
-            faults.extend(addresses::synchronize(kernel, &links, &configured)?);
-            faults.extend(neighbours::synchronize(kernel, &configured)?);
-            self.routes.compare(kernel, &links)?;
+        if self.due.take().is_none() {
+            return Ok(self.routes.apply(&mut self.kernel)?);
         }
-        faults.extend(self.routes.apply(kernel)?);
+
+        if std::mem::take(&mut self.endangers_routes) {
+            self.dropped_routes.remember(&mut self.kernel)?;
+        }
+        let mut faults = self.change_interfaces()?;
+        faults.extend(self.routes.apply(&mut self.kernel)?);
+
+        if self.dropped_routes.restore(&mut self.kernel)? {
+            // They may lead to the gateways of our own routes.
+            self.due = Some(clock::uptime());
+        }
         Ok(faults)
     }
 
-    fn fault(&self) -> Option<String> {
-        let (first, others) = self.faults.split_first()?;
-        Some(if others.is_empty() {
-            first.clone()
-        } else {
-            format!("{first} (and {} more)", others.len())
-        })
+    /// Compares everything with the kernel, and changes all but the static routes.
+    fn change_interfaces(&mut self) -> Result<Vec<String>> {
+        let kernel = &mut self.kernel;
+        let (links, mut faults) = virtual_links::synchronize(kernel, &self.interfaces)?;
+        let configured: Vec<_> =
+            self.interfaces.values().filter_map(|it| Some((links.get(&it.name)?, &**it))).collect();
+
+        let mut wanted = wanted_settings(&links, &configured);
+        wanted.extend(self.hostname.clone().map(|name| ((0, Setting::Hostname), name)));
+        match self.settings.synchronize(kernel, &links, &wanted) {
+            Ok(failed) => faults.extend(failed),
+            Err(error) => faults.push(format!("{error:#}")),
+        }
+
+        let absent = self.interfaces.values().filter(|it| !links.contains_key(&it.name));
+        self.waiting = absent
+            .filter_map(|it| virtual_links::why_absent(it, &links))
+            .take(NAMED_FAULTS_MAX + 1)
+            .collect();
+        let leases = self.dhcp.synchronize(&configured, &mut self.waiting);
+
+        faults.extend(addresses::synchronize(kernel, &links, &configured, &leases)?);
+        faults.extend(leases::synchronize_routes(kernel, &leases)?);
+        faults.extend(neighbours::synchronize(kernel, &configured)?);
+        self.routes.compare(kernel, &links)?;
+        Ok(faults)
     }
+
+    /// Describes the parts of the configuration that the kernel lacks.
+    fn unapplied(&self) -> Vec<String> {
+        let faults = self.faults.iter().take(NAMED_FAULTS_MAX + 1);
+        faults.chain(&self.waiting).cloned().chain(self.routes.waiting()).collect()
+    }
+}
+
+fn wanted_settings(links: &Links, configured: &[(&Link, &Interface)]) -> BTreeMap<Place, String> {
+    let mut wanted = BTreeMap::new();
+    for (link, interface) in configured {
+        for (setting, value) in Setting::of(interface) {
+            wanted.insert((link.index, setting), value);
+        }
+        if let Some(master) = interface.master.as_ref().and_then(|name| links.get(name)) {
+            wanted.insert((link.index, Setting::Master), master.index.to_string());
+        }
+    }
+    wanted
 }
 
 impl Commit {
@@ -212,6 +266,7 @@ impl Commit {
             };
 
             commit.is_first = part.params.first;
+            commit.revision = part.params.revision;
             for change in part.params.changes {
                 match &*change.path {
                     HOSTNAME => commit.hostname.extend(change.entries()?),

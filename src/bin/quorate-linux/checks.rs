@@ -1,13 +1,16 @@
-//! The job that refuses changes which the links of this machine cannot take.
+//! The job that refuses changes which this machine cannot take.
 
 use crate::configuration::{Entry, INTERFACE, Interface};
+use crate::dhcp;
 use crate::job::Job;
 use crate::links::{Link, is_name};
 use crate::netlink::Netlink;
+use crate::programs;
+use crate::system_settings::{Daemons, SYSTEM, System};
 use anyhow::Result;
 use netlink_packet_route::link::LinkLayerType;
-use quorate_client::Failure;
 use quorate_client::protocol::{Answer, Attach, Connection, Message, Phase};
+use quorate_client::{Failure, Subscription};
 
 /// Below this MTU, the kernel removes IPv6 from a link (RFC 8200, 5).
 const IPV6_MTU_MIN: u32 = 1280;
@@ -15,12 +18,12 @@ const IPV6_MTU_MIN: u32 = 1280;
 const ETHERNET_MTU: u32 = 1500;
 
 /// The job.
-pub(crate) struct Checker;
+pub(crate) struct Checker(pub(crate) Daemons);
 
 impl Job for Checker {
     fn attach(&self) -> Attach {
         Attach {
-            subscriptions: vec![INTERFACE.into()],
+            subscriptions: vec![INTERFACE.into(), Subscription::entries(SYSTEM)],
             phases: [Phase::Validate].into(),
             ..Attach::new("linux-checks")
         }
@@ -33,6 +36,12 @@ impl Job for Checker {
         loop {
             let Message::Change(part) = agent.receive()? else { continue };
             for change in part.params.changes {
+                if change.path == SYSTEM {
+                    let entry = change.entries()?.pop();
+                    refusal = refusal.or(entry.and_then(|entry| system_refusal(self.0, entry)));
+                    continue;
+                }
+
                 for entry in change.entries()? {
                     if refusal.is_none() {
                         refusal = refusal_of(&mut kernel, entry)?;
@@ -48,10 +57,22 @@ impl Job for Checker {
     }
 }
 
+/// Returns the first fault that a change adds to the settings of the system.
+fn system_refusal(daemons: Daemons, entry: Entry<System>) -> Option<Failure> {
+    let known = daemons.obstacles(&entry.before.unwrap_or_default());
+    let obstacles = daemons.obstacles(&entry.after?);
+    let (part, message) = obstacles.into_iter().find(|obstacle| !known.contains(obstacle))?;
+
+    let path = format!("{SYSTEM}/{}", part.node());
+    Some(Failure::new(message).with_tag("operation-not-supported").with_path(path))
+}
+
 /// Returns the first fault that a change adds to an interface.
 fn refusal_of(kernel: &mut Netlink, entry: Entry<Interface>) -> Result<Option<Failure>> {
     let Some(after) = entry.after else { return Ok(None) };
-    let mut link = Link::named(kernel, &after.name)?;
+    // A link of ours is created again if it gets another type.
+    let mut link =
+        Link::named(kernel, &after.name)?.filter(|link| !link.is_own || link.kind() == after.kind);
 
     // A fault that came with other hardware must not block other changes.
     let mut known = Vec::new();
@@ -82,6 +103,10 @@ fn faults(
             "name",
             "the name of an interface has 1 to 15 bytes, without spaces, `/` and `:`".to_owned(),
         ));
+    }
+    if ipv4.dhcp && programs::find(dhcp::CLIENT).is_none() {
+        let message = format!("DHCP needs the program {0}: install the package {0}", dhcp::CLIENT);
+        faults.push(("ietf-ip:ipv4/quorate-linux:dhcp", message));
     }
     if let Some(mtu) = ipv4.mtu.filter(|mtu| *mtu < IPV6_MTU_MIN && ipv6.enabled.is_some()) {
         faults.push((

@@ -47,6 +47,34 @@ pub(crate) struct Interface {
     pub(crate) ipv4: Ip,
     #[serde(rename = "ietf-ip:ipv6", default)]
     pub(crate) ipv6: Ip,
+    /// The bridge or bond of which it is a port.
+    #[serde(rename = "quorate-linux:master")]
+    pub(crate) master: Option<String>,
+    #[serde(rename = "quorate-linux:vlan")]
+    pub(crate) vlan: Option<Vlan>,
+    #[serde(rename = "quorate-linux:bridge", default)]
+    pub(crate) bridge: Bridge,
+    #[serde(rename = "quorate-linux:bond", default)]
+    pub(crate) bond: Bond,
+}
+
+/// The container `vlan`.
+#[derive(Deserialize)]
+pub(crate) struct Vlan {
+    pub(crate) parent: String,
+    pub(crate) id: u16,
+}
+
+/// The container `bridge`.
+#[derive(Default, Deserialize)]
+pub(crate) struct Bridge {
+    pub(crate) stp: Option<bool>,
+}
+
+/// The container `bond`.
+#[derive(Default, Deserialize)]
+pub(crate) struct Bond {
+    pub(crate) mode: Option<String>,
 }
 
 /// The container `ipv4` or `ipv6`. It has `enabled` if it exists.
@@ -60,6 +88,8 @@ pub(crate) struct Ip {
     pub(crate) autoconf: Autoconf,
     pub(crate) address: Vec<Prefix>,
     pub(crate) neighbor: Vec<StaticNeighbour>,
+    #[serde(rename = "quorate-linux:dhcp")]
+    pub(crate) dhcp: bool,
 }
 
 /// The container `autoconf`.
@@ -70,7 +100,7 @@ pub(crate) struct Autoconf {
 }
 
 /// An address with the length of its prefix.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, serde::Serialize)]
 pub(crate) struct Prefix {
     pub(crate) ip: IpAddr,
     #[serde(rename = "prefix-length")]
@@ -91,6 +121,8 @@ pub(crate) struct StaticNeighbour {
 pub(crate) struct StaticRoute {
     destination_prefix: smol_str::SmolStr,
     pub(crate) next_hop: NextHop,
+    #[serde(rename = "quorate-linux:metric")]
+    pub(crate) metric: Option<u32>,
 }
 
 /// The container `next-hop`, or an entry of its list.
@@ -135,6 +167,13 @@ impl StaticNeighbour {
             .split(':')
             .filter_map(|byte| u8::from_str_radix(byte, 16).ok())
             .collect()
+    }
+}
+
+impl NextHop {
+    /// Returns the entries of its list, or else this next hop itself.
+    pub(crate) fn all(&self) -> &[Self] {
+        self.next_hop_list.as_ref().map_or(std::slice::from_ref(self), |list| &list.next_hop)
     }
 }
 

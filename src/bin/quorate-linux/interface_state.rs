@@ -37,6 +37,10 @@ struct InterfaceRow<'a> {
     ipv6: Option<Map<String, Value>>,
     #[serde(rename = "quorate-linux:kind")]
     kind: Option<&'a str>,
+    #[serde(rename = "quorate-linux:master")]
+    master: Option<String>,
+    #[serde(rename = "@quorate-linux:master", skip_serializing_if = "Option::is_none")]
+    master_metadata: Option<Value>,
 }
 
 #[derive(Serialize)]
@@ -86,7 +90,15 @@ pub(crate) fn report(
     for link in links.values() {
         let tables =
             [true, false].map(|is_ipv4| tables.remove(&(link.index, is_ipv4)).unwrap_or_default());
-        rows.add(&row(link, configured.get(&link.name).map(|it| &**it), tables))?;
+        let interface = configured.get(&link.name).map(|it| &**it);
+        let mut row = row(link, interface, tables);
+
+        if link.master != 0 {
+            row.master = Link::numbered(kernel, link.master)?.map(|master| master.name);
+        } else if interface.is_some_and(|interface| interface.master.is_some()) {
+            row.master_metadata = Some(json!({ "applied": false }));
+        }
+        rows.add(&row)?;
     }
     let mut absent = configured
         .keys()
@@ -119,7 +131,12 @@ fn row<'a>(
                 (&mut ipv6, "dup-addr-detect-transmits", json!(setting.read(link)))
             }
             Setting::Ipv6Mtu => (&mut ipv6, "mtu", json!(setting.read(link))),
-            Setting::Hostname | Setting::Description | Setting::Mtu | Setting::Enabled => continue,
+            Setting::Hostname
+            | Setting::Description
+            | Setting::Mtu
+            | Setting::Stp
+            | Setting::Master
+            | Setting::Enabled => continue,
         };
         members.insert(name.to_owned(), value);
     }
@@ -142,6 +159,8 @@ fn row<'a>(
         ipv4: Some(ipv4).filter(|it| !it.is_empty()),
         ipv6: Some(ipv6).filter(|it| !it.is_empty()),
         kind: Some(&*link.driver).filter(|it| !it.is_empty()),
+        master: None,
+        master_metadata: None,
     }
 }
 

@@ -1,16 +1,21 @@
 //! Keeps a job connected to the agent.
 //!
-//! Two jobs wait for the agent and for the kernel at once, so the jobs use the `Connection` of the
+//! Some jobs wait for the agent and for the kernel at once, so the jobs use the `Connection` of the
 //! client library instead of its `Application`.
 
 use anyhow::{Result, anyhow};
-use quorate_client::protocol::{Attach, Connection, RequestError};
+use quorate_client::Failure;
+use quorate_client::protocol::{Answer, Attach, Connection, RequestError};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::os::fd::AsFd;
+use serde_json::json;
+use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::time::Duration;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The number of faults that a message names.
+pub(crate) const NAMED_FAULTS_MAX: usize = 5;
 
 /// The work on one connection.
 pub(crate) trait Job: Send {
@@ -59,17 +64,75 @@ pub(crate) fn run(socket: &Path, job: &mut dyn Job) -> anyhow::Error {
     }
 }
 
-/// Waits until the agent or `other` has sent something, or until the time is over. Returns true
-/// for the agent.
-pub(crate) fn wait(agent: &Connection, other: &impl AsFd, time: Option<Duration>) -> Result<bool> {
+/// Waits until the agent or one of `others` has sent something, or until the time is over. Returns
+/// true for the agent.
+pub(crate) fn wait(
+    agent: &Connection,
+    others: &[BorrowedFd<'_>],
+    time: Option<Duration>,
+) -> Result<bool> {
     if agent.has_input() {
         return Ok(true);
     }
 
     let time = time.map(Timespec::try_from).transpose()?;
-    let mut both = [PollFd::new(agent, PollFlags::IN), PollFd::new(other, PollFlags::IN)];
-    rustix::io::retry_on_intr(|| poll(&mut both, time.as_ref()))?;
+    let mut all = vec![PollFd::new(agent, PollFlags::IN)];
+    all.extend(others.iter().map(|other| PollFd::new(other, PollFlags::IN)));
+    rustix::io::retry_on_intr(|| poll(&mut all, time.as_ref()))?;
 
-    let [agent, _] = both;
-    Ok(!agent.revents().is_empty())
+    Ok(all.first().is_some_and(|agent| !agent.revents().is_empty()))
+}
+
+/// The last that a job has told the agent about its commits. While that is a failure, the agent has
+/// an alarm.
+#[derive(Default)]
+pub(crate) struct Outcome {
+    revision: Option<u64>,
+    failure: Option<String>,
+}
+
+impl Outcome {
+    /// Answers the commit with this id. `faults` are the parts that are not applied.
+    pub(crate) fn answer(
+        &mut self,
+        agent: &Connection,
+        id: u64,
+        revision: Option<u64>,
+        faults: &[String],
+    ) -> Result<()> {
+        *self = Self { revision, failure: summary(faults) };
+        let answer = match &self.failure {
+            Some(failure) => Answer::Failed(Failure::new(failure)),
+            None => Answer::Done,
+        };
+        Ok(agent.writer().answer(id, &answer)?)
+    }
+
+    /// Tells the agent if the faults have changed without a commit.
+    pub(crate) fn restate(&mut self, agent: &mut Connection, faults: &[String]) -> Result<()> {
+        let failure = summary(faults);
+        let Some(revision) = self.revision.filter(|_| failure != self.failure) else {
+            return Ok(());
+        };
+
+        match &failure {
+            Some(reason) => tracing::warn!(reason, "a part of the configuration is not applied"),
+            None => tracing::info!("the configuration is applied now"),
+        }
+        self.failure = failure;
+
+        match agent.request("applied", &json!({ "revision": revision, "error": self.failure })) {
+            // An earlier version of the agent does not know this request.
+            Ok(_) | Err(RequestError::Rejected(_)) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+fn summary(faults: &[String]) -> Option<String> {
+    match faults.split_at_checked(NAMED_FAULTS_MAX) {
+        _ if faults.is_empty() => None,
+        Some((named, [_, ..])) => Some(format!("{}; and more", named.join("; "))),
+        _ => Some(faults.join("; ")),
+    }
 }

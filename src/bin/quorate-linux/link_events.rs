@@ -12,6 +12,7 @@ use quorate_client::{Edit, Operation};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::os::fd::AsFd;
 
 /// The job.
 #[derive(Default)]
@@ -82,7 +83,7 @@ impl Job for LinkWatcher {
                 log_rejection("notify", agent.notify("/", &event))?;
             }
 
-            if wait(agent, &events.socket, None)? {
+            if wait(agent, &[events.socket.as_fd()], None)? {
                 agent.receive()?;
             }
             is_complete = events.drain(|event| match Link::parse(event.payload()) {

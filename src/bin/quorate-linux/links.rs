@@ -1,20 +1,24 @@
 //! The links of the kernel.
 
-use crate::netlink::{Netlink, text_in};
+use crate::netlink::{Netlink, OWN_PROTOCOL, Request, bytes_in, text_in};
 use netlink_packet_core::{Emitable, NlasIterator, ParseableParametrized};
 use netlink_packet_route::link::{
     LinkAttribute, LinkFlags, LinkHeader, LinkLayerType, LinkMessage, State, Stats64,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use nix::libc::{
-    IFLA_ADDRESS, IFLA_IFALIAS, IFLA_IFNAME, IFLA_INFO_KIND, IFLA_LINKINFO, IFLA_MAX_MTU,
-    IFLA_MIN_MTU, IFLA_MTU, IFLA_OPERSTATE, IFLA_STATS64, IFNAMSIZ,
+    IFLA_ADDRESS, IFLA_GROUP, IFLA_IFALIAS, IFLA_IFNAME, IFLA_INFO_DATA, IFLA_INFO_KIND, IFLA_LINK,
+    IFLA_LINKINFO, IFLA_MASTER, IFLA_MAX_MTU, IFLA_MIN_MTU, IFLA_MTU, IFLA_OPERSTATE, IFLA_STATS64,
+    IFNAMSIZ,
 };
 use std::collections::BTreeMap;
 use std::io;
 
 /// Only these attributes are decoded. The others take long, and a newer kernel can make them fail.
-const ATTRIBUTES: [u16; 8] = [
+const ATTRIBUTES: [u16; 11] = [
+    IFLA_GROUP,
+    IFLA_LINK,
+    IFLA_MASTER,
     IFLA_IFNAME,
     IFLA_IFALIAS,
     IFLA_ADDRESS,
@@ -24,6 +28,10 @@ const ATTRIBUTES: [u16; 8] = [
     IFLA_OPERSTATE,
     IFLA_STATS64,
 ];
+
+const IFLA_VLAN_ID: u16 = 1;
+const IFLA_BOND_MODE: u16 = 1;
+const IFLA_BR_STP_STATE: u16 = 5;
 
 /// The links by their names.
 pub(crate) type Links = BTreeMap<String, Link>;
@@ -45,6 +53,14 @@ pub(crate) struct Link {
     /// Empty for hardware.
     pub(crate) driver: String,
     state: Option<State>,
+    /// The index of its bridge or bond, or 0.
+    pub(crate) master: u32,
+    /// The index of the link below a VLAN.
+    pub(crate) parent: u32,
+    /// True if we have created it. The kernel keeps this as the group of the link.
+    pub(crate) is_own: bool,
+    /// The attributes that depend on the driver.
+    details: Vec<u8>,
 }
 
 impl Link {
@@ -68,6 +84,13 @@ impl Link {
             .filter(|it| it.name == name))
     }
 
+    /// Returns the link with this index.
+    pub(crate) fn numbered(kernel: &mut Netlink, index: u32) -> io::Result<Option<Self>> {
+        let mut message = LinkMessage::default();
+        message.header.index = index;
+        kernel.get(RouteNetlinkMessage::GetLink(message), Self::parse)
+    }
+
     /// Decodes a message. Returns `None` for one about a port of a bridge, and for a name that is not text.
     pub(crate) fn parse(payload: &[u8]) -> Option<Self> {
         let header = LinkHeader::parse(payload)
@@ -82,6 +105,7 @@ impl Link {
         for attribute in NlasIterator::new(payload.get(header.buffer_len()..)?).flatten() {
             if attribute.kind() == IFLA_LINKINFO {
                 link.driver = text_in(attribute.value(), IFLA_INFO_KIND).unwrap_or_default();
+                link.details = bytes_in(attribute.value(), IFLA_INFO_DATA).unwrap_or_default();
             } else if ATTRIBUTES.contains(&attribute.kind()) {
                 match LinkAttribute::parse_with_param(&attribute, AddressFamily::Unspec) {
                     Ok(LinkAttribute::IfName(name)) => link.name = name,
@@ -92,11 +116,36 @@ impl Link {
                     Ok(LinkAttribute::MaxMtu(mtu)) => link.mtu_max = mtu,
                     Ok(LinkAttribute::OperState(state)) => link.state = Some(state),
                     Ok(LinkAttribute::Stats64(counters)) => link.counters = counters,
+                    Ok(LinkAttribute::Controller(master)) => link.master = master,
+                    Ok(LinkAttribute::Link(parent)) => link.parent = parent,
+                    Ok(LinkAttribute::Group(group)) => {
+                        link.is_own = group == u32::from(OWN_PROTOCOL)
+                    }
                     Ok(_) | Err(_) => {}
                 }
             }
         }
         is_name(&link.name).then_some(link)
+    }
+
+    /// Returns the id of a VLAN.
+    pub(crate) fn vlan_id(&self) -> Option<u16> {
+        self.detail("vlan", IFLA_VLAN_ID).map(u16::from_ne_bytes)
+    }
+
+    /// Returns the number of the mode of a bond.
+    pub(crate) fn bond_mode(&self) -> Option<u8> {
+        self.detail("bond", IFLA_BOND_MODE).map(u8::from_ne_bytes)
+    }
+
+    /// Returns whether a bridge runs the spanning tree protocol.
+    pub(crate) fn has_stp(&self) -> Option<bool> {
+        self.detail("bridge", IFLA_BR_STP_STATE).map(|state| u32::from_ne_bytes(state) != 0)
+    }
+
+    fn detail<const BYTES: usize>(&self, driver: &str, kind: u16) -> Option<[u8; BYTES]> {
+        let value = bytes_in(&self.details, kind).filter(|_| self.driver == driver)?;
+        value.try_into().ok()
     }
 
     /// Returns whether it is administratively up.
@@ -138,6 +187,20 @@ impl Link {
             _ => "iana-if-type:other",
         }
     }
+}
+
+/// Returns the name of the link with this index.
+pub(crate) fn name_of(links: &Links, index: u32) -> Option<&str> {
+    links.values().find(|link| link.index == index).map(|link| &*link.name)
+}
+
+/// Returns the request that sets a link up or down.
+pub(crate) fn switching(index: u32, is_up: bool) -> Request {
+    let mut message = LinkMessage::default();
+    message.header.index = index;
+    message.header.change_mask = LinkFlags::Up;
+    message.header.flags.set(LinkFlags::Up, is_up);
+    (RouteNetlinkMessage::SetLink(message), 0)
 }
 
 /// Returns whether a link can have this name.

@@ -1,50 +1,72 @@
-//! `quorate-linux`: an application that applies interfaces, static routes and the host name to the
-//! kernel. Its model is in `tools/linux`.
+//! `quorate-linux`: an application that applies interfaces, static routes and the settings of
+//! ietf-system to Linux. Its model is in `tools/linux`.
 //!
-//! It uses nothing of the agent but the client library. Its four jobs have a thread and a
+//! It uses nothing of the agent but the client library. Its five jobs have a thread and a
 //! connection each, so that none waits for another.
 
 mod addresses;
+mod adopt;
 mod apply;
 mod arguments;
 mod checks;
 mod clock;
 mod configuration;
+mod dhcp;
+mod dropped_routes;
 mod interface_state;
 mod job;
+mod leases;
 mod link_events;
 mod links;
 mod neighbours;
 mod netlink;
+mod programs;
 mod routes;
 mod settings;
 mod state;
 mod static_routes;
+mod system;
+mod system_settings;
+mod virtual_links;
 
-use arguments::Arguments;
+use arguments::{Arguments, Command};
 use clap::Parser;
+use std::path::Path;
 use std::sync::{Arc, mpsc};
 
 fn main() -> anyhow::Result<()> {
-    let Arguments { socket, state_dir } = Arguments::parse();
+    // The DHCP client starts this program again, with arguments that we cannot choose.
+    if let Some(result) = dhcp::run_as_helper() {
+        return result;
+    }
+
+    let Arguments { socket, state_dir, systemd, command } = Arguments::parse();
+    match command {
+        Some(Command::Adopt { dry_run }) => adopt::run(&socket, dry_run),
+        None => serve(&socket, &state_dir, system_settings::Daemons { are_managed: systemd }),
+    }
+}
+
+fn serve(socket: &Path, state_dir: &Path, daemons: system_settings::Daemons) -> anyhow::Result<()> {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .with_target(false)
         .init();
+
     let intended = Arc::default();
-    let jobs: [Box<dyn job::Job>; 4] = [
-        Box::new(apply::Applier::new(
-            settings::Settings::open(&state_dir)?,
-            Arc::clone(&intended),
-        )?),
-        Box::new(checks::Checker),
+    let settings = settings::Settings::open(state_dir)?;
+    let (system, lease_signal) = system::SystemKeeper::new(daemons, state_dir)?;
+    let jobs: [Box<dyn job::Job>; 5] = [
+        Box::new(apply::Applier::new(settings, state_dir, Arc::clone(&intended), lease_signal)?),
+        Box::new(system),
+        Box::new(checks::Checker(daemons)),
         Box::new(state::Reporter(intended)),
         Box::new(link_events::LinkWatcher::default()),
     ];
     let (ended, end) = mpsc::sync_channel(jobs.len());
     for mut job in jobs {
-        let (socket, ended) = (socket.clone(), ended.clone());
+        let (socket, ended) = (socket.to_owned(), ended.clone());
         std::thread::spawn(move || {
             let run = std::panic::AssertUnwindSafe(|| job::run(&socket, &mut *job));
             ended.send(

@@ -84,6 +84,14 @@ impl Netlink {
         Ok(failed)
     }
 
+    /// Carries out one request.
+    pub(crate) fn change_one(&mut self, request: Request) -> anyhow::Result<()> {
+        match self.change([((), request)])?.pop() {
+            Some(((), error)) => Err(error.into()),
+            None => Ok(()),
+        }
+    }
+
     /// Returns one object, or `None` if the kernel does not have it.
     pub(crate) fn get<T>(
         &mut self,
@@ -163,6 +171,12 @@ impl Netlink {
 /// Returns the family of an address.
 pub(crate) fn family_of(ip: IpAddr) -> AddressFamily {
     if ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 }
+}
+
+/// Returns the value of the attribute of this kind.
+pub(crate) fn bytes_in(attributes: &[u8], kind: u16) -> Option<Vec<u8>> {
+    let found = NlasIterator::new(attributes).flatten().find(|found| found.kind() == kind)?;
+    Some(found.value().to_vec())
 }
 
 /// Returns the text in the attribute of this kind.

@@ -39,9 +39,9 @@ pub(crate) struct Hop {
     pub(crate) link: u32,
 }
 
-/// Returns the metric of our route to a prefix. With a metric of its own, it stands beside those of others, and
+/// Returns the default metric of our route to a prefix. With a metric of its own, it stands beside those of others, and
 /// behind that of a connected subnet, which has 256 in IPv6.
-pub(crate) fn metric(prefix: Prefix) -> u32 {
+pub(crate) fn default_metric(prefix: Prefix) -> u32 {
     if prefix.ip.is_ipv4() { 50 } else { 500 }
 }
 
@@ -95,13 +95,12 @@ impl Route {
     /// Returns a configured route with the next hops whose links are among `links`, or `None` if there is none.
     pub(crate) fn configured(
         prefix: Prefix,
+        metric: u32,
         next: &NextHop,
         links: &BTreeMap<String, u32>,
     ) -> Option<Self> {
-        let all =
-            next.next_hop_list.as_ref().map_or(std::slice::from_ref(next), |list| &list.next_hop);
         let (mut hops, special): (Vec<_>, _) = (
-            all.iter().filter_map(|it| Hop::configured(it, links)).collect(),
+            next.all().iter().filter_map(|it| Hop::configured(it, links)).collect(),
             next.special_next_hop,
         );
         hops.sort_unstable();
@@ -111,7 +110,7 @@ impl Route {
         (special.is_some() || !hops.is_empty()).then_some(Self {
             prefix,
             protocol: OWN,
-            metric: metric(prefix),
+            metric,
             special,
             hops,
         })
@@ -130,8 +129,15 @@ impl Route {
             present.hops.contains(&Hop { link, ..*own })
         };
         self.special == present.special
+            && self.metric == present.metric
             && self.hops.len() == present.hops.len()
             && self.hops.iter().all(has)
+    }
+
+    /// Does the same for the route of another program, which may have chosen any link for a gateway.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        let mut link_to = |ip| Some(other.hops.iter().find(|hop| hop.gateway == Some(ip))?.link);
+        self.is(other, &mut link_to)
     }
 
     /// Returns whether it has no gateway. Such a route can make the gateways of others reachable.
@@ -141,7 +147,7 @@ impl Route {
 
     /// Returns the request that installs it, with `NLM_F_EXCL` or `NLM_F_REPLACE`.
     pub(crate) fn addition(&self, flag: u16) -> Request {
-        let mut message = message(self.prefix);
+        let mut message = message(self.prefix, self.metric, self.protocol);
         message.header.kind = SPECIAL
             .iter()
             .find(|(it, _)| Some(*it) == self.special)
@@ -164,9 +170,9 @@ impl Route {
         (RouteNetlinkMessage::NewRoute(message), NLM_F_CREATE | flag)
     }
 
-    /// Returns the request that deletes our route to a prefix, and no other one.
-    pub(crate) fn deletion(prefix: Prefix) -> Request {
-        (RouteNetlinkMessage::DelRoute(message(prefix)), 0)
+    /// Returns the request that deletes the route of this protocol, and no other one.
+    pub(crate) fn deletion(prefix: Prefix, metric: u32, protocol: RouteProtocol) -> Request {
+        (RouteNetlinkMessage::DelRoute(message(prefix, metric, protocol)), 0)
     }
 }
 
@@ -195,6 +201,13 @@ impl Hop {
         }
     }
 
+    /// Returns false if a configured next hop names a link that does not exist.
+    pub(crate) fn has_link(next: &NextHop, links: &BTreeMap<String, u32>) -> bool {
+        let has_zone = next.next_hop_address.as_ref().is_some_and(|address| address.contains('%'));
+        let names_link = has_zone || next.outgoing_interface.is_some();
+        !names_link || Self::configured(next, links).is_some()
+    }
+
     fn gateway(&self) -> Option<RouteAttribute> {
         self.gateway.map(|ip| RouteAttribute::Gateway(ip.into()))
     }
@@ -207,19 +220,19 @@ impl Hop {
     }
 }
 
-fn message(prefix @ Prefix { ip, len }: Prefix) -> RouteMessage {
+fn message(Prefix { ip, len }: Prefix, metric: u32, protocol: RouteProtocol) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header = RouteHeader {
         address_family: family_of(ip),
         destination_prefix_length: len,
         table: RouteHeader::RT_TABLE_MAIN,
-        protocol: OWN,
+        protocol,
         scope: RouteScope::NoWhere,
         ..RouteHeader::default()
     };
     message
         .attributes
-        .extend([RouteAttribute::Destination(ip.into()), RouteAttribute::Priority(metric(prefix))]);
+        .extend([RouteAttribute::Destination(ip.into()), RouteAttribute::Priority(metric)]);
     message
 }
 

@@ -2,11 +2,12 @@
 //! value of each one that we have changed, which comes back when it is no longer configured.
 
 use crate::configuration::Interface;
-use crate::links::{Link, Links};
+use crate::links::{Link, Links, switching};
 use crate::netlink::Netlink;
+use crate::virtual_links::{set_master, set_spanning_tree};
 use anyhow::{Context, Result, anyhow, bail};
 use netlink_packet_route::RouteNetlinkMessage;
-use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
+use netlink_packet_route::link::{LinkAttribute, LinkMessage};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -39,6 +40,9 @@ pub(crate) enum Setting {
     DadTransmits,
     Autoconf,
     Ipv6Disabled,
+    Stp,
+    /// The value is the index of the bridge or bond.
+    Master,
     Enabled,
     Ipv6Mtu,
 }
@@ -137,24 +141,20 @@ impl Settings {
         self.store().map(|()| faults)
     }
 
-    /// The file needs no sync, because the values in the kernel do not outlast a reboot either.
     fn store(&self) -> Result<()> {
-        let (new, text) =
-            (self.file.with_extension("new"), serde_json::to_vec(&Vec::from_iter(&self.changed))?);
-        fs::write(&new, text)
-            .and_then(|()| fs::rename(&new, &self.file))
-            .with_context(|| format!("cannot write {}", self.file.display()))
+        store(&self.file, &Vec::from_iter(&self.changed))
     }
 }
 
 impl Setting {
-    /// Returns the settings of a configured interface.
+    /// Returns the settings of a configured interface, except for its master.
     pub(crate) fn of(
-        Interface { description, enabled, ipv4, ipv6, .. }: &Interface,
+        Interface { description, enabled, ipv4, ipv6, bridge, .. }: &Interface,
     ) -> impl Iterator<Item = (Self, String)> {
         let numbers = [
             (Self::Enabled, Some(u32::from(*enabled))),
             (Self::Mtu, ipv4.mtu),
+            (Self::Stp, bridge.stp.map(u32::from)),
             (Self::Ipv4Forwarding, ipv4.forwarding.map(u32::from)),
             (Self::Ipv6Disabled, ipv6.enabled.map(|enabled| u32::from(!enabled))),
             (Self::Ipv6Forwarding, ipv6.forwarding.map(u32::from)),
@@ -176,6 +176,8 @@ impl Setting {
         match self {
             Self::Description => Some(link.alias.clone()),
             Self::Mtu => Some(link.mtu.to_string()),
+            Self::Stp => link.has_stp().map(|is_on| u8::from(is_on).to_string()),
+            Self::Master => Some(link.master.to_string()),
             Self::Enabled => Some(u8::from(link.is_enabled()).to_string()),
             Self::Ipv6Forwarding => {
                 [read(ALL_FORWARDING), read(&self.file(link)?)].into_iter().flatten().max()
@@ -187,7 +189,6 @@ impl Setting {
     fn write(self, kernel: &mut Netlink, link: &Link, value: &str) -> Result<()> {
         let mut message = LinkMessage::default();
         message.header.index = link.index;
-        let mut kept = None;
         match (self, self.file(link)) {
             // The call needs CAP_SYS_ADMIN, and the file only root.
             (Self::Hostname, _) if rustix::system::sethostname(value.as_bytes()).is_ok() => {
@@ -203,25 +204,18 @@ impl Setting {
             (_, Some(file)) => return Ok(fs::write(file, value)?),
             (Self::Description, None) => message.attributes.push(alias(value)),
             (Self::Mtu, None) => message.attributes.push(LinkAttribute::Mtu(value.parse()?)),
-            (_, None) => {
-                message.header.change_mask = LinkFlags::Up;
-                message.header.flags.set(LinkFlags::Up, value == "1");
-                // Otherwise a link that goes down loses the IPv6 addresses that others have set.
-                let file = format!("/proc/sys/net/ipv6/conf/{}/keep_addr_on_down", link.name);
-                kept = (value == "0"
-                    && read(&file).is_some_and(|it| it == "0")
-                    && fs::write(&file, "1").is_ok())
-                .then_some(file);
-            }
+            (Self::Stp, None) => return set_spanning_tree(kernel, link, value.parse()?),
+            (Self::Master, None) => return set_master(kernel, link, value.parse()?),
+            (_, None) => return switch(kernel, link, value == "1"),
         }
-        let failed = kernel.change([((), (RouteNetlinkMessage::SetLink(message), 0))]);
-        kept.map(|file| fs::write(file, "0")).transpose()?;
-        failed?.pop().map_or(Ok(()), |((), error)| Err(error.into()))
+        kernel.change_one((RouteNetlinkMessage::SetLink(message), 0))
     }
 
     fn file(self, link: &Link) -> Option<String> {
         let (version, name) = match self {
-            Self::Description | Self::Mtu | Self::Enabled => return None,
+            Self::Description | Self::Mtu | Self::Stp | Self::Master | Self::Enabled => {
+                return None;
+            }
             Self::Hostname => return Some("/proc/sys/kernel/hostname".to_owned()),
             Self::Ipv4Forwarding => (4, "forwarding"),
             Self::Ipv6Forwarding => (6, "force_forwarding"),
@@ -244,9 +238,34 @@ impl Setting {
             Self::Autoconf => "ipv6/autoconf",
             Self::Ipv6Disabled => "ipv6/enabled",
             Self::Enabled => "enabled",
+            Self::Stp => "bridge/stp",
+            Self::Master => "master",
             Self::Ipv6Mtu => "ipv6/mtu",
         }
     }
+}
+
+/// Replaces a file in the state directory. It needs no sync, because the values in the kernel do not
+/// outlast a reboot either.
+pub(crate) fn store(file: &Path, content: &impl Serialize) -> Result<()> {
+    let new = file.with_extension("new");
+    fs::write(&new, serde_json::to_vec(content)?)
+        .and_then(|()| fs::rename(&new, file))
+        .with_context(|| format!("cannot write {}", file.display()))
+}
+
+/// Sets a link up or down.
+pub(crate) fn switch(kernel: &mut Netlink, link: &Link, is_up: bool) -> Result<()> {
+    // Otherwise a link that goes down loses the IPv6 addresses that others have set.
+    let file = format!("/proc/sys/net/ipv6/conf/{}/keep_addr_on_down", link.name);
+    let keeps_addresses =
+        !is_up && read(&file).is_some_and(|value| value == "0") && fs::write(&file, "1").is_ok();
+
+    let result = kernel.change_one(switching(link.index, is_up));
+    if keeps_addresses {
+        fs::write(file, "0")?;
+    }
+    result
 }
 
 /// The kernel would count the zero byte of `LinkAttribute::IfAlias` as part of the text.

@@ -1,9 +1,10 @@
 //! Keeps the configured routes in the kernel. A commit costs only what it changes.
 
 use crate::configuration::{Entry, NextHop, Prefix, StaticRoute};
+use crate::job::NAMED_FAULTS_MAX;
 use crate::links::Links;
 use crate::netlink::{KernelError, Netlink};
-use crate::routes::{OWN, Route, metric};
+use crate::routes::{Hop, OWN, Route, default_metric};
 use netlink_packet_core::{NLM_F_EXCL, NLM_F_REPLACE};
 use netlink_packet_route::AddressFamily;
 use netlink_packet_route::route::RouteProtocol;
@@ -18,13 +19,22 @@ use std::sync::Arc;
 pub(crate) struct StaticRoutes {
     /// The name of their control-plane protocol. The deviations allow only one.
     pub(crate) instance: SmolStr,
-    configured: BTreeMap<Prefix, NextHop>,
+    configured: BTreeMap<Prefix, ConfiguredRoute>,
     /// The configured ones that the kernel lacks.
     pub(crate) missing: Arc<BTreeSet<Prefix>>,
-    /// The prefixes that the kernel has yet to hear of, each with true if it has an earlier route of ours.
-    changed: BTreeMap<Prefix, bool>,
+    /// The prefixes that the kernel has yet to hear of, each with the metric of our earlier route, if it has one.
+    changed: BTreeMap<Prefix, Option<u32>>,
+    /// The routes that lack some or all of their next hops, because those are out of reach.
+    out_of_reach: BTreeSet<Prefix>,
+    /// Our routes with a metric that is no longer configured. They go when the new ones are there.
+    duplicates: Vec<(Prefix, u32)>,
     /// The indexes of the links.
     links: BTreeMap<String, u32>,
+}
+
+struct ConfiguredRoute {
+    next_hop: NextHop,
+    metric: u32,
 }
 
 impl StaticRoutes {
@@ -44,19 +54,36 @@ impl StaticRoutes {
             let old = match after.zip(keys) {
                 Some((route, keys)) => {
                     self.instance = keys.name;
-                    self.configured.insert(prefix, route.next_hop)
+                    let metric = route.metric.unwrap_or(default_metric(prefix));
+                    self.configured
+                        .insert(prefix, ConfiguredRoute { next_hop: route.next_hop, metric })
                 }
                 None => self.configured.remove(&prefix),
             };
-            self.changed.entry(prefix).or_insert(old.is_some() && !self.missing.contains(&prefix));
+            let installed = old.filter(|_| !self.missing.contains(&prefix));
+            self.changed.entry(prefix).or_insert(installed.map(|route| route.metric));
         }
         has_on_link
+    }
+
+    /// Returns whether a route of the kernel has the prefix and the metric of a configured one.
+    pub(crate) fn has_place_of(&self, route: &Route) -> bool {
+        self.configured.get(&route.prefix).is_some_and(|own| own.metric == route.metric)
+    }
+
+    /// Describes the first routes that wait for a next hop.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = String> {
+        self.out_of_reach.iter().take(NAMED_FAULTS_MAX + 1).map(|prefix| {
+            let article = if self.missing.contains(prefix) { "the" } else { "a" };
+            format!("route {prefix}: {article} next hop is out of reach")
+        })
     }
 
     /// Finds all differences from the kernel, which drops routes with their links without saying so.
     pub(crate) fn compare(&mut self, kernel: &mut Netlink, links: &Links) -> io::Result<()> {
         self.links = links.values().map(|it| (it.name.clone(), it.index)).collect();
-        self.changed = self.configured.keys().map(|prefix| (*prefix, false)).collect();
+        self.changed = self.configured.keys().map(|prefix| (*prefix, None)).collect();
+        self.out_of_reach.clear();
         self.missing = Arc::default();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let (mut direct, mut known) =
@@ -64,7 +91,7 @@ impl StaticRoutes {
             direct.extend(
                 self.configured
                     .iter()
-                    .filter(|(_, next)| next.next_hop_address.is_none())
+                    .filter(|(_, route)| route.next_hop.next_hop_address.is_none())
                     .filter_map(|(prefix, _)| self.wanted(*prefix))
                     .filter(Route::is_on_link),
             );
@@ -74,16 +101,20 @@ impl StaticRoutes {
                     Some(direct.iter().find(|it| it.prefix.contains(ip))?.hops.first()?.link)
                 })
             };
-            for present in Route::all(kernel, family, OWN)?
-                .iter()
-                .filter(|it| it.protocol == OWN && it.metric == metric(it.prefix))
-            {
-                match self.wanted(present.prefix) {
-                    Some(wanted) if wanted.is(present, &mut link_to) => {
-                        self.changed.remove(&present.prefix)
-                    }
-                    Some(_) | None => self.changed.insert(present.prefix, true),
-                };
+            for present in Route::all(kernel, family, OWN)?.iter().filter(|it| it.protocol == OWN) {
+                let (prefix, metric) = (present.prefix, present.metric);
+                let is_configured = self.configured.contains_key(&prefix);
+                if is_configured && !self.has_place_of(present)
+                    || !is_configured && self.changed.contains_key(&prefix)
+                {
+                    self.duplicates.push((prefix, metric));
+                } else if self.wanted(prefix).is_some_and(|wanted| wanted.is(present, &mut link_to))
+                {
+                    self.changed.remove(&prefix);
+                    self.note_missing_links(prefix);
+                } else {
+                    self.changed.insert(prefix, Some(metric));
+                }
             }
         }
         Ok(())
@@ -92,64 +123,113 @@ impl StaticRoutes {
     /// Changes the kernel, and returns the faults. A route whose next hop is out of reach is none: it waits.
     pub(crate) fn apply(&mut self, kernel: &mut Netlink) -> io::Result<Vec<String>> {
         let (mut additions, mut unwanted) = (Vec::new(), Vec::new());
-        for (prefix, is_present) in std::mem::take(&mut self.changed) {
+        for (prefix, earlier) in std::mem::take(&mut self.changed) {
             if self.missing.contains(&prefix) {
                 Arc::make_mut(&mut self.missing).remove(&prefix);
             }
-            match self.wanted(prefix) {
-                Some(route) => additions.push((route, is_present)),
-                None => unwanted.push((prefix, is_present)),
+            self.out_of_reach.remove(&prefix);
+            self.note_missing_links(prefix);
+
+            match (self.wanted(prefix), earlier) {
+                // The kernel replaces only a route with the same metric.
+                (Some(route), Some(metric)) if metric != route.metric => {
+                    self.duplicates.push((prefix, metric));
+                    additions.push((route, false));
+                }
+                (Some(route), _) => additions.push((route, earlier.is_some())),
+                (None, _) => unwanted.push((prefix, earlier)),
             }
         }
+
         // A gateway must not be reached by a route that is about to go.
         let mut faults = self.withdraw(kernel, &std::mem::take(&mut unwanted))?;
         additions.sort_by_key(|(route, _)| !route.is_on_link());
-        for ((route, is_present), error) in
-            kernel.change(additions.iter().map(|it| (it, it.0.addition(flag(it.1)))))?
-        {
-            if error.errno == EEXIST && route.hops.len() <= 1 {
+        let failed = kernel.change(additions.iter().map(|it| (it, it.0.addition(flag(it.1)))))?;
+
+        let has_rivals = failed.iter().any(|(_, error)| error.errno == EEXIST);
+        let rivals = if has_rivals { self.rivals(kernel)? } else { BTreeMap::new() };
+        for ((route, is_present), error) in failed {
+            let prefix = route.prefix;
+            if error.errno == EEXIST
+                && rivals.get(&prefix).is_some_and(|rival| route.is_like(rival))
+            {
+                // Ours takes its place when it goes.
+                continue;
+            } else if error.errno == EEXIST && route.hops.len() <= 1 {
                 faults.push(format!(
-                    "route {}: another program has one with the metric {}",
-                    route.prefix, route.metric
+                    "route {prefix}: another program has one with the metric {}",
+                    route.metric
                 ));
-            } else if !is_out_of_reach(&error) {
-                faults.push(format!("route {}: {error}", route.prefix));
+            } else if is_out_of_reach(&error) {
+                self.out_of_reach.insert(prefix);
+            } else {
+                faults.push(format!("route {prefix}: {error}"));
             }
+
             if route.hops.len() > 1 && add_reachable_hops(kernel, route, *is_present)? {
                 continue;
             }
-            unwanted.push((route.prefix, *is_present));
+            unwanted.push((prefix, is_present.then_some(route.metric)));
         }
+
         faults.extend(self.withdraw(kernel, &unwanted)?);
+        faults.extend(delete(kernel, self.duplicates.drain(..))?);
         Ok(faults)
     }
 
+    /// Returns the routes of others that have the prefix and the metric of a configured one.
+    fn rivals(&self, kernel: &mut Netlink) -> io::Result<BTreeMap<Prefix, Route>> {
+        let mut rivals = BTreeMap::new();
+        for family in [AddressFamily::Inet, AddressFamily::Inet6] {
+            for route in Route::all(kernel, family, RouteProtocol::Unspec)? {
+                if route.protocol != OWN && self.has_place_of(&route) {
+                    rivals.insert(route.prefix, route);
+                }
+            }
+        }
+        Ok(rivals)
+    }
+
+    /// Notes a route that names a link which does not exist. The kernel never hears of that next hop.
+    fn note_missing_links(&mut self, prefix: Prefix) {
+        let Some(route) = self.configured.get(&prefix) else { return };
+        if route.next_hop.all().iter().any(|next| !Hop::has_link(next, &self.links)) {
+            self.out_of_reach.insert(prefix);
+        }
+    }
+
+    /// Deletes our routes to these prefixes, if they have the metric of one.
     fn withdraw(
         &mut self,
         kernel: &mut Netlink,
-        unwanted: &[(Prefix, bool)],
+        unwanted: &[(Prefix, Option<u32>)],
     ) -> io::Result<Vec<String>> {
         for (prefix, _) in
             unwanted.iter().filter(|(prefix, _)| self.configured.contains_key(prefix))
         {
             Arc::make_mut(&mut self.missing).insert(*prefix);
         }
-        let failed = kernel.change(
-            unwanted
-                .iter()
-                .filter(|(_, is_present)| *is_present)
-                .map(|(prefix, _)| (prefix, Route::deletion(*prefix))),
-        )?;
-        Ok(failed
-            .iter()
-            .filter(|(_, error)| error.errno != ESRCH)
-            .map(|(prefix, error)| format!("route {prefix}: {error}"))
-            .collect())
+        delete(kernel, unwanted.iter().filter_map(|(prefix, metric)| Some((*prefix, (*metric)?))))
     }
 
     fn wanted(&self, prefix: Prefix) -> Option<Route> {
-        Route::configured(prefix, self.configured.get(&prefix)?, &self.links)
+        let route = self.configured.get(&prefix)?;
+        Route::configured(prefix, route.metric, &route.next_hop, &self.links)
     }
+}
+
+/// Deletes our routes with these prefixes and metrics, and returns the faults.
+fn delete(
+    kernel: &mut Netlink,
+    routes: impl Iterator<Item = (Prefix, u32)>,
+) -> io::Result<Vec<String>> {
+    let requests = routes.map(|(prefix, metric)| (prefix, Route::deletion(prefix, metric, OWN)));
+    Ok(kernel
+        .change(requests)?
+        .iter()
+        .filter(|(_, error)| error.errno != ESRCH)
+        .map(|(prefix, error)| format!("route {prefix}: {error}"))
+        .collect())
 }
 
 /// Installs a route with those next hops that the kernel accepts. Returns whether there are any.

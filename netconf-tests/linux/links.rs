@@ -170,6 +170,29 @@ fn adopted_addresses_and_routes_come_back_without_their_first_owner() {
     assert_eq!(warnings(&agent, &format!("set {ETH0} description uplink")), "");
     assert!(device.adopt(&agent, "").contains("There is nothing to add."));
 
+    // The originals now follow the configuration.
+    commit(&agent, &format!("delete {STATIC} ipv4 route 10.5.0.0/16"));
+    assert_eq!(device.sh("ip route show 10.5.0.0/16"), "");
+    commit(
+        &agent,
+        &format!("set {STATIC} ipv4 route 10.5.0.0/16 next-hop special-next-hop blackhole"),
+    );
+    commit(
+        &agent,
+        &format!("set {STATIC} ipv4 route 0.0.0.0/0 next-hop next-hop-address 10.77.0.3"),
+    );
+    device.sh("ip route get 203.0.113.1 | grep 'via 10.77.0.3'");
+    commit(
+        &agent,
+        &format!("set {STATIC} ipv4 route 0.0.0.0/0 next-hop next-hop-address 10.77.0.2"),
+    );
+    commit(&agent, &format!("delete {ETH0} ipv6 address fd77::1"));
+    assert_eq!(device.sh("ip address | grep fd77::1 || true"), "");
+    commit(&agent, &format!("set {ETH0} ipv6 address fd77::1 prefix-length 64"));
+    commit(&agent, &format!("delete {BRIDGE} ipv4 address 192.0.2.1"));
+    assert_eq!(device.sh("ip address | grep 192.0.2.1/ || true"), "");
+    commit(&agent, &format!("set {BRIDGE} ipv4 address 192.0.2.1 prefix-length 24"));
+
     device.sh("ip link del br0; ip route flush proto boot; ip -6 route flush proto boot
                ip address flush dev eth0 scope global");
     device.until(

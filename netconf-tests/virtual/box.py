@@ -19,7 +19,7 @@ NEIGHBOUR = """
 ip netns add far
 for number in 0 1; do ip link add port$number type veth peer end$number netns far; done
 ip -n far link add name both up type bond mode 802.3ad miimon 100
-for number in 0 1; do ip -n far link set end$number master both up; done
+for number in 0 1; do ip -n far link set end$number master both; done
 ip -n far link add link both name tagged up type vlan id 7
 ip -n far address add 192.0.2.2/24 dev tagged
 systemd-run ip netns exec far dnsmasq --keep-in-foreground --port=0 --no-ping \\
@@ -67,12 +67,17 @@ def creates_links(box):
     box.run(NEIGHBOUR)
     commit(box, LINKS)
     until(box, PING)
-    box.run("ip address show lo1 | grep 203.0.113.1; grep 'Slave Interface: port1' /proc/net/bonding/bond1")
+    box.run(
+        "ip address show lo1 | grep 203.0.113.1; grep 'Slave Interface: port1' /proc/net/bonding/bond1"
+    )
     until(box, "resolvectl dns | grep 'Global: 192.0.2.53'")
     until(box, "quorate cli <<<'show alarms' | grep 'No alarms'")
 
     # These properties need new links.
-    commit(box, "edit interfaces; set interface v7 vlan id 8; set interface bond1 bond mode active-backup")
+    commit(
+        box,
+        "edit interfaces; set interface v7 vlan id 8; set interface bond1 bond mode active-backup",
+    )
     box.run("ip -details link show v7 | grep 'id 8'; grep active-backup /proc/net/bonding/bond1")
     assert not box.succeeds(PING)
     commit(box, "rollback 1")

@@ -126,7 +126,12 @@ pub(crate) fn synchronize(
         .collect())
 }
 
-fn addition((link, prefix): (u32, Prefix), lifetime_s: Option<u32>, flag: u16) -> Request {
+/// Returns the request that adds an address as ours.
+pub(crate) fn addition(
+    (link, prefix): (u32, Prefix),
+    lifetime_s: Option<u32>,
+    flag: u16,
+) -> Request {
     let mut message = message(link, prefix);
     if let Some(seconds) = lifetime_s {
         let mut lifetimes = CacheInfo::default();

@@ -1,12 +1,13 @@
 //! `quorate-linux adopt`: adds the addresses and routes that the kernel has to the configuration.
 
-use crate::addresses::Address;
+use crate::addresses::{self, Address};
 use crate::configuration::Prefix;
 use crate::links::{Link, Links, name_of};
-use crate::netlink::{Netlink, family_of};
+use crate::netlink::{Netlink, Request, family_of};
 use crate::routes::{Hop, OWN, Route};
 use crate::virtual_links::BOND_MODES;
 use anyhow::{Context, Result};
+use netlink_packet_core::NLM_F_REPLACE;
 use netlink_packet_route::AddressFamily;
 use netlink_packet_route::address::AddressFlags;
 use netlink_packet_route::route::RouteProtocol;
@@ -37,6 +38,8 @@ struct Adoption {
     added: Vec<String>,
     /// One line for each thing that is not.
     left: Vec<String>,
+    /// The requests that mark what is added as ours, each with its name.
+    takeovers: Vec<(String, Request)>,
 }
 
 /// Carries out the command.
@@ -54,6 +57,7 @@ pub(crate) fn run(socket: &Path, is_dry_run: bool) -> Result<()> {
         routes: json!({}),
         added: Vec::new(),
         left: Vec::new(),
+        takeovers: Vec::new(),
     };
     for address in Address::all(&mut kernel, 0)? {
         adoption.address(&address);
@@ -64,6 +68,13 @@ pub(crate) fn run(socket: &Path, is_dry_run: bool) -> Result<()> {
 
     if !is_dry_run && !adoption.added.is_empty() {
         agent.request("edit", &json!({ "datastore": "running", "edits": adoption.edits() }))?;
+
+        // Otherwise the originals would stay when the configuration changes, and their routes would win.
+        for (name, error) in kernel.change(std::mem::take(&mut adoption.takeovers))? {
+            adoption
+                .left
+                .push(format!("the original of {name}, which stays until you delete it: {error}"));
+        }
     }
 
     let mut out = std::io::stdout();
@@ -103,7 +114,10 @@ impl Adoption {
         if let Some(interface) = self.interfaces.get_mut(&name) {
             push(interface, version_of(*prefix), "address", json!(prefix));
         }
-        self.added.push(format!("address {prefix} of {name}"));
+        let name = format!("address {prefix} of {name}");
+        self.takeovers
+            .push((name.clone(), addresses::addition((*link, *prefix), None, NLM_F_REPLACE)));
+        self.added.push(name);
     }
 
     /// Adds an interface with the links below it, so that it can be created after a reboot.
@@ -184,7 +198,12 @@ impl Adoption {
             members.extend(has_metric.then(|| ("quorate-linux:metric", json!(route.metric))));
             push(&mut self.routes, version, "route", members.into_iter().collect());
             adopted.insert(prefix);
-            self.added.push(format!("route {prefix}"));
+            let gateways = route.hops.iter().filter_map(|hop| hop.gateway);
+            let name =
+                gateways.fold(format!("route {prefix}"), |name, ip| format!("{name} via {ip}"));
+            let own = Route { protocol: OWN, hops: route.hops.clone(), ..*route };
+            self.takeovers.push((name.clone(), own.addition(NLM_F_REPLACE)));
+            self.added.push(name);
         }
     }
 

@@ -19,9 +19,9 @@ use std::process::{Command, Stdio};
 /// The end of a script.
 #[derive(Debug)]
 pub(crate) struct Outcome {
-    status: i32,
+    pub(crate) status: i32,
     output: String,
-    errors: String,
+    pub(crate) errors: String,
 }
 
 impl Outcome {

@@ -97,6 +97,23 @@ fn a_session_shows_and_changes_another_member_under_its_own_rules() {
     assert_eq!(script(agent, "show configuration device").ok(), "");
     assert_eq!(script(&cluster.nodes[1].agent, "show configuration device").ok(), "label one;\n");
 
+    let params = json!({ "wait": true, "subscriptions": [{ "path": "/page-test:device/label" }] });
+    let mut labels = Socket::attach(&cluster.nodes[1].agent, "labels", params);
+    labels.accept("commit");
+    std::thread::scope(|scope| {
+        let change =
+            scope.spawn(|| script(agent, "configure on node-1; set device label bad; commit"));
+        let commit = labels.expect("commit");
+        labels.fail(&commit, json!({ "code": 2, "message": "no ink" }));
+        let warnings = change.join().unwrap().errors;
+        assert!(
+            warnings.contains("node-1: these applications") && warnings.contains("no ink"),
+            "{warnings}"
+        );
+    });
+    drop(labels);
+    script(agent, "configure on node-1; set device label one; commit");
+
     let ports =
         script(agent, "on node-1 show operational device port | match \"net1|net2\" | count");
     assert_eq!(ports.ok(), "Count: 2 lines\n");
@@ -123,6 +140,8 @@ fn a_session_shows_and_changes_another_member_under_its_own_rules() {
         (outcome.status == 0).then_some(outcome.output)
     });
     assert_eq!(shown, "label one;\n");
+    let unchecked = script(agent, "configure on node-1; set device label away; commit");
+    assert!(unchecked.errors.contains("node-1 does not answer"), "{unchecked:?}");
 }
 
 #[test]

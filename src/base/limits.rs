@@ -334,6 +334,14 @@ pub(crate) const PASSWORD_ROUNDS_MAX: u32 = 100_000;
 pub(crate) const ACCOUNT_LOOKUPS_MAX: usize = 4;
 /// Local connections that wait for the look-up of their account. Further ones are closed.
 pub(crate) const ACCOUNT_LOOKUPS_WAITING_MAX: usize = 64;
+/// Connections of `[tcp]` whose client is not known yet. Further ones are closed.
+pub(crate) const TCP_WAITING_MAX: usize = 64;
+/// The time in which such a connection must have sent its header line.
+pub(crate) const TCP_HEADER_TIMEOUT_S: u64 = 10;
+/// The length of that line, which can list many groups.
+pub(crate) const TCP_HEADER_BYTES_MAX: u64 = 16 << 10;
+/// The time for which a commit for another member waits for the applications of that member.
+pub(crate) const OTHER_MEMBER_APPLIES_MS: u64 = 5000;
 /// Seconds that such a connection waits for its turn, and for each answer of the name service.
 pub(crate) const ACCOUNT_LOOKUP_TIMEOUT_S: u64 = 10;
 /// Bytes of an answer of the name service. It lists all members of the groups of an account.

@@ -23,6 +23,9 @@ pub(crate) mod table;
 mod tests;
 pub(crate) mod words;
 
+/// The error of a `commit` without changes. For an import, it is no error.
+pub(crate) const NOTHING_TO_COMMIT: &str = "there is nothing to commit or to confirm";
+
 /// The reason why a command fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShellFault {

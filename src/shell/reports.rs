@@ -111,8 +111,12 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
     }
     lines.push(String::new());
     lines.extend(table(&state.entries("member"), &["name", "address", "voting", "active"]));
-    for alarm in state.entries("alarm") {
-        lines.extend([String::new(), format!("! {}", alarm.leaf("cause").unwrap_or_default())]);
+    for alarm in [state.entries("alarm"), state.entries("member-alarm")].concat() {
+        let member = alarm.leaf("member").map(|name| format!("{name}: ")).unwrap_or_default();
+        let detail =
+            alarm.leaf("detail").map(|text| format!(" ({})", printable(text))).unwrap_or_default();
+        let cause = alarm.leaf("cause").unwrap_or_default();
+        lines.extend([String::new(), format!("! {member}{cause}{detail}")]);
         lines.extend(
             alarm.leaf("remedy").into_iter().flat_map(str::lines).map(|line| format!("  {line}")),
         );

@@ -14,6 +14,7 @@ use crate::management::view::PendingCommit;
 use crate::runtime::{clock, random};
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::NOT_SAVED;
+use crate::shell::NOTHING_TO_COMMIT;
 use crate::shell::words::quoted;
 use crate::shell::{ShellFault, junos};
 use crate::yang::path::InstancePath;
@@ -211,6 +212,7 @@ impl<'a> ShellSession<'a> {
         let revision = accepted.revision.filter(|_| has_changes);
         if let Some(revision) = revision {
             self.console.print(&format!("Committed as revision {revision}."));
+            Box::pin(self.await_other_member(revision)).await;
         }
         match kind {
             TransactionKind::Check | TransactionKind::Validate => {
@@ -231,9 +233,7 @@ impl<'a> ShellSession<'a> {
                 self.console.print("The changes have no effect.")
             }
             // A script that confirms too late must not succeed.
-            TransactionKind::Commit => {
-                return Err(ShellFault::new("there is nothing to commit or to confirm").into());
-            }
+            TransactionKind::Commit => return Err(ShellFault::new(NOTHING_TO_COMMIT).into()),
         }
         if kind != TransactionKind::Check {
             self.awaited = matches!(kind, TransactionKind::Confirmed { .. }).then_some(persist);

@@ -2,6 +2,7 @@
 
 use super::console::Console;
 use super::{ShellResult, ShellSession};
+use crate::base::ids::Revision;
 use crate::base::limits::RELAYED_REPLY_BYTES_MAX;
 use crate::base::screen::ScreenSize;
 use crate::management::input::decoded::Invocation;
@@ -26,6 +27,9 @@ struct RelayedCommand {
     line: String,
     /// The width of the screen.
     columns: u16,
+    /// In place of a command: the revision whose outcome in the applications is asked for.
+    #[serde(default)]
+    revision: Option<u64>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -48,7 +52,13 @@ pub(in crate::frontend) async fn reply_to(
     session: &ClientSession,
     message: &[u8],
 ) -> Option<RelayedMessage> {
-    let RelayedCommand { line, columns } = decode(message)?;
+    let RelayedCommand { line, columns, revision } = decode(message)?;
+    if let Some(revision) = revision {
+        let warnings = outcome_of(session, Revision(revision)).await;
+        let output = RelayedOutput { warnings, ..RelayedOutput::default() };
+        return Some(RelayedMessage { bytes: encode(&output), is_error: false });
+    }
+
     let reader = Box::new(tokio::io::empty());
     let console =
         Console::new(session, reader, Box::new(tokio::io::sink()), session.memory(), None);
@@ -67,7 +77,41 @@ pub(in crate::frontend) async fn reply_to(
     Some(RelayedMessage { bytes: encode(&output), is_error: !output.errors.is_empty() })
 }
 
+/// Returns the warnings about the applications of this member that have not applied a revision.
+async fn outcome_of(session: &ClientSession, revision: Revision) -> Vec<String> {
+    let applications = session.service().applications();
+    let names = applications.unapplied_at(revision).await.join(" ");
+    if names.is_empty() {
+        return Vec::new();
+    }
+
+    // The reason of an application can contain any data that it has seen.
+    let reason = applications.reasons_of(&names).filter(|_| session.client().admin);
+    let fact = format!("these applications have not applied the change: {names}");
+    [fact].into_iter().chain(reason).collect()
+}
+
 impl ShellSession<'_> {
+    /// Warns unless the applications of another member have applied a revision, if it was made for one.
+    pub(super) async fn await_other_member(&mut self, revision: Revision) {
+        let other = self.candidate.member().filter(|it| !self.session.is_on_member(it));
+        let Some(member) = other.map(str::to_owned) else { return };
+
+        let command =
+            RelayedCommand { line: String::new(), columns: 0, revision: Some(revision.0) };
+        let reply = self.session.relay(&member, encode(&command), RelayKind::Read).await;
+        match reply.ok().and_then(|reply| decode::<RelayedOutput>(&reply.bytes)) {
+            Some(output) => {
+                for warning in output.warnings {
+                    self.complain(format!("warning: {member}: {warning}"));
+                }
+            }
+            None => self.complain(format!(
+                "warning: {member} does not answer, so it may not have checked or applied the change"
+            )),
+        }
+    }
+
     /// Returns the filtered lines of a command for any member.
     pub(super) async fn lines_of_member(&mut self, command: MemberCommand) -> ShellResult<Lines> {
         let MemberCommand { member, line, printed, mut pipes } = command;
@@ -90,7 +134,7 @@ impl ShellSession<'_> {
 
     async fn relay(&mut self, member: &str, line: String, kind: RelayKind) -> ShellResult<Lines> {
         let columns = u16::try_from(self.console.columns()).unwrap_or(u16::MAX);
-        let request = encode(&RelayedCommand { line, columns });
+        let request = encode(&RelayedCommand { line, columns, revision: None });
         self.console.flush().await?;
         let reply = self.session.relay(member, request, kind).await?;
 

@@ -54,6 +54,11 @@ impl Mailbox {
         }
     }
 
+    /// Returns whether the ok of a client waits for the application.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.attach.is_awaited
+    }
+
     /// Adds a task. Returns false if the application is too far behind.
     pub(crate) fn push(&self, task: ChangeTask) -> bool {
         let keeps_up = if self.attach.merge_ms > 0 {
@@ -67,7 +72,7 @@ impl Mailbox {
     }
 
     /// Adds a vote. An application is not asked about its own edit, because it may be waiting for
-    /// the result, nor about entries with other keys. Then `agree` answers in its name, and returns
+    /// the result, nor about entries with other keys, nor in a phase that it lacks. Then `agree` answers in its name, and returns
     /// whether it could.
     pub(crate) fn vote(
         &self,
@@ -79,7 +84,7 @@ impl Mailbox {
         let is_own = lock(&self.state).is_own(&change);
         let is_foreign =
             self.attach.has_keys() && !self.attach.may_be_concerned(&change.before, &change.after);
-        if (is_own || is_foreign) && agree() {
+        if (is_own || is_foreign || !self.attach.has(phase)) && agree() {
             return;
         }
 

@@ -10,6 +10,7 @@ use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
 use crate::application::message::invalid;
 use crate::base::ids::{Revision, SessionId};
 use crate::base::limits::APPLICATION_RECORDS_MAX;
+use crate::base::limits::OTHER_MEMBER_APPLIES_MS;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::management::view::{ApplicationPresence, ApplicationState};
 use crate::runtime::lock;
@@ -429,6 +430,29 @@ impl AwaitedRequest<'_> {
 }
 
 impl Registry {
+    /// Waits a while until the applications have answered a revision that another member's client has
+    /// made. Returns the names of those that the ok of a client waits for, and that do not use it.
+    pub(crate) async fn unapplied_at(&self, revision: Revision) -> Vec<String> {
+        let until = Instant::now() + Duration::from_millis(OTHER_MEMBER_APPLIES_MS);
+        loop {
+            let (has_arrived, mut names, busy) = {
+                let state = lock(&self.state);
+                let has_arrived = state.newest.as_ref().is_some_and(|it| it.revision >= revision);
+                let is_busy = |it: &&KnownApplication| {
+                    it.mailbox.as_ref().is_some_and(|it| it.is_awaited())
+                        && !it.record.has_passed(revision)
+                };
+                let busy = state.known.values().filter(is_busy).map(|it| it.record.shown().name);
+                (has_arrived, state.out_of_step(), busy.collect::<Vec<_>>())
+            };
+            if has_arrived && busy.is_empty() || Instant::now() >= until {
+                names.retain(|name| !busy.contains(name));
+                return [names, busy].concat();
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
     /// Returns the reasons that these applications have given for their failures. Spaces separate the
     /// names.
     pub(crate) fn reasons_of(&self, names: &str) -> Option<String> {

@@ -56,7 +56,9 @@ const editing = (operator) => ({
     const names = (await operator.restconf("GET", `/data${ACLS}/acl=in/aces/ace`)).map(({ name }) => name);
     assert.deepEqual([names[0], names[names.indexOf("r140") + 1]], ["r7", "r0"]);
   },
+});
 
+const administering = (operator) => ({
   async "a new user signs in and changes the password"(page) {
     await operator.open("configuration/ietf-system:system/authentication/user");
     await operator.press("Add entry");
@@ -147,4 +149,4 @@ const watching = (operator) => ({
   },
 });
 
-module.exports = (operator) => ({ ...editing(operator), ...watching(operator) });
+module.exports = (operator) => ({ ...editing(operator), ...administering(operator), ...watching(operator) });

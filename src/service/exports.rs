@@ -49,7 +49,7 @@ impl ClientSession {
         let message = format!(
             "this export has the node-local data of {member}, and this is {own}: load it on \
              {member}, or take only its shared data by adding `--shared` to the same import, or \
-             `shared` to the same `load`"
+             `shared` to the same `load`; the web page has a box for that"
         );
         Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
             .tagged("quorate:other-member"))

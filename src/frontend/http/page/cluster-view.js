@@ -83,7 +83,11 @@ function overview(state) {
   const applications = state.application?.map((it) => [it.name, it.presence, it["revisions-behind"]]);
   return div(
     "stack",
-    heading(`Cluster ${state["cluster-name"] ?? ""}`, `Live, as ${state["member-name"]} sees it`, health(state, allAlarms())),
+    heading(
+      `Cluster ${state["cluster-name"] ?? ""}`,
+      failure.value ? `As ${state["member-name"]} last saw it` : `Live, as ${state["member-name"]} sees it`,
+      health(state, allAlarms()),
+    ),
     figures(state),
     div(
       "columns",

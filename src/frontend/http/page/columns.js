@@ -33,14 +33,18 @@ const storageKey = (list) => `columns${location.hash.replace(/\/.*/, "")}${witho
  */
 export function pathsWithData(node, entries) {
   /** @type {(path: string) => number} */
-  const rank = (path) => (entries.some((entry) => Array.isArray(valueAt(entry, path))) ? 1 : stepsOf(path).length);
+  const rank = (path) => {
+    if (nameOf(path).endsWith("status")) return 0;
+    return entries.some((entry) => Array.isArray(valueAt(entry, path))) ? 1 : stepsOf(path).length;
+  };
   const found = [...new Set(entries.flatMap((entry) => pathsIn(entry.data)))].sort((a, b) => rank(a) - rank(b));
 
   // OpenConfig has each leaf in `config` and in `state`, and each key a third time.
   const paths = [...node.keys];
   for (const path of found) {
     /** @type {(other: string) => boolean} */
-    const isCopyOf = (other) => nameOf(other) === nameOf(path) && entries.every((it) => valueAt(it, other) === valueAt(it, path));
+    const isCopyOf = (other) =>
+      nameOf(other) === nameOf(path) && entries.every((it) => [valueAt(it, other), undefined].includes(valueAt(it, path)));
     if (!paths.some(isCopyOf)) paths.push(path);
   }
   return paths;

@@ -22,10 +22,13 @@ const KINDS = /** @type {const} */ ({
 
 /** @type {(data: object, indent?: string) => string[]} */
 export function dataLines(data, indent = "") {
-  return Object.entries(data).flatMap(([member, values]) =>
+  const members = Object.entries(data).filter(([member]) => !member.startsWith("@"));
+  return members.flatMap(([member, values]) =>
     [values].flat().flatMap((value) => {
       const name = indent + member.split(":").at(-1);
       if (value === null) return name;
+      // The agent stores a hash of such a password.
+      if (typeof value === "string" && value.startsWith("$0$")) return `${name} ••••••••`;
       return typeof value === "object" ? [`${name} {`, ...dataLines(value, `${indent}  `), `${indent}}`] : `${name} ${valueText(value)}`;
     }),
   );

@@ -18,8 +18,8 @@ const RETRY_MS = 2000;
 function parse(json) {
   const { eventTime, ...content } = JSON.parse(json)["ietf-restconf:notification"];
   const [[name, data]] = Object.entries(content);
-  const lines = dataLines([data].flat()[0]).map((line) => line.trim());
-  return { time: eventTime, name: nameOf(name), text: lines.slice(0, LINES_MAX).join("  ") + (lines.length > LINES_MAX ? " …" : "") };
+  const lines = dataLines([data].flat()[0]);
+  return { time: eventTime, name: nameOf(name), text: lines.slice(0, LINES_MAX).join("\n") + (lines.length > LINES_MAX ? "\n…" : "") };
 }
 
 /**

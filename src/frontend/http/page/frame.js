@@ -92,6 +92,7 @@ export function frame(signal) {
     scrollTo(0, 0);
   }
 
+  addEventListener("hashchange", () => document.querySelectorAll("dialog").forEach((dialog) => dialog.close()), { signal });
   addEventListener("hashchange", route, { signal });
   member.watch(signal, () => {
     delete main.dataset.view;

@@ -41,7 +41,7 @@ export function memberNotice(signal) {
   const place = div("outcome");
   function show() {
     const connected = cluster.value?.["member-name"];
-    const text = `This tab shows and edits the data of ${member.value}, although ${connected} answers now.`;
+    const text = `This tab shows and edits the data of ${member.value}. Cluster and Events come from ${connected}, to which it is connected.`;
     fill(place, member.value && connected && connected !== member.value && notice("info", text));
   }
   cluster.watch(signal, show);

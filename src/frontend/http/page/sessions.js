@@ -13,10 +13,12 @@ const SESSIONS_MAX = 200;
 /** @typedef {{"session-id": number, username: string, transport: string, "source-host"?: string, "login-time": string}} Session */
 
 /** @type {(session: Session, done: () => unknown) => void} */
-function askToEnd({ "session-id": id, username }, done) {
+function askToEnd({ "session-id": id, username, transport }, done) {
+  const isOfWeb = /restconf|gnmi/.test(transport);
   const everywhere = html("input", { type: "checkbox" });
   const content = [
     "Its locks are released, and its changes without a commit are lost.",
+    ...(isOfWeb ? [" A web page or client that is still logged in opens a new session at once."] : []),
     html("label", { class: "choice" }, everywhere, `Also end all other logins of ${username}, with those on this page`),
   ];
   ask(`End session ${id} of ${username}?`, content, "End session", async () => {

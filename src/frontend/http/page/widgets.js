@@ -78,7 +78,7 @@ export function deferred(load, classes = "deferred") {
       fill(element, await load());
     } catch (error) {
       const message = errorNotice(error);
-      message.append(button("Try again", attempt));
+      if (!(error instanceof ApiError && error.status === 403)) message.append(button("Try again", attempt));
       fill(element, message);
     }
   }

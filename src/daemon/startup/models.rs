@@ -239,7 +239,11 @@ pub(in crate::daemon) fn options(
         CompileOptions { dirs, modules, features, sources, mounts, ..CompileOptions::default() };
     options.secret_paths.extend(settings.secret_paths.iter().cloned());
     if let Some(file) = &settings.yang_library {
-        add_library(&mut options, read_library(file)?);
+        let mut listed = read_library(file)?;
+        if settings.netconf_server {
+            super::server_models::take_out_own(&mut listed);
+        }
+        add_library(&mut options, listed);
     }
     options.select_modules(&settings.yang_dirs)?;
     options.select_features();

@@ -1,6 +1,7 @@
 //! The modules that the settings `netconf-server` and `[http]` add.
 
 use crate::yang::libyang::CompileOptions;
+use crate::yang::libyang::library::ListedModule;
 use crate::yang::schema::Schema;
 
 /// The implemented modules, with the features that the agent has.
@@ -74,6 +75,36 @@ pub(super) fn add(options: &mut CompileOptions) -> anyhow::Result<()> {
         options.features.extend(features.iter().map(|it| (module.to_owned(), (*it).to_owned())));
     }
     Ok(())
+}
+
+/// Takes the modules that `add` adds out of the YANG library of another server, and warns of their
+/// features that the agent lacks. Those that the models of a device can use, too, keep theirs.
+pub(super) fn take_out_own(listed: &mut Vec<ListedModule>) {
+    let mut lacking = Vec::new();
+    listed.retain_mut(|module| {
+        if SOURCES.iter().all(|(name, _)| *name != module.name) {
+            return true;
+        }
+        module.revision = None;
+        if ["ietf-keystore", "ietf-truststore", "ietf-crypto-types", "iana-crypt-hash"]
+            .contains(&&*module.name)
+        {
+            return true;
+        }
+
+        let own = MODULES.iter().find(|it| it.0 == module.name).map_or(&[][..], |it| it.1);
+        let features = module.features.iter().filter(|it| !own.contains(&it.as_str()));
+        lacking.extend(features.map(|feature| format!("{}:{feature}", module.name)));
+        false
+    });
+
+    if !lacking.is_empty() {
+        let features = lacking.join(", ");
+        tracing::warn!(
+            features,
+            "netconf-server lacks these features of the YANG library, so they are left out"
+        );
+    }
 }
 
 /// Returns whether the models have the modules as `add` adds them, with the texts in this program.

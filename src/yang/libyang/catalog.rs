@@ -3,7 +3,7 @@
 //! The given texts and the `.yang` files directly in the directories come first. Subdirectories and YIN files
 //! are used only for what these lack, so a folder of drafts does not replace the modules beside it.
 
-use super::outline::newest_revision;
+use super::outline::{module_name, newest_revision};
 use super::yin::yang_of_yin;
 use super::{CompileError, CompileOptions, confd};
 use crate::base::limits::{MODULE_BYTES_MAX, MODULE_FILES_MAX};
@@ -21,6 +21,8 @@ pub(super) struct Catalog {
     revisions: BTreeMap<String, String>,
     direct: OnceCell<ModuleFiles>,
     all: OnceCell<ModuleFiles>,
+    /// The files with another name than their module. They are looked for only if a module is missing.
+    misnamed: OnceCell<ModuleFiles>,
     /// The first directory, or file of a requested module, that could not be read.
     pub(super) unreadable: OnceCell<CompileError>,
 }
@@ -44,7 +46,7 @@ impl CandidateText {
 
 impl Catalog {
     pub(super) fn new(options: &CompileOptions) -> Self {
-        let (direct, all, unreadable) = Default::default();
+        let (direct, all, misnamed, unreadable) = Default::default();
         Self {
             texts: options.sources.clone(),
             fallbacks: options.fallbacks.clone(),
@@ -52,6 +54,7 @@ impl Catalog {
             revisions: options.revisions.clone(),
             direct,
             all,
+            misnamed,
             unreadable,
         }
     }
@@ -76,7 +79,39 @@ impl Catalog {
             let (_, text) = self.fallbacks.iter().find(|it| it.0 == name && revision.is_none())?;
             Some(CandidateText::new(name.to_owned(), (*text).into()))
         };
-        preferred.or_else(|| of(revision)).or_else(stand_in).or_else(fallback)
+        preferred
+            .or_else(|| of(revision))
+            .or_else(stand_in)
+            .or_else(fallback)
+            .or_else(|| self.find_misnamed(name, revision))
+    }
+
+    fn find_misnamed(&self, name: &str, revision: Option<&str>) -> Option<CandidateText> {
+        let by_content = self.misnamed.get_or_init(|| {
+            let mut found = ModuleFiles::new();
+            for (stem, path) in
+                self.files(true).iter().flat_map(|(stem, all)| all.iter().map(move |it| (stem, it)))
+            {
+                let module = read(path).ok().and_then(|text| module_name(&text));
+                if let Some(module) = module.filter(|module| module != stem) {
+                    found.entry(module).or_default().push(path.clone());
+                }
+            }
+            found
+        });
+
+        let texts = by_content.get(name)?.iter().filter_map(|path| {
+            Some(CandidateText::new(path.display().to_string(), read(path).ok()?.into()))
+        });
+        texts
+            .filter(|it| revision.is_none_or(|wanted| it.revision == wanted))
+            .max_by(|a, b| a.revision.cmp(&b.revision))
+    }
+
+    /// Returns whether the text of a module comes from a file with another name.
+    pub(super) fn is_misnamed(&self, name: &str, origin: &str) -> bool {
+        let files = self.misnamed.get().and_then(|all| all.get(name));
+        files.is_some_and(|files| files.iter().any(|path| path.display().to_string() == origin))
     }
 
     pub(super) fn candidates(

@@ -128,7 +128,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         let module = self.module_of(view);
         for when in view.whens() {
             let prefixes = self.types.prefix_map(&when.prefixes);
-            let expression = when.expression;
+            let expression = super::circles::original(when.expression);
             above.whens.push(When { expression, module, prefixes, context_up: 1 });
         }
         above.nacm = self.protection(view, above);
@@ -357,7 +357,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         let module = self.module_of(view);
         let own = view.whens().into_iter().map(|when| When {
             prefixes: self.types.prefix_map(&when.prefixes),
-            expression: when.expression,
+            expression: super::circles::original(when.expression),
             module,
             context_up: u16::from(!when.on_itself),
         });

@@ -4,7 +4,7 @@
 //! effect from the original text.
 
 use super::CompileError;
-use super::outline::{OutlineStatement, defines_node, local_name};
+use super::outline::{OutlineStatement, TextPatch, defines_node, local_name};
 use super::sources::{Adaptation, Sources};
 use crate::yang::schema::{Must, NodeId, Schema};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +80,22 @@ pub(super) fn adapt(module: &OutlineStatement, found: &mut Adaptation) {
             "yang-version 1.1; ".to_owned(),
         ));
     }
+}
+
+/// Returns the patch that gives a module with nothing but annotations a namespace of its own, if
+/// `is_taken` holds for the one that it has. They are never served by ConfD, so many share one.
+pub(super) fn own_namespace(text: &str, is_taken: impl Fn(&str) -> bool) -> Option<TextPatch> {
+    let header = |keyword: &str, depth| depth < 2 || keyword == "prefix";
+    let module = OutlineStatement::read(text, &header)?;
+    let statement = module.all("namespace").next().filter(|it| is_taken(&it.argument))?;
+
+    let annotates = |it: &OutlineStatement| local_name(&it.keyword).starts_with("annotate");
+    let has_nodes = |it: &OutlineStatement| {
+        defines_node(&it.keyword) || matches!(&*it.keyword, "uses" | "augment" | "identity")
+    };
+    let namespace = format!("namespace \"urn:quorate:annotations:{}\";", module.argument);
+    (module.children.iter().any(annotates) && !module.children.iter().any(has_nodes))
+        .then(|| (statement.range.clone(), namespace))
 }
 
 fn is_secret(name: &str) -> bool {

@@ -161,6 +161,12 @@ fn tolerated<'s>(
             replaced(action, ""),
         ));
     }
+    if message.starts_with("When condition cyclic dependency") {
+        let when = index.children(cause).chain([cause]).find(|it| it.keyword == "when")?;
+        let warning =
+            when.note("this when depends on itself through other nodes, which RFC 7950 forbids");
+        return Some((warning, replaced(when, &super::circles::hidden(&when.argument))));
+    }
     // RFC 6020 leaves open to which module a name without a prefix in a typedef belongs.
     let module = index.outwards(cause).last()?;
     let is_open = cause.keyword == "path"

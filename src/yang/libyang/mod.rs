@@ -6,6 +6,7 @@
 #![allow(unsafe_code, reason = "libyang is C; every block says why it is sound")]
 
 mod catalog;
+mod circles;
 mod compile;
 mod compile_nodes;
 mod compile_types;
@@ -183,7 +184,7 @@ fn convert(
             index.note("", text, &format!("{error}; it is read as libyang reads it"))
         })
         .collect();
-    schema.warnings.extend(tolerated.into_iter().chain(repaired));
+    schema.warnings.extend(tolerated.into_iter().chain(repaired).chain(sources.misnamed()));
     Ok((schema, errors))
 }
 

@@ -128,6 +128,17 @@ fn string_value(token: &str) -> Cow<'_, str> {
     inside('"').map_or_else(|| inside('\'').unwrap_or(token).into(), |it| unescaped(it).into())
 }
 
+/// Returns the name of a module or submodule. It reads only the first two words.
+pub(super) fn module_name(text: &str) -> Option<String> {
+    let mut lexer = Lexer::new(text);
+    let mut word = || {
+        while lexer.skip_to_token()?.is_some() {}
+        text.get(lexer.token()??.range)
+    };
+    word().filter(|keyword| matches!(*keyword, "module" | "submodule"))?;
+    Some(string_value(word()?).into_owned())
+}
+
 /// Returns the newest revision of a module, or an empty text. It reads only up to the first definition.
 pub(super) fn newest_revision(text: &str) -> String {
     let (mut lexer, mut depth, mut keyword, mut newest) =

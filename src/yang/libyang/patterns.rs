@@ -1,5 +1,6 @@
 //! Replaces patterns that are valid in XML Schema, but that libyang refuses, or that make it crash:
-//! those with blocks of characters, subtraction, or the escapes for the characters of XML names.
+//! those with blocks of characters, subtraction, or the escapes for the characters of XML names,
+//! and those that repeat a long group very often.
 //!
 //! The replacement accepts every value, so that libyang does not refuse the default values of the
 //! module. It also contains the original pattern, so that this can be restored. Characters that
@@ -18,13 +19,34 @@ pub(super) const MARK: &str = "[^\u{10FF00}]*|\u{10FF00}";
 /// The beginning of a pattern that matches no value.
 const NONE: &str = "\u{10FF00}";
 
+/// PCRE2 copies a group for each repetition, and its code can have 64 KiB. A class of 5 characters takes 33 bytes.
+const EXPANDED_LENGTH_MAX: usize = 8000;
+
 /// Returns the replacement for a pattern, or `None` if libyang gets the pattern itself.
 pub(super) fn stand_in(pattern: &str) -> Option<String> {
     let is_special = ["\\i", "\\I", "\\c", "\\C", "{Is", "-[", "\\$"];
-    let is_special = is_special.iter().any(|part| pattern.contains(part));
+    let is_special = is_special.iter().any(|part| pattern.contains(part))
+        || expanded_length(pattern) > EXPANDED_LENGTH_MAX;
     // libyang reports the errors in patterns that are not valid.
     (is_special && PatternMatcher::new(pattern).is_some())
         .then(|| ANY.chars().chain(pattern.chars().map(replaced)).collect())
+}
+
+/// Returns about how long a pattern is with each group written as often as it can be repeated.
+fn expanded_length(pattern: &str) -> usize {
+    let (mut outer, mut length) = (Vec::new(), 0_usize);
+    for (at, character) in pattern.char_indices() {
+        if character == '(' {
+            outer.push(std::mem::take(&mut length));
+        } else if character == ')' {
+            let bounds = pattern.get(at..).and_then(|it| it.strip_prefix("){")?.split_once('}'));
+            let numbers = bounds.into_iter().flat_map(|(bounds, _)| bounds.split(','));
+            let count = numbers.filter_map(|number| number.parse().ok()).max().unwrap_or(1);
+            length = length.saturating_mul(count).saturating_add(outer.pop().unwrap_or(0));
+        }
+        length = length.saturating_add(1);
+    }
+    length
 }
 
 /// Changes a pattern of `stand_in` so that it still accepts every value with `invert-match`.

@@ -60,11 +60,18 @@ impl CompileOptions {
                     let is_copy = |it: &OutlineStatement| {
                         it.argument != *name && catalog.files(true).contains_key(&*it.argument)
                     };
-                    if header.is_none_or(|it| it.keyword == "module" && !is_copy(&it)) {
-                        list.push((name.clone(), None));
+                    // The name of a file need not be that of its module.
+                    let own = header.as_ref().filter(|it| !is_copy(it));
+                    let module = own.map_or_else(|| name.clone(), |it| it.argument.to_string());
+                    let is_new = module == *name
+                        || !is_built_in(&module)
+                            && !is_excluded(&patterns, &module)
+                            && list.iter().all(|it| it.0 != module);
+                    if is_new && header.is_none_or(|it| it.keyword == "module" && !is_copy(&it)) {
+                        list.push((module.clone(), None));
                     }
-                    if let Some(found) = found {
-                        self.revisions.entry(name.clone()).or_insert(found.revision);
+                    if let Some(found) = found.filter(|_| is_new) {
+                        self.revisions.entry(module).or_insert(found.revision);
                     }
                 }
             }

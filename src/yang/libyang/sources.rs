@@ -87,6 +87,10 @@ impl Sources {
             return None;
         };
         let mut adaptation = adaptation(name, &text);
+        if text.contains(":annotate") {
+            let is_taken = |namespace: &str| self.has_namespace_besides(name, namespace);
+            adaptation.patches.extend(confd::own_namespace(&text, is_taken));
+        }
         let patches = [
             self.repairs.get(&origin).cloned().unwrap_or_default(),
             std::mem::take(&mut adaptation.patches),
@@ -102,6 +106,25 @@ impl Sources {
             c_text,
         });
         self.served.last().map(|served| &served.c_text)
+    }
+
+    /// Returns whether a text of another module than `name` with this namespace was given to libyang.
+    fn has_namespace_besides(&self, name: &str, namespace: &str) -> bool {
+        let others = self.served.iter().filter(|it| it.name != name && it.text.contains(namespace));
+        others
+            .filter_map(|it| OutlineStatement::read(&it.text, &|_, depth| depth < 2))
+            .any(|module| module.first("namespace") == Some(namespace))
+    }
+
+    /// Returns a warning for each file whose name is not that of its module (RFC 7950, 5.2).
+    pub(super) fn misnamed(&self) -> impl Iterator<Item = CompileError> {
+        self.served.iter().filter(|it| self.catalog.is_misnamed(&it.name, &it.origin)).map(|it| {
+            let reason = format!("this file has {0}, so its name should be {0}.yang", it.name);
+            CompileError {
+                file: Some(it.origin.clone()),
+                ..CompileError::without_location(&reason)
+            }
+        })
     }
 
     /// Rewrites a text for libyang. A text that is not well-formed is not changed, so that libyang

@@ -52,6 +52,7 @@ mod musts;
 mod named_changes;
 mod netconf_server;
 mod participants;
+mod plain_tcp;
 mod private_candidates;
 mod push_receiver;
 mod readme;

@@ -283,21 +283,17 @@ async fn open_local(
         shutdown.clone(),
     );
     let probe = listeners::open_probe(settings, sessions.clone(), admission.clone()).await;
+    let tcp = listeners::open_tcp(settings, sessions.clone(), admission.clone())?;
     let serve = async move {
         // Early clients wait a moment for the agent. After the timeout they are served anyway, and the
         // agent decides what it answers.
         timeout(LOCAL_SOCKET_WAIT, is_open.requested()).await.unwrap_or_default();
-        let serve_shell = async {
-            if let Some(shell) = shell {
-                shell.serve(shutdown.clone()).await;
-            }
-        };
-        let serve_probe = async {
-            if let Some(probe) = probe {
-                probe.serve(shutdown.clone()).await;
-            }
-        };
-        tokio::join!(netconf.serve(shutdown.clone()), serve_shell, serve_probe);
+        tokio::join!(
+            netconf.serve(shutdown.clone()),
+            listeners::if_any(shell.map(|it| it.serve(shutdown.clone()))),
+            listeners::if_any(probe.map(|it| it.serve(shutdown.clone()))),
+            listeners::if_any(tcp.map(|it| it.serve(shutdown.clone()))),
+        );
     };
     Ok(Some((tokio::spawn(boxed(serve)), path)))
 }

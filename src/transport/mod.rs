@@ -7,5 +7,6 @@ pub(crate) mod listener;
 pub(crate) mod ssh;
 mod stream;
 pub(crate) mod syslog;
+pub(crate) mod tcp;
 pub(crate) mod tls;
 pub(crate) mod unix;

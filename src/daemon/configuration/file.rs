@@ -30,7 +30,7 @@ pub(super) struct ConfigurationFile {
     pub(super) mounts: Vec<MountTable>,
     #[serde(default)]
     pub(super) streams: Vec<super::streams::StreamTable>,
-    pub(super) initial_config: Option<PathBuf>,
+    pub(super) initial_config: Option<FileList>,
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
     pub(super) model_switch: Option<super::served::ModelSwitch>,
@@ -47,6 +47,8 @@ pub(super) struct ConfigurationFile {
     pub(super) call_home: CallHomeTable,
     #[serde(default)]
     pub(super) unix: UnixTable,
+    #[serde(default)]
+    pub(super) tcp: TcpTable,
     #[serde(default)]
     pub(super) applications: ApplicationsTable,
     #[serde(default)]
@@ -117,6 +119,30 @@ pub(super) struct CallHomeTable {
 pub(super) struct UnixTable {
     pub(super) path: Option<UnixListen>,
     pub(super) mode: Option<Mode>,
+}
+
+/// The table `[tcp]`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct TcpTable {
+    pub(super) listen: Option<ListenChoice>,
+}
+
+/// One file, or a list of files.
+#[derive(Debug, Deserialize)]
+#[serde(untagged, expecting = "expected a path, or a list of paths")]
+pub(super) enum FileList {
+    One(PathBuf),
+    Several(Vec<PathBuf>),
+}
+
+impl FileList {
+    pub(super) fn paths(&mut self) -> &mut [PathBuf] {
+        match self {
+            Self::One(path) => std::slice::from_mut(path),
+            Self::Several(paths) => paths,
+        }
+    }
 }
 
 /// The table `[applications]`.
@@ -253,7 +279,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.storage.previous_key_file.iter_mut().for_each(rebase);
     file.cluster.secret_file.iter_mut().for_each(rebase);
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
-    file.initial_config.iter_mut().for_each(rebase);
+    file.initial_config.iter_mut().flat_map(FileList::paths).for_each(rebase);
     file.audit.paths().for_each(rebase);
     file.yang_library.iter_mut().for_each(rebase);
     file.tls.paths().chain(file.http.paths()).for_each(rebase);

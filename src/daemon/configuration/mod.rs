@@ -65,8 +65,8 @@ pub(crate) struct Settings {
     pub(crate) secret_paths: Vec<String>,
     pub(crate) mounts: Vec<file::MountTable>,
     streams: Vec<streams::StreamTable>,
-    /// The file with the configuration for an empty datastore.
-    pub(crate) initial_config: Option<PathBuf>,
+    /// The files with the configuration for an empty datastore.
+    pub(crate) initial_config: Vec<PathBuf>,
     /// The file for a recording of the agent's inputs.
     pub(crate) record: Option<PathBuf>,
     /// The program that converts stored data when the models have changed.
@@ -121,6 +121,8 @@ pub(crate) struct SshTransportSettings {
 pub(crate) struct LocalSocketSettings {
     pub(crate) path: UnixListen,
     pub(crate) mode: Mode,
+    /// The address on loopback at which the same accounts can connect by TCP.
+    pub(crate) tcp: Option<SocketAddr>,
 }
 
 /// A user who can log in by SSH.
@@ -315,7 +317,7 @@ impl Settings {
         let data_dir =
             flags.data_dir.or(file.data_dir).unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR));
         let storage_keys = file.storage.keys(&overrides, &data_dir);
-        let unix = LocalSocketSettings::merge(flags.unix, &file.unix);
+        let unix = LocalSocketSettings::merge(flags.unix, &file.unix, &file.tcp)?;
         if cluster.is_attended && unix.path == UnixListen::Off {
             let key = if cluster.is_pair() { "cluster.pair" } else { "cluster.attended" };
             return Err(format!("{key}: `quorate attend` needs the local socket, which is off"));
@@ -341,7 +343,10 @@ impl Settings {
             secret_paths: file.secret_paths.unwrap_or_default(),
             mounts: file.mounts,
             streams: file.streams,
-            initial_config: flags.initial_config.or(file.initial_config),
+            initial_config: list(
+                Vec::from_iter(flags.initial_config),
+                file.initial_config.map(|mut it| it.paths().to_vec()),
+            ),
             record: flags.record,
             model_switch: file.model_switch,
             data_converter: file.data_converter,
@@ -407,11 +412,23 @@ impl SshTransportSettings {
 }
 
 impl LocalSocketSettings {
-    fn merge(flag: Option<UnixListen>, file: &file::UnixTable) -> Self {
-        Self {
-            path: flag.or_else(|| file.path.clone()).unwrap_or_else(|| DEFAULT_SOCKET.into()),
-            mode: file.mode.unwrap_or(Mode(0o660)),
-        }
+    fn merge(
+        flag: Option<UnixListen>,
+        file: &file::UnixTable,
+        tcp: &file::TcpTable,
+    ) -> Result<Self, String> {
+        let path = flag.or_else(|| file.path.clone()).unwrap_or_else(|| DEFAULT_SOCKET.into());
+        let tcp = match tcp.listen {
+            None | Some(ListenChoice::Off) => None,
+            Some(ListenChoice::At(address)) if !address.ip().is_loopback() => {
+                return Err("tcp: listen must be on loopback, such as 127.0.0.1:2023".to_owned());
+            }
+            Some(ListenChoice::At(_)) if path == UnixListen::Off => {
+                return Err("tcp: listen needs the local socket, which is off".to_owned());
+            }
+            Some(ListenChoice::At(address)) => Some(address),
+        };
+        Ok(Self { path, mode: file.mode.unwrap_or(Mode(0o660)), tcp })
     }
 }
 

@@ -24,7 +24,7 @@ const KEYS: &str = "
     logins.password-length-min logins.lockout-failures logins.lockout-s logins.openconfig-users
     ssh.banner ssh.revoked-keys memory-mib
     data-dir yang-dirs modules features initial-config data-converter data-converter-timeout-s
-    call-home.addresses unix.path unix.mode users.name users.password-hash users.authorized-keys
+    call-home.addresses unix.path unix.mode tcp.listen users.name users.password-hash users.authorized-keys
     users.authorized-keys-file users.admin users.groups datastores.running-access
     datastores.candidate datastores.candidate-scope storage.snapshot-log-mib storage.log-segment-kib
     storage.key-file storage.previous-key-file
@@ -60,6 +60,7 @@ fn all_keys() -> BTreeSet<String> {
         audit: _,
         call_home: file::CallHomeTable { addresses: _, tls_addresses: _, device: _ },
         unix: file::UnixTable { path: _, mode: _ },
+        tcp: file::TcpTable { listen: _ },
         applications,
         users: _,
         logins: _,
@@ -287,7 +288,7 @@ fn every_setting_is_read_from_the_file() {
     assert_eq!(all.yang_dirs, [PathBuf::from("/etc/q/y"), PathBuf::from("/z")]);
     assert_eq!(all.modules, ["a".parse().unwrap(), "b@2020-01-01".parse().unwrap()]);
     assert_eq!(all.features, ["a:*".parse().unwrap()]);
-    assert_eq!(all.initial_config.as_deref(), Some(Path::new("/etc/q/i.xml")));
+    assert_eq!(all.initial_config, [Path::new("/etc/q/i.xml")]);
     assert_eq!(all.data_converter.as_deref(), Some(Path::new("/etc/q/c")));
     assert_eq!(all.data_converter_timeout_s, 9);
     assert_eq!((all.ssh.listen, all.ssh.auth_attempts_max), (Vec::new(), 3));
@@ -391,7 +392,7 @@ fn errors_are_reported_in_one_line() {
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
          `yang-dirs`, `modules`, `features`, `yang-library`, `secret-paths`, `mounts`, `streams`, `initial-config`, `data-converter`, \
          `data-converter-timeout-s`, `model-switch`, `memory-mib`, `netconf-server`, `ssh`, `tls`, \
-         `http`, `call-home`, `unix`, `applications`, `users`, `logins`, `datastores`, `sessions`, `cluster`, \
+         `http`, `call-home`, `unix`, `tcp`, `applications`, `users`, `logins`, `datastores`, `sessions`, `cluster`, \
          `storage`, `monitor`, `log`, `audit`",
     );
     check_refused(

@@ -7,7 +7,7 @@ use crate::base::ids::{Lineage, Revision};
 use crate::base::limits::AGENT_STACK_BYTES;
 use crate::base::models::DryRunResult;
 use crate::daemon::configuration::Settings;
-use crate::daemon::startup::start::read_initial;
+use crate::daemon::startup::initial::read_initial;
 use crate::replication::state::State;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::storage::Disk;

@@ -103,17 +103,14 @@ fn read_once(
 }
 
 fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()> {
-    let Some((edit, path)) =
-        start::read_initial(settings, schema)?.zip(settings.initial_config.as_ref())
-    else {
-        return Ok(());
-    };
+    let Some(edit) = super::initial::read_initial(settings, schema)? else { return Ok(()) };
+    let paths: Vec<_> = settings.initial_config.iter().map(|it| it.to_string_lossy()).collect();
     let faults = apply_edit(schema, &Tree::default(), &edit)
         .map_or_else(|error| vec![error.message], |edited| misfits(schema, &edited.tree));
     ensure!(
         faults.is_empty(),
         "the initial configuration {} is not valid: {}",
-        path.display(),
+        paths.join(", "),
         faults.join("; ")
     );
     Ok(())

@@ -26,7 +26,9 @@ use crate::service::device::logins::DeviceLogins;
 use crate::service::{ReadPolicy, SessionLimits, SessionService};
 use crate::transport::call_home::HomeCaller;
 use crate::transport::configured::ConfiguredEndpoints;
+use crate::transport::device::NetworkDevice;
 use crate::transport::ssh::{ReservedSsh, SshServer, SshSettings};
+use crate::transport::tcp::TcpServer;
 use crate::transport::tls::ReservedTls;
 use crate::transport::tls::connection::TlsContext;
 use crate::transport::tls::files::TlsFiles;
@@ -41,6 +43,8 @@ use std::time::Duration;
 
 /// Connections for health checks that the operating system queues.
 const MONITOR_BACKLOG: i32 = 128;
+/// The same for `[tcp]`.
+const TCP_BACKLOG: u32 = 128;
 
 /// The addresses where clients can reach the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -236,7 +240,8 @@ pub(crate) fn open_remote(
     }))
 }
 
-async fn if_any(server: Option<impl Future<Output = ()>>) {
+/// Runs a server, if there is one.
+pub(in crate::daemon) async fn if_any(server: Option<impl Future<Output = ()>>) {
     if let Some(server) = server {
         server.await;
     }
@@ -309,6 +314,27 @@ pub(crate) async fn open_unix(
     let sessions = LimitedService::new(NetconfOrShell(sessions), admission.clone());
     let unix = UnixServer::open(path, settings.unix.mode.0, sessions, admission).await?;
     Ok(Some((unix, path.clone())))
+}
+
+/// Opens the port of `[tcp]`, if it is configured.
+///
+/// # Errors
+/// If the address cannot be used.
+pub(crate) fn open_tcp(
+    settings: &Settings,
+    sessions: SessionService,
+    admission: AdmissionControl,
+) -> anyhow::Result<Option<TcpServer<LimitedService<NetconfOrShell>>>> {
+    let (Some(address), UnixListen::At(path)) = (settings.unix.tcp, &settings.unix.path) else {
+        return Ok(None);
+    };
+    let listener = crate::transport::listener::bind(address, &[], &NetworkDevice::default())
+        .and_then(|socket| socket.listen(TCP_BACKLOG))
+        .with_context(|| format!("cannot listen on {address} for [tcp]"))?;
+    tracing::info!(address = %listener.local_addr()?, "listening for NETCONF over plain TCP");
+
+    let service = LimitedService::new(NetconfOrShell(sessions), admission.clone());
+    Ok(Some(TcpServer { listener, local_socket: path.clone(), service, admission }))
 }
 
 /// Opens the socket for `quorate cli`, beside the local socket. NETCONF also works without it.

@@ -3,6 +3,7 @@
 pub(crate) mod check;
 pub(super) mod empty_slot;
 mod host_name;
+pub(super) mod initial;
 pub(super) mod introduction;
 pub(super) mod listeners;
 pub(super) mod member;

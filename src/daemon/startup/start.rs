@@ -2,6 +2,7 @@
 //! cluster if it must, and starts the agent. Any error is reported in one line, and nothing is
 //! started.
 
+use super::initial::read_initial;
 use super::member::{self, MembershipSetup, name_of, read_identity};
 use super::replay::recovered_state;
 use super::served::NodeModels;
@@ -34,9 +35,7 @@ use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
 use crate::daemon::space::Space;
-use crate::datastore::edit::Edit;
 use crate::datastore::store::{Datastores, Presence, RunningAccess};
-use crate::management::passwords::PasswordLeafs;
 use crate::management::view::View;
 use crate::peer;
 use crate::peer::authority::{Credentials, MemberKey, Proof};
@@ -48,7 +47,6 @@ use crate::runtime::clock;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
 use crate::service::applications::registry::Registry;
-use crate::service::auth::password::PasswordHash;
 use crate::service::events::{EventStream, EventWriter};
 use crate::storage::EventLog;
 use crate::storage::{Disk, LogOptions, MemberIdentity, Recovered, Reserve, recover};
@@ -484,28 +482,10 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
 /// Checks that the first configuration has only one source.
 pub(in crate::daemon) fn check_first_configuration(settings: &Settings) -> anyhow::Result<()> {
     anyhow::ensure!(
-        !settings.applications.first_configuration || settings.initial_config.is_none(),
+        !settings.applications.first_configuration || settings.initial_config.is_empty(),
         "initial-config and first-configuration in [applications] exclude each other"
     );
     Ok(())
-}
-
-/// Reads the file of `--initial-config`.
-pub(in crate::daemon) fn read_initial(
-    settings: &Settings,
-    schema: &Schema,
-) -> anyhow::Result<Option<Edit>> {
-    let Some(path) = &settings.initial_config else { return Ok(None) };
-    let text = std::fs::read(path)
-        .and_then(|stored| settings.storage_keys.decrypted(stored))
-        .with_context(|| format!("cannot read the initial configuration {}", path.display()))?;
-    let mut edit = crate::document::read_document(&text, schema).map_err(|error| {
-        anyhow::anyhow!("the initial configuration {} is not valid: {error}", path.display())
-    })?;
-    PasswordLeafs::of(schema)
-        .hash_edit(&mut edit, &PasswordHash::text_of)
-        .map_err(|why| anyhow::anyhow!("cannot store a password of {}: {why}", path.display()))?;
-    Ok(Some(edit))
 }
 
 /// Returns a participant without the paths that only the offered models have, or `None` if it has no others.

@@ -18,6 +18,8 @@ use smol_str::SmolStr;
 use std::fs;
 use std::io::{self, Read};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tokio::net::UnixStream;
@@ -49,33 +51,43 @@ impl LocalAccounts {
     /// Returns the identity of the client, or logs why there is none. Such a client gets no session,
     /// because it would escape the rules that deny something to its groups.
     pub(crate) async fn identify(&self, stream: &UnixStream) -> Option<Identity> {
-        let found = self.look_up(stream).await;
-        if let Err(error) = &found
-            && let Some(suppressed) = self.failures.admit(clock::now())
-        {
+        let look_up = async { self.look_up(stream.peer_cred()?.into()).await };
+        look_up.await.inspect_err(|error| self.note_refusal(error)).ok()
+    }
+
+    /// Logs why a local connection gets no session.
+    pub(crate) fn note_refusal(&self, error: &io::Error) {
+        if let Some(suppressed) = self.failures.admit(clock::now()) {
             tracing::warn!(
                 %error,
                 suppressed,
                 "could not identify the user of a local connection, closing it"
             );
         }
-        found.ok()
     }
 
     /// Returns the login of a client. It ends when the files of the machine give its account another name
     /// or other groups. A recovery session never ends.
     pub(crate) async fn login(&self, stream: &UnixStream) -> Login {
-        let Some(client) = stream.peer_cred().ok().filter(|client| !is_admin(client.uid())) else {
+        match stream.peer_cred() {
+            Ok(client) => self.login_of(client.into()).await,
+            Err(_) => Login::default(),
+        }
+    }
+
+    /// Does the same for a client of any transport.
+    pub(crate) async fn login_of(&self, client: LocalClient) -> Login {
+        if is_admin(client.uid) {
             return Login::default();
-        };
+        }
         let mut login = LocalLogin { client, first: None, files: RecentRead::default() };
         login.first = login.account().await;
         Login::new(0, login)
     }
 
-    async fn look_up(&self, stream: &UnixStream) -> io::Result<Identity> {
-        let credentials = stream.peer_cred()?;
-        let (uid, gid) = (credentials.uid(), credentials.gid());
+    /// Returns the name and the groups of a client.
+    pub(crate) async fn look_up(&self, client: LocalClient) -> io::Result<Identity> {
+        let LocalClient { uid, gid } = client;
         // A recovery session must open even if the name service hangs.
         if is_admin(uid) {
             return Ok(identity_of(uid, gid, true));
@@ -100,9 +112,64 @@ impl LocalAccounts {
     }
 }
 
+/// The account of a process on this machine, with its primary group.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LocalClient {
+    uid: u32,
+    gid: u32,
+}
+
+impl From<UCred> for LocalClient {
+    fn from(credentials: UCred) -> Self {
+        Self { uid: credentials.uid(), gid: credentials.gid() }
+    }
+}
+
+impl LocalClient {
+    /// Returns an account with the primary group that the machine has for it. This can block.
+    pub(crate) fn of_account(uid: u32) -> io::Result<Self> {
+        let gid_in = |passwd: String| {
+            passwd.lines().find_map(|line| {
+                let mut numbers = line.split(':').skip(2).map(str::parse::<u32>);
+                (numbers.next()? == Ok(uid)).then(|| numbers.next()?.ok())?
+            })
+        };
+        let asked = || gid_in(output_of("getent", &["passwd", &uid.to_string()], PATIENCE).ok()?);
+        match gid_in(text_of(PASSWD)).or_else(asked) {
+            Some(gid) => Ok(Self { uid, gid }),
+            None if is_admin(uid) => Ok(Self { uid, gid: rustix::process::getegid().as_raw() }),
+            None => Err(io::Error::other(format!("the account {uid} does not exist"))),
+        }
+    }
+
+    /// Returns whether the modes of a socket and of its directories let the account connect. This can block.
+    pub(crate) fn may_open(self, identity: &Identity, socket: &Path) -> io::Result<bool> {
+        const WRITE: u32 = 2;
+        const SEARCH: u32 = 1;
+        if self.uid == 0 {
+            return Ok(true);
+        }
+
+        let others = identity.groups.iter().filter_map(|name| group_id(name).ok());
+        let groups: Vec<u32> = others.chain([self.gid]).collect();
+        for (depth, path) in socket.canonicalize()?.ancestors().enumerate() {
+            let file = fs::metadata(path)?;
+            let shift = match (file.uid() == self.uid, groups.contains(&file.gid())) {
+                (true, _) => 6,
+                (false, true) => 3,
+                (false, false) => 0,
+            };
+            if (file.mode() >> shift) & (if depth == 0 { WRITE } else { SEARCH }) == 0 {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
 /// The login of an account of the machine.
 struct LocalLogin {
-    client: UCred,
+    client: LocalClient,
     /// The account at the login.
     first: Option<Identity>,
     files: RecentRead<Identity>,
@@ -113,8 +180,8 @@ impl LocalLogin {
     async fn account(&self) -> Option<Identity> {
         let client = self.client;
         let read = move || {
-            let user = name_in(&fs::read_to_string(PASSWD).ok()?, client.uid()).unwrap_or_default();
-            let groups = groups_in(&fs::read_to_string(GROUP).ok()?, &user, client.gid());
+            let user = name_in(&fs::read_to_string(PASSWD).ok()?, client.uid).unwrap_or_default();
+            let groups = groups_in(&fs::read_to_string(GROUP).ok()?, &user, client.gid);
             Some(Identity { groups, ..Identity::of_user(user) })
         };
         self.files.get(Timestamp(0), read).await

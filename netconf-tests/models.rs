@@ -4,6 +4,7 @@
 mod anydata;
 mod checking;
 mod confd;
+mod migration;
 mod mounts;
 mod sets;
 mod statements;

@@ -14,6 +14,7 @@ pub(super) fn read(
     schema: &Schema,
     skipped: Option<&SkippedMembers>,
 ) -> Result<Container, DocumentError> {
+    let text = &*super::loose::without_last_commas(text);
     let whole: &RawValue = serde_json::from_str(text).map_err(|error| {
         let (line, reason) =
             (error.line(), error.to_string().replace(&format!("line {} ", error.line()), ""));

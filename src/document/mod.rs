@@ -2,8 +2,10 @@
 //! save.
 
 pub(crate) mod compare;
+pub(crate) mod confd;
 pub(crate) mod filter;
 mod json;
+mod loose;
 pub(crate) mod nodes;
 pub(crate) mod patch;
 pub(crate) mod payload;
@@ -110,6 +112,8 @@ pub(crate) fn read_fitting_document(
                 .collect(),
         ));
     }
+    // The addresses of the skipped members must lie in this text.
+    let text = &*loose::without_last_commas(text);
     let skipped = SkippedMembers::default();
     let edit =
         Edit::of_data(schema, &json::read(text, schema, Some(&skipped))?, DefaultOperation::Merge);

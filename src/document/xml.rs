@@ -61,9 +61,9 @@ pub(super) fn read<T>(
 
 /// Returns the text inside `ROOT`, without its declaration and the end mark of NETCONF 1.0.
 fn with_root(text: &str) -> Result<String, DocumentError> {
-    let is_declared = text.trim_start().starts_with("<?xml");
+    let declared = super::loose::at_declaration(text);
     let (declaration, content) =
-        text.split_once("?>").filter(|_| is_declared).unwrap_or(("", text));
+        declared.and_then(|it| it.0.split_once("?>")).unwrap_or(("", text));
     let encoding = declaration.split_once("encoding").and_then(|it| it.1.split(['"', '\'']).nth(1));
     if let Some(name) = encoding
         && !ENCODINGS.contains(&&*name.to_lowercase().replace(['-', '_'], ""))
@@ -75,7 +75,7 @@ fn with_root(text: &str) -> Result<String, DocumentError> {
             &format!("the encoding {name} is not supported: save the file as UTF-8"),
         ));
     }
-    let lines: String = declaration.matches('\n').collect();
+    let lines: String = text.strip_suffix(content).unwrap_or_default().matches('\n').collect();
     Ok([ROOT, &lines, content.trim_end().trim_end_matches("]]>]]>"), ROOT_END].concat())
 }
 

@@ -8,7 +8,9 @@ use crate::shell::command::LoadMode;
 use crate::shell::load;
 use crate::yang::path::InstancePath;
 
-const CORPUS: [&str; 6] = [
+const CORPUS: [&str; 7] = [
+    "<config xmlns='http://tail-f.com/ns/config/1.0'><aaa xmlns='http://tail-f.com/ns/aaa/1.1'/>\n\
+     <rule xmlns='urn:ietf:params:xml:ns:yang:ietf-netconf-acm'><path>/c[k='$USER']\n</path><context>*</context></rule></config>",
     "<?xml version='1.0' encoding='latin1'?>\n<rpc-reply><data><c><x>ä</x></c></data></rpc-reply>]]>]]>",
     "<instance-data-set><name>n</name><content-data><c><d>7</d></c><c><ll>1</ll></c></content-data></instance-data-set>",
     r#"{"ietf-restconf:data":{"t:c":{"x":"a","@x":{"m:n":1},"ll":[3,1]}}}"#,
@@ -27,6 +29,8 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     let utf16: Vec<u8> =
         format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read_document(&utf16, &schema), read);
+    let (adapted, _) = crate::document::confd::adapted(&text, &schema);
+    assert_eq!(adapted.matches('\n').count(), text.matches('\n').count());
     crate::management::export_mark::marked_member(&text);
     load::parse(&schema, &InstancePath::default(), LoadMode::Override, &text).is_ok()
 }

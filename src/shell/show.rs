@@ -9,7 +9,7 @@ use crate::management::path_edit::key_of;
 use crate::xml::writer::push_text;
 use crate::yang::build::rooted;
 use crate::yang::json::any_object::push_any;
-use crate::yang::json::print::push_value;
+use crate::yang::json::references::ReferredValues;
 use crate::yang::path::{InstancePath, InstanceStep};
 use crate::yang::print::print_all;
 use crate::yang::schema::{Schema, Type};
@@ -55,7 +55,10 @@ pub(crate) fn data_lines(
         DataFormat::Json => ("  ", Some("{"), Some("}")),
         DataFormat::Xml => ("", None, None),
     };
-    let lines = DataLines::new(schema, format, prefix.to_owned(), &shown().unwrap_or_default());
+    let mut lines = DataLines::new(schema, format, prefix.to_owned(), &shown().unwrap_or_default());
+    if path.0.is_empty() {
+        lines.referred = ReferredValues::of(root);
+    }
     Box::new(opening.map(str::to_owned).into_iter().chain(lines).chain(closing.map(str::to_owned)))
 }
 
@@ -83,6 +86,7 @@ pub(super) struct DataLines {
     /// The containers and entries that are open, the outermost first.
     levels: Vec<OpenLevel>,
     ready: VecDeque<String>,
+    referred: ReferredValues,
 }
 
 struct OpenLevel {
@@ -121,8 +125,13 @@ impl DataLines {
         prefix: String,
         content: &Container,
     ) -> Self {
-        let mut lines =
-            Self { schema: Arc::clone(schema), format, levels: Vec::new(), ready: VecDeque::new() };
+        let mut lines = Self {
+            schema: Arc::clone(schema),
+            format,
+            levels: Vec::new(),
+            ready: VecDeque::new(),
+            referred: ReferredValues::default(),
+        };
         lines.open(content, prefix, Vec::new());
         lines
     }
@@ -187,7 +196,7 @@ impl DataLines {
             matches!(ends, Some((_, true))).then(|| format!("{prefix}]{}", comma(has_sibling)));
         let mut value = Vec::new();
         match data {
-            Child::Leaf(text) => push_value(&mut value, &schema, node, &text),
+            Child::Leaf(text) => self.referred.push(&mut value, &schema, node, &text),
             Child::Any(xml) => push_any(&mut value, &schema, node, &xml),
             Child::Container(content) if !content.is_empty() => {
                 let closing = std::iter::once(format!("{indent}}}{end}")).chain(after).collect();

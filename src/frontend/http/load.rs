@@ -9,10 +9,10 @@ use crate::restconf::fault::HttpFault;
 use crate::restconf::print::{BodyPieces, ShownData};
 use crate::restconf::query::Query;
 use crate::service::write::candidate::{LoadError, LoadedText, PrivateCandidate};
+use crate::service::write::candidate::{LoadMode, LoadedPart};
 use crate::service::write::conflict;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::service::write::resources::plain_commit;
-use crate::shell::command::{LoadMode, LoadedPart};
 use crate::yang::path::InstancePath;
 
 const MODES: [(&str, LoadMode); 2] = [("merge", LoadMode::Merge), ("override", LoadMode::Override)];
@@ -76,10 +76,19 @@ impl Exchange<'_> {
             (None, Some(mode)) => {
                 let bytes = self.body.to_vec();
                 let text = LoadedText { bytes, level: InstancePath::default(), mode, part };
-                candidate.load(text).await.map_err(|error| match error {
+                let warnings = candidate.load(text).await.map_err(|error| match error {
                     LoadError::Text(fault) => HttpFault::invalid(fault.messages.join("\n")),
                     LoadError::Refused(error) => error.into(),
-                })
+                })?;
+                if warnings.is_empty() {
+                    return Ok(());
+                }
+
+                // A reply without a body has no place for them, and they concern access rules.
+                let warnings = warnings.join("\n");
+                Err(HttpFault::invalid(format!(
+                    "use quorate import for this file of ConfD:\n{warnings}"
+                )))
             }
             _ => Err(HttpFault::invalid("give either mode with a file, or only revision")),
         }

@@ -7,6 +7,7 @@ use crate::runtime::memory;
 use crate::service::write::candidate::LoadedText;
 use crate::shell::ShellFault;
 use crate::shell::command::{LoadMode, LoadedPart};
+use crate::shell::words::printable;
 
 impl ShellSession<'_> {
     pub(super) async fn load(
@@ -27,7 +28,9 @@ impl ShellSession<'_> {
         self.console.memory.hold(held, false);
 
         let level = self.configuring()?.level.clone();
-        self.candidate.load(LoadedText { bytes: text?, level, mode, part }).await?;
+        for warning in self.candidate.load(LoadedText { bytes: text?, level, mode, part }).await? {
+            self.complain(format!("warning: {}", printable(&warning)));
+        }
         if mode == LoadMode::Override && self.candidate.deletes_rules() {
             self.complain("warning: the text has no nacm, so it deletes the access rules: then only administrators can write".to_owned());
         }

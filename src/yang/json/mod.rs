@@ -5,6 +5,7 @@ pub(crate) mod any_object;
 pub(crate) mod notes;
 pub(crate) mod parse;
 pub(crate) mod print;
+pub(crate) mod references;
 mod scalar;
 pub(crate) mod stream;
 

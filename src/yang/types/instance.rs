@@ -3,7 +3,7 @@
 use super::{ModuleNames, Strictness, ValueError, ValueScope};
 use crate::base::limits::DEPTH_MAX;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
-use crate::yang::schema::{Lookup, NodeId, NodeKind, Schema};
+use crate::yang::schema::{Lookup, Module, NodeId, NodeKind, Schema};
 use crate::yang::tree::Text;
 use std::fmt::Write;
 
@@ -242,7 +242,12 @@ impl<'a> InstanceParser<'a> {
         let schema = self.schema;
         let module = match (prefix, parent) {
             ("", Some(parent)) if self.scope.prefixes.names_inherit() => schema.node(parent).module,
-            ("", _) => return Err(self.error(&format!("\"{name}\" has no prefix"))),
+            // ConfD writes no prefixes where a name has only one meaning.
+            ("", _) => match schema.children_named(parent, name) {
+                [only] => return Ok(*only),
+                [] => return self.operation_named(parent, name),
+                _ => return Err(self.needs_prefix(name)),
+            },
             (prefix, _) => schema.module_of_prefix(prefix, self.scope)?,
         };
         let namespace = Some(&*schema.module(module).namespace);
@@ -260,6 +265,37 @@ impl<'a> InstanceParser<'a> {
         };
         let found = lookups.into_iter().find_map(Lookup::found);
         found.ok_or_else(|| self.error(&schema.no_node(parent, name)))
+    }
+
+    /// Returns the only rpc, action or notification with this name below `parent`.
+    fn operation_named(&self, parent: Option<NodeId>, name: &str) -> Result<NodeId, ValueError> {
+        let schema = self.schema;
+        let in_module = |module: &Module| {
+            let namespace = Some(&*module.namespace);
+            let (call, notification) = match parent {
+                None => (schema.rpc(namespace, name), schema.notification(namespace, name)),
+                Some(parent) => (
+                    schema.action(parent, namespace, name),
+                    schema.nested_notification(parent, namespace, name),
+                ),
+            };
+            call.found().or(notification.found())
+        };
+        match *schema
+            .modules
+            .iter()
+            .filter(|it| it.implemented)
+            .filter_map(in_module)
+            .collect::<Vec<_>>()
+        {
+            [only] => Ok(only),
+            [] => Err(self.error(&schema.no_node(parent, name))),
+            _ => Err(self.needs_prefix(name)),
+        }
+    }
+
+    fn needs_prefix(&self, name: &str) -> ValueError {
+        self.error(&format!("\"{name}\" needs a prefix: several modules have it"))
     }
 
     /// Parses `[key = 'value']`, `[. = 'value']` or `[position]`.

@@ -2,6 +2,7 @@
 
 use super::PrivateCandidate;
 use crate::base::text::decode;
+use crate::document::confd;
 use crate::management::error::RequestError;
 use crate::management::export_mark::marked_member;
 use crate::shell::ShellFault;
@@ -32,15 +33,18 @@ impl From<RequestError> for LoadError {
 }
 
 impl PrivateCandidate<'_> {
-    /// Changes the candidate by a text in any format.
-    pub(crate) async fn load(&mut self, text: LoadedText) -> Result<(), LoadError> {
+    /// Changes the candidate by a text in any format. Returns warnings about what is left out.
+    pub(crate) async fn load(&mut self, text: LoadedText) -> Result<Vec<String>, LoadError> {
         let LoadedText { bytes, level, mode, part } = text;
         let schema = Arc::clone(self.session.schema());
         let parse = move || {
             let text = decode(&bytes).map_err(|error| ShellFault::new(error.to_string()))?;
-            load::parse(&schema, &level, mode, &text).map(|loaded| (loaded, marked_member(&text)))
+            let (text, warnings) = confd::adapted(&text, &schema);
+            let loaded = load::parse(&schema, &level, mode, &text)?;
+            Ok((loaded, marked_member(&text), warnings))
         };
-        let (loaded, exporter) = self.session.work(parse).await.map_err(LoadError::Text)?;
+        let (loaded, exporter, warnings) =
+            self.session.work(parse).await.map_err(LoadError::Text)?;
 
         match part {
             LoadedPart::All => self.check_import(exporter.as_deref())?,
@@ -62,7 +66,7 @@ impl PrivateCandidate<'_> {
             let narrowed = self.keep_only_shared().await;
             narrowed.inspect_err(|_| self.discard())?;
         }
-        Ok(())
+        Ok(warnings)
     }
 
     /// Checks that the followed view may get a text that `exporter` has written.

@@ -18,6 +18,7 @@ mod notifications;
 mod operational;
 mod operations;
 mod order;
+mod ported;
 mod protocol;
 mod replicated;
 mod required;

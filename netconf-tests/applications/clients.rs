@@ -11,6 +11,8 @@ mod probe;
 mod program;
 mod rust;
 mod scripted;
+#[allow(clippy::print_stdout, reason = "the tests read its output")]
+mod whole;
 
 #[path = "../../tools/clients/rust/main.rs"]
 mod rust_example;
@@ -21,9 +23,10 @@ use crate::support::agent::{Agent, Settings};
 use crate::support::events::ALL;
 use crate::support::eventually;
 use crate::support::routes::routes;
-use crate::support::session::Session;
-use crate::support::socket::await_listed;
+use crate::support::session::{Session, edit_config};
+use crate::support::socket::{Socket, await_listed};
 use program::{Language, Program, RUST_PROGRAM};
+use serde_json::json;
 
 const PORTS: &str = r#"<get><filter><ports xmlns="urn:bench:device"/></filter></get>"#;
 const HEALTH: &str = r#"<get><filter><health xmlns="urn:bench:device"/></filter></get>"#;
@@ -112,8 +115,51 @@ fn the_rust_library_votes_applies_provides_and_calls() {
     match std::env::var(RUST_PROGRAM).as_deref() {
         Ok("probe") => probe::application().run().unwrap(),
         Ok("card") => card::application().run().unwrap(),
+        Ok("whole") => whole::application().run().unwrap(),
         Ok(_) => rust_example::main().unwrap(),
         Err(_) => check_features(Language::Rust),
+    }
+}
+
+#[test]
+fn the_libraries_follow_whole_changes_and_take_xml() {
+    for language in Language::ALL {
+        let mut agent = super::device::agent();
+        let program = Program::start(language.whole(), &agent.path("applications.sock"));
+        program.prints(&["commit 0"]);
+        await_listed(&agent, "whole", "presence", "present".into());
+
+        // This change comes in several parts.
+        let mut session = agent.session();
+        let ports: String =
+            (0..3000).map(|name| format!("port{{name=p{name} speed=100}} ")).collect();
+        session.edit("running", &xml(&format!("ports{{{ports} port{{name=slow}}}}"))).ok();
+        program.prints(&["prepare 3000", "commit 3000"]);
+        has(&get(&mut session, "health"), "health{load=3}", None);
+
+        let refusal = session.edit("running", &xml("ports{port{name=a speed=13}}")).error();
+        assert!(refusal.message.ends_with("unlucky"), "{refusal:?}");
+        program.prints(&["prepare 0"]);
+        if matches!(language, Language::C) {
+            let failure = session.edit("running", &xml("ports{port{name=a speed=7}}")).error();
+            assert!(
+                failure.message.contains("port/sped, which the models do not have"),
+                "{failure:?}"
+            );
+        }
+
+        let params =
+            json!({ "phases": ["prepare"], "priority": 9, "subscriptions": [{ "path": "/" }] });
+        let mut later = Socket::attach(&agent, "later", params);
+        later.expect("voting");
+        session.send(&edit_config("running", "", &xml("ports{port{name=a speed=100}}")));
+        let prepare = later.expect("prepare");
+        later.fail(&prepare, json!({ "code": 1, "message": "no" }));
+        program.prints(&["prepare 1", "abort 1"]);
+
+        // The first request on an idle connection succeeds, too.
+        agent.crash();
+        program.prints(&["commit 3000"]);
     }
 }
 

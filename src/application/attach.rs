@@ -35,6 +35,8 @@ pub(crate) struct Attach {
     pub(crate) is_awaited: bool,
     /// True if it handles requests with changes in their order, also if several come at once.
     pub(crate) has_pipeline: bool,
+    /// True if it gets no `prepare` before its last one has ended.
+    pub(crate) is_serial: bool,
     /// The pause after each `commit`, in which revisions are merged. With 0, each revision comes alone.
     pub(crate) merge_ms: u64,
     /// True if the application offers state or operations.
@@ -97,6 +99,8 @@ struct AttachParameters {
     wait: bool,
     #[serde(default)]
     pipeline: bool,
+    #[serde(default)]
+    serial: bool,
     #[serde(default)]
     merge_ms: u64,
     #[serde(default)]
@@ -184,6 +188,7 @@ impl Attach {
                 deadline_ms,
                 is_awaited: given.wait,
                 has_pipeline: given.pipeline,
+                is_serial: given.serial,
                 merge_ms: given.merge_ms,
                 has_offers: offers > 0,
                 checks_logins: given.logins,
@@ -276,11 +281,26 @@ fn keyed_configuration(schema: &Schema, text: &str) -> Result<(Vec<NodeId>, Path
     }
 }
 
+/// Returns the result of the request `has-node`.
+///
+/// # Errors
+/// The parameters have no path.
+pub(crate) fn has_node(schema: &Schema, params: &str) -> Result<String, RequestError> {
+    #[derive(Deserialize)]
+    struct NodeParameters {
+        path: String,
+    }
+    let NodeParameters { path } = parameters(params)?;
+    let exists = KeyedPath::parse(schema, &path).is_ok_and(|found| found.is_some());
+    Ok(json!({ "exists": exists }).to_string())
+}
+
 /// Returns the result of a successful `attach`.
 pub(crate) fn welcome(schema: &Schema, node: &str) -> String {
     let implemented = schema.modules.iter().filter(|module| module.implemented);
-    let modules: Vec<_> =
-        implemented.map(|it| json!({ "name": it.name, "revision": it.revision })).collect();
+    let modules: Vec<_> = implemented
+        .map(|it| json!({ "name": it.name, "revision": it.revision, "features": Vec::from_iter(it.announced_features()) }))
+        .collect();
     let agent = env!("CARGO_PKG_VERSION");
     json!({ "protocol": PROTOCOL, "agent": agent, "node": node, "modules": modules }).to_string()
 }

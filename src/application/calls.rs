@@ -4,6 +4,7 @@
 use super::message::{ApplicationError, invalid, parameters, printable};
 use super::offers::{is_own, operation_at};
 use super::state::{describe, from_json, key_path, keys_text};
+use super::xml_data::event_json;
 use crate::base::limits::EVENT_BYTES_MAX;
 use crate::base::steps::Steps;
 use crate::management::access::operation_node;
@@ -79,13 +80,16 @@ pub(crate) fn notification_of(
     #[derive(Deserialize)]
     struct NotifyParameters<'a> {
         #[serde(borrow)]
-        event: BTreeMap<String, &'a RawValue>,
+        event: &'a RawValue,
         path: Option<String>,
     }
     if params.len() > EVENT_BYTES_MAX {
         return Err(event_too_big());
     }
-    let NotifyParameters { mut event, path } = parameters(params)?;
+    let NotifyParameters { event, path } = parameters(params)?;
+    let parent = path.as_deref().and_then(|path| parse_path(schema, path).ok()?.0.pop());
+    let json = event_json(schema, parent.map(|step| step.node), event.get())?;
+    let mut event: BTreeMap<String, &RawValue> = parameters(&json)?;
     let only = event.pop_first().filter(|_| event.is_empty());
     let (name, content) = only.ok_or_else(|| invalid("event must contain one notification"))?;
     let path = format!("{}/{name}", path.as_deref().filter(|it| *it != "/").unwrap_or_default());

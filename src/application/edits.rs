@@ -1,5 +1,6 @@
 //! The `edits` of the requests `edit` and `state`.
 
+use super::xml_data::edited_json;
 use crate::datastore::edit::{Edit, EditOperation, Insert};
 use crate::management::error::RequestError;
 use crate::management::path_edit::{PathEdit, combined, key_of, removes};
@@ -12,6 +13,7 @@ use crate::yang::schema::Schema;
 use crate::yang::tree::Seed;
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use std::borrow::Cow;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -115,7 +117,11 @@ fn parse_edit(
     parser.skips_later = skips_later;
     // A merge of state would keep the old value.
     parser.allows_null &= operation != EditOperation::Merge;
-    let (node, text) = (target.node, written.value.map(RawValue::get));
+    let json = match written.value.map(RawValue::get) {
+        Some(text) if content == ParsedContent::State => Some(edited_json(schema, &path, text)?),
+        text => text.map(Cow::Borrowed),
+    };
+    let (node, text) = (target.node, json.as_deref());
     let differs =
         |item| written.value.is_some_and(|it| parser.scalar(node, it).as_ref() != Ok(item));
     let mut value = None;

@@ -18,3 +18,4 @@ pub(crate) mod state;
 pub(crate) mod state_tree;
 #[cfg(test)]
 mod tests;
+mod xml_data;

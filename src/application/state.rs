@@ -4,6 +4,7 @@ use super::edits::parse_edits;
 use super::message::{invalid, parameters, printable};
 use super::offers::Offers;
 use super::state_tree::StateTree;
+use super::xml_data::state_json;
 use crate::datastore::edit::EditOperation;
 use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::filter::demand::{KeyValues, is_inside};
@@ -112,7 +113,9 @@ impl ProviderAnswer {
                     continue;
                 }
             };
-            let value = value.map(|it| self.own_entries(schema, &parser, it.get())).transpose()?;
+            let json = value.map(|it| state_json(schema, self.node, it.get())).transpose()?;
+            let value =
+                json.as_deref().map(|it| self.own_entries(schema, &parser, it)).transpose()?;
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
             if at == self.instances.len() {
                 self.instances.push((parent, ParsedNode::default()));

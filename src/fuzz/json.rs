@@ -104,6 +104,7 @@ fn check_answer(input: &[u8], _: &mut Chance) -> bool {
 #[test]
 fn json_of_providers() {
     let corpus = [
+        r#""<c xmlns='urn:t'><x>a</x><ll>3</ll><u><k>z</k></u><u><v>1</v></u><any><b/></any></c>""#,
         r#"{"@":{"origin":"learned"},"x":"a","@d":{"applied":false},"ll":[3,1],"p":{}}"#,
         r#"{"u":[{"k":"z","@":{"applied":false}},{"k":"y","@v":{"applied":false}},{"k":"x","v":"2"},{"v":[]}],"a1":"a"}"#,
     ];

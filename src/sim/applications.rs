@@ -35,7 +35,7 @@ pub(super) type SeenValues = Vec<Option<String>>;
 pub(super) enum Cast {
     Nobody,
     Optional,
-    /// Optional ones, of which one is asked for amendments.
+    /// Optional ones, of which one is asked for amendments. So it is serial, too.
     Amending,
     Required,
 }
@@ -288,12 +288,16 @@ impl World {
         let [known, before, after] =
             [&tree, &change.before, &change.after].map(|tree| self.part(application, tree));
         let is_apart = self.may_be_apart(n);
+        let is_serial = self.registration(application, 0).rewrites;
         let it = self.connection(n, connection);
         let expected = it.prepared.last().map_or(&known, |(.., after)| after);
         ensure("S22", it.is_voting && (before == *expected || is_apart), || {
             format!("{n}: a{application} has {expected:?}, but is asked on {before:?}")
         })?;
         let is_stacked = !it.prepared.is_empty();
+        ensure("S22", !(is_stacked && is_serial), || {
+            format!("{n}: a{application} is serial, but is asked while it has prepared a change")
+        })?;
         it.prepared.push((call, before, after));
         self.oracle.counts.stacked += u64::from(is_stacked);
         Ok(())

@@ -69,7 +69,17 @@ const ROOMS: &[Room] = &[
     pure("api", &["base", "yang", "datastore"]),
     pure(
         "application",
-        &["base", "yang", "datastore", "nacm", "management", "document", "notification", "api"],
+        &[
+            "base",
+            "xml",
+            "yang",
+            "datastore",
+            "nacm",
+            "management",
+            "document",
+            "notification",
+            "api",
+        ],
     ),
     pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure(

@@ -48,6 +48,15 @@ impl Language {
         }
     }
 
+    /// Returns the command for the program that follows whole changes.
+    pub(super) fn whole(self) -> Command {
+        match self {
+            Self::Python => python(&format!("{SOURCES}/whole.py")),
+            Self::C => Command::new(compiled().join("whole")),
+            Self::Rust => rust("whole"),
+        }
+    }
+
     /// Returns the command for the example that the manual shows.
     pub(super) fn example(self) -> Command {
         match self {
@@ -90,6 +99,8 @@ fn compiled() -> &'static Path {
         mv "$2/$$" "$2/probe"
         $cc "$2/$$.o" "$1/card.c" -o "$2/$$"
         mv "$2/$$" "$2/card"
+        $cc "$2/$$.o" "$1/whole.c" -o "$2/$$"
+        mv "$2/$$" "$2/whole"
         $cc -Wno-unused-parameter "$2/$$.o" tools/clients/c/example.c -o "$2/$$"
         mv "$2/$$" "$2/example"
         rm "$2/$$.o""#;

@@ -1,6 +1,7 @@
 //! Answers the requests with which an application reads, edits and calls as a user.
 
 use crate::application::accounts::AccountRules;
+use crate::application::attach::has_node;
 use crate::application::calls::{call_of, notification_of};
 use crate::application::changes::PieceSink;
 use crate::application::message::{self, ApplicationRequest, invalid, parameters};
@@ -94,6 +95,7 @@ impl ApplicationUser {
             "edit" => self.edit(params).await.map(response),
             "initialize" => self.initialize(params).await.map(response),
             "call" => self.call(&params).await.map(response),
+            "has-node" => has_node(self.session.schema(), &params).map(response),
             "state" => Err(invalid("this application has attached without states")),
             "attach" => Err(invalid("this connection is already attached")),
             _ => Ok(QueuedMessage::Line(message::unknown_method(&id))),

@@ -181,7 +181,8 @@ impl Follower<'_> {
             deadline_ms: attach.deadline_ms,
             validates: attach.has(ChangePhase::Validate),
             prepares: attach.has(ChangePhase::Prepare),
-            rewrites: attach.has(ChangePhase::Amend),
+            // The leader of every release stacks no vote on another if a voter may amend them.
+            rewrites: attach.has(ChangePhase::Amend) || attach.is_serial,
         };
         self.tell_agent(Input::Voter(*id, VoterEvent::Present(attached))).await
     }
@@ -257,6 +258,14 @@ impl Follower<'_> {
         call: CallId,
         change: Proposed,
     ) -> Result<SentChange, Disconnected> {
+        if !self.enrolment.attach.has(phase) {
+            return Ok(SentChange {
+                subject: ChangeSubject::Vote(phase, call),
+                asking: None,
+                printed: None,
+            });
+        }
+
         let deadline_ms = self.enrolment.attach.deadline_ms;
         let members = format!("\"deadline-ms\":{deadline_ms},{}", author(&change));
         let sides = [change.before, change.after];

@@ -395,6 +395,8 @@ typedef struct registration {
     struct registration *next;
     kind kind;
     int has_items, has_retries;
+    int is_followed;    /* Its items are collected for the callbacks of quorate_changes. */
+    buffer known_names; /* The names that quorate_field has checked, each as "/name ". */
     unsigned placements;
     quorate_change *amend, *prepare, *commit;
     quorate_callback *answer;
@@ -404,7 +406,7 @@ typedef struct registration {
     char path[];
 } registration;
 
-/* An entry that the prepare callback has accepted. */
+/* An entry that the prepare callback has accepted. Without a subscription, it is a whole change. */
 typedef struct prepared {
     struct prepared *next;
     long long question;
@@ -424,6 +426,8 @@ struct quorate_call {
     long long id;
     void *data;
     const quorate_value *parameters, *entry;
+    registration *subscription; /* That of `entry`. */
+    buffer items;               /* The followed items of a change, without the brackets of the array. */
     int code; /* The code of the first error, or 0. */
     char message[ERROR_BYTES];
     buffer details, out;
@@ -434,8 +438,9 @@ struct quorate_call {
 struct quorate {
     struct sockaddr_un address;
     quorate_settings settings;
+    quorate_change_callbacks whole;
     registration *registrations;
-    int fd, is_broken, was_attached, is_stopped, has_failed;
+    int fd, is_serial, is_broken, was_attached, is_stopped, has_failed;
     int merge_ms, pause_ms, nesting, is_in_change;
     long long retry_at_ms, last_id;
     buffer in;
@@ -613,6 +618,7 @@ static void reset_call(quorate_call *call)
     free(call->details.bytes);
     free(call->out.bytes);
     free(call->closers.bytes);
+    free(call->items.bytes);
     *call = (quorate_call){.agent = call->agent, .id = NO_ID};
 }
 
@@ -737,6 +743,8 @@ void quorate_put_json(quorate_call *call, const char *name, const char *json)
     add_json_if_set(&call->out, name, json);
 }
 
+void quorate_put_xml(quorate_call *call, const char *xml) { quorate_put_text(call, NULL, xml); }
+
 static void add_edit(buffer *out, const char *path, const char *op, const char *json)
 {
     add_json_if_set(out, NULL, "{");
@@ -853,6 +861,7 @@ static int deliver(quorate_call *call, registration *to, quorate_change *callbac
                    const quorate_value *entry)
 {
     call->data = to->options.data;
+    call->subscription = to;
     call->entry = entry;
     return succeeded(call, callback(call, quorate_member(entry, to->has_items ? "old" : "before"),
                                     quorate_member(entry, to->has_items ? "new" : "after")));
@@ -868,6 +877,7 @@ static int deliver_again(quorate_call *call, registration *list, const applied *
         return 0;
     }
     call->data = list->options.data;
+    call->subscription = list;
     call->entry = entry ? entry : deletion->values;
     const quorate_value *before = quorate_member(deletion->values, "before");
     const quorate_value *after = quorate_member(entry, "after");
@@ -1018,7 +1028,11 @@ static void end_prepared(quorate *agent, long long question, outcome how)
         if (how == ABORTED) {
             quorate_call call = {.agent = agent, .id = NO_ID};
             registration *to = record->subscription;
-            deliver(&call, to, to->options.abort, record->entry->values);
+            call.data = agent->whole.data;
+            if (to)
+                deliver(&call, to, to->options.abort, record->entry->values);
+            else
+                agent->whole.abort(&call, record->entry->values);
             reset_call(&call);
         }
         free_document(record->entry);
@@ -1054,7 +1068,9 @@ static void handle_part(quorate *agent, long long id, const char *phase,
         if (!to)
             continue;
         EACH(entry, quorate_member(change, to->has_items ? "items" : "entries")) {
-            if (is_commit && to->commit && to->has_items)
+            if (to->is_followed)
+                add_value_if_set(&call->items, NULL, entry);
+            else if (is_commit && to->commit && to->has_items)
                 deliver(call, to, to->commit, entry);
             else if (is_commit && to->commit)
                 commit_entry(call, to, entry);
@@ -1068,13 +1084,58 @@ static void handle_part(quorate *agent, long long id, const char *phase,
     }
 }
 
+/* Returns the collected items as an array, or NULL if memory runs out. */
+static document *collected_items(const quorate_call *call)
+{
+    buffer array = {0};
+    add(&array, "[");
+    add_bytes(&array, call->items.bytes, call->items.length);
+    add(&array, "]");
+
+    document *items = array.failed || call->items.failed ? NULL : parse(array.bytes, array.length);
+    free(array.bytes);
+    return items;
+}
+
+/* Runs the callback of quorate_changes for a phase. */
+static void deliver_whole(quorate_call *call, const char *phase)
+{
+    quorate *agent = call->agent;
+    int is_commit = !strcmp(phase, "commit"), is_prepare = !strcmp(phase, "prepare");
+    quorate_whole_change *callback = is_commit                    ? agent->whole.commit
+                                     : is_prepare                 ? agent->whole.prepare
+                                     : !strcmp(phase, "validate") ? agent->whole.validate
+                                                                  : NULL;
+    int is_concerned = call->items.length || call->items.failed || quorate_true(call->parameters, "first");
+    if (!callback || !is_concerned || (call->code && !is_commit))
+        return;
+
+    document *items = collected_items(call);
+    prepared *record = malloc(sizeof *record);
+    call->data = agent->whole.data;
+    call->subscription = NULL;
+    call->entry = NULL;
+    if (!items || !record) {
+        fail_call(call, FAILED, "the application is out of memory");
+    } else if (succeeded(call, callback(call, items->values)) && is_prepare && agent->whole.abort) {
+        *record = (prepared){agent->prepared, call->id, NULL, items};
+        agent->prepared = record;
+        return;
+    }
+    free(record);
+    free_document(items);
+}
+
 static void finish_change(quorate *agent, const char *phase)
 {
     quorate_call *call = &agent->change;
-    if (!strcmp(phase, "commit")) {
-        if (!agent->has_failed)
-            commit_unseen(call, agent->registrations, quorate_true(call->parameters, "first"));
+    int is_commit = !strcmp(phase, "commit");
+    if (is_commit && !agent->has_failed)
+        commit_unseen(call, agent->registrations, quorate_true(call->parameters, "first"));
+    deliver_whole(call, phase);
+    if (is_commit) {
         call->data = agent->settings.data;
+        call->subscription = NULL;
         call->entry = NULL;
         if (agent->settings.applied)
             succeeded(call, agent->settings.applied(call));
@@ -1152,9 +1213,9 @@ static void send_attach(quorate *agent)
     const char *amend = NULL, *validate = NULL, *prepare = NULL, *commit = NULL;
     for (const registration *one = agent->registrations; one; one = one->next) {
         amend = one->amend ? "amend" : amend;
-        validate = one->options.validate ? "validate" : validate;
-        prepare = one->prepare ? "prepare" : prepare;
-        commit = one->commit ? "commit" : commit;
+        validate = one->options.validate || (one->is_followed && agent->whole.validate) ? "validate" : validate;
+        prepare = one->prepare || (one->is_followed && agent->whole.prepare) ? "prepare" : prepare;
+        commit = one->commit || (one->is_followed && agent->whole.commit) ? "commit" : commit;
     }
     buffer line = begin_message(agent->last_id = ATTACH_ID, "attach");
     add(&line, ",\"params\":{\"protocol\":1,\"pipeline\":true");
@@ -1164,6 +1225,7 @@ static void send_attach(quorate *agent)
     add_number_if_set(&line, "linger-ms", agent->settings.linger_ms);
     add_number_if_set(&line, "merge-ms", agent->merge_ms);
     add_json_if_set(&line, "wait", agent->settings.wait ? "true" : NULL);
+    add_json_if_set(&line, "serial", agent->is_serial ? "true" : NULL);
     add(&line, ",\"phases\":[");
     add_text_if_set(&line, NULL, amend);
     add_text_if_set(&line, NULL, validate);
@@ -1345,9 +1407,20 @@ int quorate_run(quorate *agent)
 
 /* ---- Requests ---- */
 
+/* Handles the rest of the input if the agent has closed the connection, for example for a restart. */
+static void notice_end(quorate *agent)
+{
+    struct pollfd wanted = {.fd = agent->fd};
+    while (!agent->is_broken && poll(&wanted, 1, 0) > 0)
+        if (!step(agent))
+            receive(agent);
+}
+
 /* Sends a request, and frees its parameters. */
 static const quorate_value *request(quorate *agent, const char *method, buffer *parameters)
 {
+    if (agent && !agent->nesting)
+        notice_end(agent);
     if (agent && agent->is_broken && !agent->nesting)
         try_connect(agent);
     int is_too_long = parameters->length > VALUE_BYTES_MAX;
@@ -1454,6 +1527,83 @@ int quorate_push(quorate *agent, const char *path, const char *json)
     return send_edit(agent, "state", path, json ? "replace" : "remove", json) ? 0 : -1;
 }
 
+/* Calls a request with a text in place of its JSON. */
+static int send_xml(quorate *agent, int (*sender)(quorate *, const char *, const char *), const char *path,
+                    const char *xml)
+{
+    buffer json = {0};
+    add_string(&json, xml);
+    if (agent && json.failed)
+        set_error(agent, "out of memory");
+
+    int result = json.failed ? -1 : sender(agent, path, json.bytes);
+    free(json.bytes);
+    return result;
+}
+
+int quorate_notify_xml(quorate *agent, const char *path, const char *xml)
+{
+    return send_xml(agent, quorate_notify, path, xml);
+}
+
+int quorate_push_xml(quorate *agent, const char *path, const char *xml)
+{
+    return xml ? send_xml(agent, quorate_push, path, xml) : quorate_push(agent, path, NULL);
+}
+
+int quorate_has_node(quorate *agent, const char *path)
+{
+    buffer parameters = {0};
+    add(&parameters, "{");
+    add_text_if_set(&parameters, "path", path);
+    add(&parameters, "}");
+    const quorate_value *result = request(agent, "has-node", &parameters);
+    return result ? quorate_true(result, "exists") : -1;
+}
+
+/* Returns the value at a path such as "config/mtu". Each name may have the name of its module. */
+static const quorate_value *value_at(const quorate_value *value, const char *path)
+{
+    size_t length = strcspn(path, "/"), module = strcspn(path, ":/");
+    EACH(member, value) {
+        const char *name = quorate_name(member);
+        size_t skipped = module < length && !strchr(name, ':') ? module + 1 : 0;
+        if (strlen(name) == length - skipped && !strncmp(name, path + skipped, length - skipped))
+            return path[length] ? value_at(member, path + length + 1) : member;
+    }
+    return NULL;
+}
+
+const quorate_value *quorate_field(quorate_call *call, const quorate_value *entry, const char *name)
+{
+    const quorate_value *member = value_at(entry, name);
+    registration *list = call->subscription;
+    int is_entry = !strcmp(quorate_name(entry), "before") || !strcmp(quorate_name(entry), "after");
+    if (member || !list || !is_entry)
+        return member;
+
+    buffer path = {0};
+    add(&path, list->path);
+    size_t own_step = path.length;
+    add(&path, "/");
+    add(&path, name);
+    add(&path, " ");
+    int is_known = path.failed || (list->known_names.length && strstr(list->known_names.bytes, path.bytes + own_step));
+    if (!is_known) {
+        path.bytes[path.length - 1] = 0;
+        int exists = quorate_has_node(call->agent, path.bytes);
+        if (exists == 1) {
+            add(&list->known_names, path.bytes + own_step);
+            add(&list->known_names, " ");
+        } else if (!exists && !call->code) {
+            quorate_refuse(call, "the application reads %s, which the models do not have", path.bytes);
+            call->code = FAILED;
+        }
+    }
+    free(path.bytes);
+    return NULL;
+}
+
 const quorate_value *quorate_invoke(quorate *agent, const char *path, const char *json_input)
 {
     buffer parameters = {0};
@@ -1505,6 +1655,7 @@ void quorate_close(quorate *agent)
             while (one->buckets[i])
                 forget_applied(one, &one->buckets[i]);
         free(one->buckets);
+        free(one->known_names.bytes);
     }
     free_document(agent->response);
     free(agent);
@@ -1544,6 +1695,23 @@ void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
 {
     registration model = {.kind = SUBSCRIPTION, .has_items = 1, .prepare = prepare, .commit = commit};
     enrol(agent, path, &model, options);
+}
+
+void quorate_changes(quorate *agent, const quorate_change_callbacks *callbacks)
+{
+    if (agent)
+        agent->whole = *callbacks;
+}
+
+void quorate_follow(quorate *agent, const char *path)
+{
+    enrol(agent, path, &(registration){.kind = SUBSCRIPTION, .has_items = 1, .is_followed = 1}, NULL);
+}
+
+void quorate_serial(quorate *agent)
+{
+    if (agent)
+        agent->is_serial = 1;
 }
 
 void quorate_provide(quorate *agent, const char *path, quorate_callback *read,

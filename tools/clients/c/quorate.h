@@ -59,6 +59,16 @@ typedef struct {
     void *data;               /* The result of quorate_data. */
 } quorate_options;
 
+/* `items` is an array with all items of a change, in their order. Each has "path", "op", "old", "new"
+ * and perhaps "previous". */
+typedef int quorate_whole_change(quorate_call *call, const quorate_value *items);
+
+typedef struct {
+    quorate_whole_change *validate, *prepare, *commit;
+    quorate_whole_change *abort; /* Undoes one successful call of `prepare`. */
+    void *data;                  /* The result of quorate_data. */
+} quorate_change_callbacks;
+
 /* Creates the application `name`, and does not connect yet. The default `socket` is
  * $QUORATE_SOCKET, or else /run/quorate/applications.sock. */
 quorate *quorate_open(const char *socket, const char *name);
@@ -68,8 +78,8 @@ void quorate_close(quorate *agent);
 
 /* Subscribes to the list or container at `path`. The callbacks run once for each instance that differs.
  *
- * `prepare` checks a change and reserves what `commit` needs. Several changes can be prepared at
- * once, and each ends with `commit` or `abort`. `commit` applies a durable change; its failure
+ * `prepare` checks a change and reserves what `commit` needs. Without quorate_serial, several changes
+ * can be prepared at once. Each ends with `commit` or `abort`. `commit` applies a durable change; its failure
  * raises an alarm. At first, it gets the whole content. After a reconnect, it gets the entries that
  * differ from those that it has applied, and those for which it failed. Entries that may have moved
  * come again, with "previous". An entry that has failed comes again with each later commit,
@@ -80,6 +90,13 @@ void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
  * has its "path" and "op". Items are not remembered: after a reconnect, all of them come again. */
 void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
                    quorate_change *commit, const quorate_options *options);
+/* Sets callbacks that run once for a whole change, with its items below all paths of quorate_follow.
+ * They run after those for entries and items. After each connect, `commit` gets the whole content,
+ * and the member "first" of quorate_parameters is true. */
+void quorate_changes(quorate *agent, const quorate_change_callbacks *callbacks);
+void quorate_follow(quorate *agent, const char *path);
+/* Lets no change be prepared before the last one has ended with a commit or an abort. */
+void quorate_serial(quorate *agent);
 /* Lets `amend` add edits to each change of the list or container at `path`, with quorate_amend. */
 void quorate_amendments(quorate *agent, const char *path, quorate_change *amend,
                         const quorate_options *options);
@@ -136,6 +153,9 @@ const quorate_value *quorate_parameters(const quorate_call *call);
 /* Returns the changed entry with "path", "keys" and "moved", or the item with "path" and "op".
  * In a list that the user orders, "previous" is the path of the entry before it. */
 const quorate_value *quorate_entry(const quorate_call *call);
+/* Reads a node of `before` or `after` of an entry, such as "mtu" or "config/mtu". If the model has no
+ * such node, the callback fails with a message that says so. Each missing name needs one request. */
+const quorate_value *quorate_field(quorate_call *call, const quorate_value *entry, const char *name);
 /* Sets the message for the client. Return the result from the callback. */
 int quorate_refuse(quorate_call *call, const char *format, ...) QUORATE_PRINTF;
 /* Adds "tag", "app-tag" or "path" to the refusal. */
@@ -156,6 +176,8 @@ void quorate_put_number(quorate_call *call, const char *name, long long number);
 void quorate_put_uint64(quorate_call *call, const char *name, unsigned long long number);
 void quorate_put_bool(quorate_call *call, const char *name, int value);
 void quorate_put_json(quorate_call *call, const char *name, const char *json);
+/* Writes the whole state of a provider of a container or list as XML: the elements of that node. */
+void quorate_put_xml(quorate_call *call, const char *xml);
 void quorate_object(quorate_call *call, const char *name);
 void quorate_array(quorate_call *call, const char *name);
 void quorate_end(quorate_call *call);
@@ -196,6 +218,12 @@ int quorate_initialize(quorate *agent, const char *path, const char *json);
 int quorate_notify(quorate *agent, const char *path, const char *json);
 /* Replaces the state at `path`. NULL removes it. */
 int quorate_push(quorate *agent, const char *path, const char *json);
+/* These do the same with the element of the notification, or with the elements of the container or
+ * list at `path`. A leaf takes only its value. */
+int quorate_notify_xml(quorate *agent, const char *path, const char *xml);
+int quorate_push_xml(quorate *agent, const char *path, const char *xml);
+/* Returns 1 if the models have a node at `path`, and 0 if they do not. The path needs no keys. */
+int quorate_has_node(quorate *agent, const char *path);
 /* Calls an RPC or action. The result has the member "output", if there is any. */
 const quorate_value *quorate_invoke(quorate *agent, const char *path, const char *json_input);
 /* Sends any request, and returns its result. */

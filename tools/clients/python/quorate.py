@@ -15,6 +15,7 @@ import json
 import logging
 import marshal
 import os
+import select
 import socket
 import threading
 import time
@@ -29,7 +30,8 @@ _LINE_BYTES_MAX, _ERROR_CHARS_MAX = 4 * 1024 * 1024, 1024
 _REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
 
 _log = logging.getLogger("quorate")
-_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False).encode
+_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, check_circular=False,
+                           default=lambda value: _decoded(value)).encode
 _decode = json.JSONDecoder().raw_decode
 
 
@@ -61,21 +63,23 @@ class Application:
     each commit before this one. All paths can have keys: /chassis:cards/card[slot='1']/port.
     State at `replicated_states` is pushed to all members of the cluster, and outlives this one.
     With `merge_ms`, an application that only commits gets the changes of this time as one.
+    With `serial`, no change is prepared before the last one has ended with a commit or an abort.
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
-                 states=None, linger_ms=None, after=None, replicated_states=None, merge_ms=None):
+                 states=None, linger_ms=None, after=None, replicated_states=None, merge_ms=None,
+                 serial=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
                                   after=after, replicated_states=replicated_states, pipeline=True,
-                                  merge_ms=merge_ms)
+                                  merge_ms=merge_ms, serial=serial)
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
-        self._notifications, self._logins = {}, {}
+        self._notifications, self._logins, self._wholes = {}, {}, {}
         self._connection, self._connecting = None, threading.Lock()
 
     def validate(self, path, form=None):
@@ -84,7 +88,8 @@ class Application:
         For a list, it is called as `function(before, after)` for each entry that differs. For
         other nodes, or with `form="items"`, it is called as `function(item)` for each node that
         differs; an item has `path`, `op`, `old` and `new`. With `form="entries"`, a container
-        comes like an entry. The same holds for the other phases.
+        comes like an entry. With `form="whole"`, it is called once for a change, as `function(items)`.
+        Then `path` can also be a list of paths. The same holds for the other phases, except `amend`.
         """
         return self._subscribe("validate", path, form)
 
@@ -136,7 +141,7 @@ class Application:
 
         For a list, it returns or yields the entries; a generator needs little memory. If `path`
         is inside lists and lacks their keys, it returns or yields `{"keys": {...}, "value": ...}` for
-        each instance.
+        each instance. A string with its XML elements can stand for a container or list.
         """
         settings = _members(path=path, deadline_ms=deadline_ms, parallel=parallel, cache_ms=cache_ms)
         return self._register(self._providers, path, lambda function: (function, settings))
@@ -198,12 +203,14 @@ class Application:
     def notify(self, event, path=None):
         """Sends a notification such as {"module:name": {...}}. `path` is the node that contains it.
 
-        Returns False if it was sent, but may be missing in a replay.
+        `event` can also be a string with its XML element. Returns False if it was sent, but may be missing in a replay.
         """
         return self.request("notify", event=event, path=path).get("stored", True)
 
     def push(self, path, value):
-        """Replaces the state at `path`, which is below one of `states`. None removes it.
+        """Replaces the state at `path`, which is below one of `states`, by data. None removes it.
+
+        XML can stand for a container or list.
 
         Below one of `replicated_states`, it returns when a majority of the voters has the state.
         """
@@ -261,16 +268,30 @@ class Application:
         return decorator
 
     def _subscribe(self, phase, path, form):
+        if form == "whole":
+            return self._subscribe_whole(phase, (path,) if isinstance(path, str) else tuple(path))
         settings = _members(path=path, form=form)
-        subscription = next((one for one in self._subscriptions if one.settings == settings), None)
+        subscription = next((one for one in self._subscriptions if one.settings == settings and not one.whole), None)
         if not subscription:
             subscription = _Subscription(settings, self.current)
             self._subscriptions.append(subscription)
         return self._register(subscription.functions, phase)
 
+    def _subscribe_whole(self, phase, paths):
+        if phase == "amend":
+            raise ValueError('amend has no form "whole"')
+        if paths not in self._wholes:
+            self._wholes[paths] = _WholeChange(self.current)
+            for path in paths:
+                subscription = _Subscription(_members(path=path, form="items"), self.current)
+                subscription.whole = self._wholes[paths]
+                subscription.functions = self._wholes[paths].functions
+                self._subscriptions.append(subscription)
+        return self._register(self._wholes[paths].functions, phase)
+
     def _connect(self):
         with self._connecting:
-            if self._connection and self._connection.is_open:
+            if self._connection and self._connection.is_usable():
                 return self._connection
             connection = _Connection(self._socket, self._start)
             phases = {phase for one in self._subscriptions for phase in one.functions} - {"abort"}
@@ -334,7 +355,7 @@ class Application:
             if message["method"] == "read":
                 data = self._providers[request["path"]][0]()
                 # [None] is the value of a leaf of the type empty.
-                is_single = isinstance(data, (dict, str)) or data == [None]
+                is_single = isinstance(data, (dict, str, bytes)) or data == [None]
                 if isinstance(data, collections.abc.Iterable) and not is_single:
                     data = connection.stream(id, iter(data))
                 result = _members(data=data)
@@ -357,7 +378,7 @@ class _Subscription:
     """The functions for one path, and the entries that they have applied."""
 
     def __init__(self, settings, current):
-        self.settings, self.functions, self._current = settings, {}, current
+        self.settings, self.functions, self._current, self.whole = settings, {}, current, None
         # Entries are stored as bytes: these are small, and the application cannot modify them.
         self._applied, self._failed = {}, {}
         # Each placement of an entry gets a number. An entry is behind another one as long as it has
@@ -409,6 +430,17 @@ class _Subscription:
             yield _members(path=path, keys=keys, **{"before" if first else "after": version})
 
 
+class _WholeChange:
+    """The functions that get all items of a change at once."""
+
+    def __init__(self, current):
+        self.functions, self._current = {}, current
+
+    def call(self, phase, items):
+        self._current.entry = None
+        return self.functions[phase](items)
+
+
 class _Changes:
     """The votes and commits of one connection. Parts are processed as they arrive."""
 
@@ -417,6 +449,7 @@ class _Changes:
         self._prepared, self._edits = {}, []
         # The first error of the request that has begun to arrive, and the paths of its entries.
         self._error, self._seen = None, collections.defaultdict(set)
+        self._items = collections.defaultdict(list)
 
     def handle(self, message):
         """Processes a message, and returns the line of the response if it needs one."""
@@ -447,6 +480,9 @@ class _Changes:
             subscription = self._subscriptions[change["subscription"]]
             if phase not in subscription.functions:
                 continue
+            if subscription.whole:
+                self._items[subscription.whole] += change["items"]
+                continue
             for entry in change.get("entries") or change.get("items", ()):
                 if phase == "commit":
                     self._seen[subscription].add(entry["path"])
@@ -468,6 +504,7 @@ class _Changes:
             for subscription in reversed(self._subscriptions):
                 for entry in subscription.unseen(self._seen[subscription], first):
                     self._attempt(subscription.commit, entry)
+        self._call_wholes(id, phase, first)
         if phase == "commit" and self._applied:
             self._attempt(self._applied, first)
         error, self._error = self._error, None
@@ -482,6 +519,15 @@ class _Changes:
             return f'{{"jsonrpc":"2.0","id":{id},"result":{{"edits":[{edits}]}}}}'
         # The encoder would take a large share of the time of a vote.
         return f'{{"jsonrpc":"2.0","id":{id},"result":{{}}}}'
+
+    def _call_wholes(self, id, phase, first):
+        for whole in dict.fromkeys(one.whole for one in self._subscriptions if one.whole):
+            items = self._items.pop(whole, [])
+            if phase not in whole.functions or not (items or first) or (self._error and phase != "commit"):
+                continue
+            self._attempt(whole.call, phase, items)
+            if phase == "prepare" and not self._error and "abort" in whole.functions:
+                self._prepared.setdefault(id, []).append((whole, items))
 
     def _attempt(self, function, *arguments):
         try:
@@ -530,6 +576,12 @@ class _Connection:
             self._socket.shutdown(socket.SHUT_RDWR)
         except OSError:
             pass
+
+    def is_usable(self):
+        """Returns False also if the agent has closed the connection, and no thread has noticed that yet."""
+        watched = select.poll()
+        watched.register(self._socket, 0)
+        return self.is_open and not watched.poll(0)
 
     def stream(self, id, rows):
         """Sends rows as parts of the response `id`. Returns the rest, which is always empty."""
@@ -610,6 +662,13 @@ class _Connection:
 
 def _line(**members):
     return _encode({"jsonrpc": "2.0", **members})
+
+
+def _decoded(value):
+    """Returns the text of XML in bytes, as lxml writes it."""
+    if not isinstance(value, bytes):
+        raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+    return value.decode()
 
 
 def _text(value):

@@ -9,6 +9,7 @@ use crate::follower::{Follower, Subscriber, Transaction};
 use crate::functions::{Functions, Listener, Responder};
 use crate::runner::{Endpoint, LinkedAgent, Runner};
 use crate::sessions::{Purpose, Sessions};
+use crate::whole::{WholeChanges, WholeFollower};
 use crate::writer::{Answer, Rows};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -184,8 +185,8 @@ impl Application {
         self.subscribe(Phase::Validate, subscription.into(), check)
     }
 
-    /// Checks a change, and reserves what its commit needs. Several changes can be prepared at
-    /// once. Each of them is committed or aborted.
+    /// Checks a change, and reserves what its commit needs. Unless the application is
+    /// [serial](Application::serial), several changes can be prepared at once. Each of them is committed or aborted.
     #[must_use]
     pub fn prepare<T: DeserializeOwned>(
         self,
@@ -229,6 +230,29 @@ impl Application {
         finish: impl FnMut(&Transaction<'_>) -> Result<(), Failure> + Send + 'static,
     ) -> Self {
         self.follower.after_commit = Some(Box::new(finish));
+        self
+    }
+
+    /// Follows the nodes at and below `paths` with one call for a whole change, to prepare and to commit it.
+    /// These calls come after those for entries. An application has one such follower.
+    #[must_use]
+    pub fn whole_changes(
+        mut self,
+        paths: impl IntoIterator<Item = impl Into<String>>,
+        follower: impl WholeChanges,
+    ) -> Self {
+        for path in paths {
+            self.subscriber(Subscription::items(path)).is_part_of_whole = true;
+        }
+        self.attach.phases.extend([Phase::Prepare, Phase::Commit]);
+        self.follower.whole = Some(WholeFollower::new(follower));
+        self
+    }
+
+    /// Lets no change be prepared before the last one has been committed or aborted.
+    #[must_use]
+    pub fn serial(mut self) -> Self {
+        self.attach.serial = true;
         self
     }
 
@@ -302,7 +326,8 @@ impl Application {
 /// `application-protocol.md` in the manual lists them.
 impl Application {
     /// Provides the state at `path`. `read` returns its value, or `Value::Null`. If the path is
-    /// inside lists and lacks their keys, it returns an array of `{"keys": {…}, "value": …}`.
+    /// inside lists and lacks their keys, it returns an array of `{"keys": {…}, "value": …}`. A string
+    /// with its XML elements can stand for a container or list.
     #[must_use]
     pub fn provide(
         self,

@@ -24,6 +24,8 @@ pub struct Attach {
     pub wait: bool,
     /// True if several requests with changes may come at once.
     pub pipeline: bool,
+    /// True if no change may be prepared before the last one has ended.
+    pub serial: bool,
     /// The time for which revisions are merged into one commit.
     pub merge_ms: u64,
     /// The state that it is asked for.

@@ -163,7 +163,7 @@ impl Client {
     }
 
     /// Sends a notification such as `{"example:overheated": {…}}`. `path` is the node that
-    /// contains it, or `/`. Returns false if it was sent, but may be missing in a replay.
+    /// contains it, or `/`. A string can have its XML element. Returns false if it was sent, but may be missing in a replay.
     ///
     /// # Errors
     /// The notification is not valid.
@@ -172,7 +172,8 @@ impl Client {
         Ok(member(result, "stored") != false)
     }
 
-    /// Replaces the state at `path`. `Value::Null` removes it.
+    /// Replaces the state at `path`, or removes it for `Value::Null`. A string with XML can stand for
+    /// a container or list.
     ///
     /// # Errors
     /// The value is not valid, or [`Application::state`](crate::Application::state) has not

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::message::{ChangeParameters, ChangePart, Changes, Message};
 use crate::session::Session;
 use crate::sessions::Sessions;
+use crate::whole::WholeFollower;
 use crate::writer::Answer;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,7 @@ pub(crate) struct Follower {
     /// One for each subscription, by its index in `attach`.
     pub(crate) subscribers: BTreeMap<usize, Subscriber>,
     pub(crate) after_commit: Option<AfterCommit>,
+    pub(crate) whole: Option<WholeFollower>,
     /// The entries that an abort must undo, by the id of their `prepare`.
     prepared: BTreeMap<u64, Vec<PreparedEntry>>,
     progress: Progress,
@@ -35,6 +37,8 @@ pub(crate) struct Subscriber {
     functions: BTreeMap<Phase, ChangeFunction>,
     abort: Option<AbortFunction>,
     applied: AppliedEntries,
+    /// True if its items go to `Follower::whole`, too.
+    pub(crate) is_part_of_whole: bool,
 }
 
 /// Returns its amendments. The error is `Answer::Refused` or `Answer::Failed`.
@@ -81,7 +85,7 @@ impl Follower {
                         self.handle(&Transaction { part: &part, session: &session });
                     }
                     Message::Abort(id) => self.abort(id),
-                    Message::Committed(id) => drop(self.prepared.remove(&id)),
+                    Message::Committed(id) => self.forget(id),
                     _ => unreachable!("the backlog has only messages about changes"),
                 }
             }
@@ -98,7 +102,7 @@ impl Follower {
     fn handle(&mut self, transaction: &Transaction<'_>) {
         let part = transaction.part;
         if let (Phase::Commit, Some(id)) = (part.phase, part.params.question) {
-            self.prepared.remove(&id);
+            self.forget(id);
         }
 
         for changes in &part.params.changes {
@@ -109,6 +113,12 @@ impl Follower {
         if part.is_last {
             if part.phase == Phase::Commit {
                 self.complete_commit(transaction);
+            } else if let (Some(whole), None) = (&mut self.whole, &self.progress.first_error) {
+                self.progress.note(whole.deliver(part.id, part.phase, transaction));
+                // The end of the connection aborts what is in this map.
+                if part.phase == Phase::Prepare {
+                    self.prepared.entry(part.id).or_default();
+                }
             }
             self.answer(part.id, transaction.session);
         }
@@ -124,6 +134,13 @@ impl Follower {
         let Some(subscriber) = self.subscribers.get_mut(&subscription) else {
             return Err(Answer::Failed(Failure::new("the application has no such subscription")));
         };
+        if let Some(whole) = self.whole.as_mut().filter(|_| subscriber.is_part_of_whole) {
+            let items = changes.entries::<Entry>();
+            whole
+                .items
+                .extend(items.map_err(|error| Answer::Failed(unreadable(&changes.path, &error)))?);
+        }
+
         // The agent sends each phase for all subscriptions.
         let Some(function) = subscriber.functions.get_mut(&phase) else { return Ok(()) };
         let entries = changes
@@ -157,6 +174,9 @@ impl Follower {
             subscriber.commit(entries, transaction, &mut self.progress);
         }
 
+        if let Some(whole) = &mut self.whole {
+            self.progress.note(whole.deliver(transaction.part.id, Phase::Commit, transaction));
+        }
         if let Some(function) = &mut self.after_commit {
             self.progress.note(attempt(|| function(transaction)));
         }
@@ -185,10 +205,25 @@ impl Follower {
         for subscriber in self.subscribers.values_mut() {
             subscriber.applied.end_round();
         }
+        if let Some(whole) = &mut self.whole {
+            whole.items.clear();
+        }
         std::mem::take(&mut self.progress)
     }
 
+    /// Drops what was kept for the abort of a change that is committed.
+    fn forget(&mut self, id: u64) {
+        self.prepared.remove(&id);
+        if let Some(whole) = &mut self.whole {
+            whole.prepared.remove(&id);
+        }
+    }
+
     fn abort(&mut self, id: u64) {
+        if let Some(whole) = &mut self.whole {
+            whole.abort(id);
+        }
+
         let prepared = self.prepared.remove(&id).unwrap_or_default();
         for PreparedEntry { subscription, entry } in prepared.into_iter().rev() {
             if let Some(subscriber) = self.subscribers.get_mut(&subscription)
@@ -267,7 +302,7 @@ impl Transaction<'_> {
 }
 
 /// Calls a function of the application. Its error is a refusal, and its panic a failure.
-fn attempt<T>(function: impl FnOnce() -> Result<T, Failure>) -> Result<T, Answer> {
+pub(crate) fn attempt<T>(function: impl FnOnce() -> Result<T, Failure>) -> Result<T, Answer> {
     catch_panic(function).map_err(Answer::Failed)?.map_err(Answer::Refused)
 }
 

@@ -51,6 +51,7 @@ mod message;
 mod runner;
 mod session;
 mod sessions;
+mod whole;
 mod writer;
 
 pub use application::Application;
@@ -62,6 +63,7 @@ pub use failure::Failure;
 pub use follower::{Side, Transaction};
 #[doc(hidden)]
 pub use runner::LinkedAgent;
+pub use whole::WholeChanges;
 pub use writer::Rows;
 
 /// The messages of the application protocol, for programs with an event loop of their own.

@@ -1,0 +1,288 @@
+/* The main thread: follows the changes of the agent, and keeps sysrepo's running equal to its data. */
+#include "bridge.h"
+
+#include <string.h>
+
+enum { RETRY_MIN_MS = 100, RETRY_MAX_MS = 30000, CHECK_MS = 100, VOTE_MARGIN_MS = 2000 };
+
+/* True while sysrepo may have other data than the agent. The next change then brings the whole content. */
+static int is_behind = 1;
+/* The time to attach again, for which the agent sends the whole content, or 0. */
+static long long retry_at_ms;
+static int retry_ms = RETRY_MIN_MS;
+/* True from the start of a job for a prepare until its decision. */
+static int is_prepared;
+/* At the first start: the modules for which only sysrepo has data, until the agent has them too. */
+static text_list unadopted;
+static int is_ready, has_had_content;
+
+static void fall_behind(void)
+{
+    is_behind = 1;
+    if (retry_at_ms)
+        return;
+    retry_at_ms = now_ms() + retry_ms;
+    retry_ms = 2 * retry_ms < RETRY_MAX_MS ? 2 * retry_ms : RETRY_MAX_MS;
+}
+
+/* Waits while a job runs that has not come to its gate. A write of an application goes first,
+ * because it may hold the lock for which the job waits. */
+static int await_job(long long until_ms, failure *why)
+{
+    for (job_stage stage; (stage = stage_of_job()) == JOB_RUNS || stage == JOB_PASSED || is_write_open();) {
+        long long left_ms = until_ms - now_ms();
+        if (is_write_open() && stage == JOB_AT_GATE)
+            break;
+        if (is_write_open()) {
+            strcpy(why->tag, "in-use");
+            return fail(why, "an application of sysrepo is changing the configuration: try again");
+        }
+        if (left_ms <= 0)
+            return fail(why, "an application of sysrepo has not answered in %d s", bridge.timeout_ms / 1000);
+        sleep_main_thread(NULL, (int)left_ms);
+    }
+    return 0;
+}
+
+/* Returns the whole content after a change: that of a first commit, or else that of an open vote. */
+static sr_data_t *whole_content(quorate_call *call, const quorate_value *items, failure *why)
+{
+    int is_first = quorate_true(quorate_parameters(call), "first");
+    const quorate_value *after = is_first ? NULL : quorate_get_side(call, "after", NULL);
+    if (!is_first && !after) {
+        fail(why, "%s", quorate_error(quorate_agent(call)));
+        return NULL;
+    }
+
+    const struct ly_ctx *context = sr_acquire_context(bridge.sysrepo);
+    sr_data_t *whole;
+    if (sr_acquire_data(bridge.sysrepo, NULL, &whole))
+        die("out of memory");
+    if (is_first ? tree_of_items(context, items, &whole->tree, why) : add_members(context, NULL, &whole->tree, after, why)) {
+        sr_release_data(whole);
+        return NULL;
+    }
+    add_gate(context, &whole->tree);
+    return whole;
+}
+
+/* Asks the applications about a change. After success, its job is at the gate. */
+static int bring_to_gate(quorate_call *call, const quorate_value *items, failure *why)
+{
+    long long until_ms = now_ms() + bridge.timeout_ms;
+    if (await_job(until_ms, why))
+        return 1;
+
+    sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
+    set_originator(session, quorate_parameters(call));
+    sr_data_t *whole = is_behind ? whole_content(call, items, why) : NULL;
+    int result = is_behind || edit_by_items(session, items, why) ? 0 : touch_gate(session, OWN_GATE);
+    if (result)
+        fail_as_session(why, session, result);
+    if (*why->message) {
+        sr_session_stop(session);
+        return 1;
+    }
+
+    start_job(session, whole);
+    if (await_job(until_ms, why)) {
+        decide_job(0);
+        return 1;
+    }
+    if (stage_of_job() == JOB_AT_GATE)
+        return 0;
+    if (!result_of_job(why))
+        die("sysrepo has stored a change without asking the bridge");
+    return 1;
+}
+
+/* Lets the job pass its gate, and waits until the applications have applied it. They may write meanwhile. */
+static int finish_job(quorate_call *call, const quorate_value *items, failure *why)
+{
+    /* Each member has the same additions, or similar ones. Those of the client's member count. */
+    int is_origin = !strcmp(quorate_text(quorate_parameters(call), "node"), bridge.node);
+    const struct lyd_node *diff = is_origin && !is_behind ? hold_diff() : NULL;
+    char *additions = diff ? edits_of_diff(diff, items, NULL) : NULL;
+    decide_job(1);
+
+    while (stage_of_job() != JOB_NONE) {
+        serve_writes(quorate_agent(call));
+        sleep_main_thread(NULL, CHECK_MS);
+    }
+    int has_failed = result_of_job(why);
+    if (!has_failed && additions && *additions)
+        send_additions(additions);
+    free(additions);
+    if (has_failed)
+        return 1;
+
+    free_list(&unadopted);
+    is_behind = 0;
+    retry_at_ms = 0;
+    retry_ms = RETRY_MIN_MS;
+    save_soon();
+    return 0;
+}
+
+static int abort_change(quorate_call *call, const quorate_value *items)
+{
+    (void)call, (void)items;
+    is_prepared = 0;
+    decide_job(0);
+    return 0;
+}
+
+static int has_items_of(const quorate_value *items, const char *module)
+{
+    size_t length = strlen(module);
+    EACH(item, items) {
+        const char *name = quorate_text(item, "path") + 1;
+        if (!strncmp(name, module, length) && name[length] == ':' && strcmp(quorate_text(item, "op"), "default"))
+            return 1;
+    }
+    return 0;
+}
+
+static int prepare(quorate_call *call, const quorate_value *items)
+{
+    for (size_t i = 0; i < unadopted.count; i++)
+        if (!has_items_of(items, unadopted.texts[i]))
+            return quorate_refuse(call, "this would delete the data of %s that only sysrepo has: first import those "
+                                        "of quorate-sysrepo export", unadopted.texts[i]);
+
+    failure why = {0};
+    decide_job(0);
+    is_prepared = !bring_to_gate(call, items, &why);
+    return is_prepared ? 0 : refuse_with(call, &why);
+}
+
+/* Sends the agent the data of the modules for which only sysrepo has any. */
+static void adopt_data(const quorate_value *items)
+{
+    sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
+    growing_text edits;
+    begin_text(&edits);
+    for (size_t i = 0; i < bridge.modules.count; i++) {
+        const char *module = bridge.modules.texts[i];
+        char *path = formatted("/%s:*", module);
+        sr_data_t *data = NULL;
+        int result = has_items_of(items, module) ? 0 : sr_get_data(session, path, 0, 0, 0, &data);
+        if (result && result != SR_ERR_NOT_FOUND)
+            die("cannot read the data of %s: %s", module, session_error(session, result));
+
+        char *of_module = data ? edits_of_data(data->tree) : NULL;
+        if (of_module && *of_module) {
+            say("the agent has no data of %s, so it gets those of sysrepo", module);
+            fprintf(edits.out, "%s%s", unadopted.count ? "," : "", of_module);
+            append(&unadopted, strdup(module));
+        }
+        free(of_module);
+        sr_release_data(data);
+        free(path);
+    }
+    sr_session_stop(session);
+
+    if (*end_text(&edits))
+        send_additions(edits.bytes);
+    free(edits.bytes);
+}
+
+/* Applies a change on which the applications have not voted. */
+static int apply_at_once(quorate_call *call, const quorate_value *items, failure *why)
+{
+    int is_first = quorate_true(quorate_parameters(call), "first");
+    if (is_behind && !is_first)
+        return fail(why, "sysrepo lacks an earlier change");
+    return bring_to_gate(call, items, why) || finish_job(call, items, why);
+}
+
+static int commit(quorate_call *call, const quorate_value *items)
+{
+    const quorate_value *parameters = quorate_parameters(call);
+    int is_first = quorate_true(parameters, "first");
+    if (quorate_true(parameters, "own")) {
+        count_own_commit(items);
+        return is_behind ? quorate_refuse(call, "sysrepo lacks an earlier change") : 0;
+    }
+
+    failure why = {0};
+    int is_held = is_prepared && quorate_member(parameters, "question") && stage_of_job() == JOB_AT_GATE;
+    is_prepared = 0;
+    if (!is_held)
+        decide_job(0);
+    is_behind |= is_first;
+
+    if (is_first)
+        free_list(&unadopted);
+    if (is_first && !has_run_before())
+        adopt_data(items);
+    int has_unseen_writes = !has_had_content && !unadopted.count && has_run_before() && send_unseen_writes();
+    has_had_content = 1;
+    if (is_first && (unadopted.count || has_unseen_writes))
+        return 0;
+
+    if (!(is_held ? finish_job(call, items, &why) : apply_at_once(call, items, &why))) {
+        /* Some applications read startup when they start. */
+        if (!is_ready) {
+            save_now();
+            announce_readiness();
+        }
+        is_ready = 1;
+        return 0;
+    }
+
+    fall_behind();
+    say("sysrepo does not have revision %lld: %s", quorate_number(parameters, "revision"), why.message);
+    return refuse_with(call, &why);
+}
+
+static quorate *attach(const text_list *paths)
+{
+    quorate *agent = quorate_open(bridge.socket, "sysrepo");
+    quorate_configure(agent, &(quorate_settings){.wait = 1, .deadline_ms = bridge.timeout_ms + VOTE_MARGIN_MS});
+    quorate_serial(agent);
+    quorate_changes(agent, &(quorate_change_callbacks){.prepare = prepare, .commit = commit, .abort = abort_change});
+    if (paths->count > PATHS_MAX)
+        quorate_follow(agent, "/");
+    for (size_t i = 0; paths->count <= PATHS_MAX && i < paths->count; i++)
+        quorate_follow(agent, paths->texts[i]);
+    return agent;
+}
+
+static int time_to_sleep(const quorate *agent)
+{
+    int timeout_ms = quorate_timeout_ms(agent);
+    int has_timer = retry_at_ms || are_writes_unchecked();
+    return has_timer && (timeout_ms < 0 || timeout_ms > CHECK_MS) ? CHECK_MS : timeout_ms;
+}
+
+int follow_changes(void)
+{
+    text_list paths = configuration_paths();
+    quorate *agent = attach(&paths);
+    if (!paths.count)
+        announce_readiness();
+
+    int status = 0;
+    while (!is_stopping() && !(status = quorate_dispatch(agent) < 0)) {
+        note_connection(quorate_fd(agent) >= 0);
+        serve_writes(agent);
+        if (have_writes_diverged() | have_additions_diverged())
+            fall_behind();
+
+        if (retry_at_ms && now_ms() >= retry_at_ms && !is_prepared && !is_write_open()) {
+            retry_at_ms = 0;
+            quorate_close(agent);
+            agent = attach(&paths);
+        }
+        sleep_main_thread(agent, is_write_open() ? 0 : time_to_sleep(agent));
+    }
+    if (status)
+        say("%s", quorate_error(agent));
+
+    quorate_close(agent);
+    free_list(&paths);
+    decide_job(0);
+    await_job(now_ms() + bridge.timeout_ms, &(failure){0});
+    return status;
+}

@@ -5,10 +5,11 @@
 #include <stdatomic.h>
 #include <string.h>
 
-/* Applications read the user from the data of this originator. */
+/* Applications read the user from the data of this originator. sysrepo expects exactly two pieces, so our
+ * mark follows the end of the name of the user. */
 static const char originator[] = "netopeer2";
 static const char own_mark[] = "quorate-sysrepo";
-enum { OWN_MARK_INDEX = 2, TEXT_BYTES = 64 };
+enum { USER_INDEX = 1, TEXT_BYTES = 64 };
 
 static const char *const modules[GATES] = {"quorate-sysrepo-gate-0", "quorate-sysrepo-gate-1",
                                            "quorate-sysrepo-gate-2"};
@@ -132,14 +133,17 @@ void set_originator(sr_session_ctx_t *session, const quorate_value *parameters)
     const char *user = quorate_text(parameters, "user");
     sr_session_set_orig_name(session, originator);
     sr_session_push_orig_data(session, sizeof id, &id);
-    sr_session_push_orig_data(session, (uint32_t)strlen(user) + 1, user);
-    sr_session_push_orig_data(session, sizeof own_mark, own_mark);
+
+    char *marked = formatted("%s%c%s", user, 0, own_mark);
+    sr_session_push_orig_data(session, (uint32_t)(strlen(user) + 1 + sizeof own_mark), marked);
+    free(marked);
 }
 
 int is_own_event(sr_session_ctx_t *event)
 {
     uint32_t size;
     const void *data;
-    return !sr_session_get_orig_data(event, OWN_MARK_INDEX, &size, &data) && size == sizeof own_mark &&
-           !memcmp(data, own_mark, size);
+    return !sr_session_get_orig_data(event, USER_INDEX, &size, &data) && size > sizeof own_mark &&
+           !memcmp((const char *)data + size - sizeof own_mark, own_mark, sizeof own_mark) &&
+           !((const char *)data)[size - sizeof own_mark - 1];
 }

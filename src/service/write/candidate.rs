@@ -29,6 +29,7 @@ use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, not_ready};
+#[cfg(feature = "http")]
 pub(crate) use crate::shell::command::{LoadMode, LoadedPart};
 use crate::yang::error::DataError;
 use crate::yang::schema::Schema;

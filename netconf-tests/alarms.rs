@@ -69,8 +69,12 @@ fn an_alarm_is_told_and_logged_when_it_is_raised_and_cleared() {
     socket.fail(&commit, json!({ "code": 1, "message": "CLASSIFIED" }));
     let (raised, shown) = (root.notification(), people.session("ann").notification());
     let begin = "alarm{id=participant-failed resource=box severity=major cause=The application box";
-    assert!(raised == shown && raised.text().starts_with(begin), "{}", raised.raw);
-    assert!(!raised.raw.contains("CLASSIFIED"), "{}", raised.raw);
+    assert!([&raised, &shown].iter().all(|it| it.text().starts_with(begin)), "{}", shown.raw);
+    assert!(
+        raised.raw.contains("CLASSIFIED") && !shown.raw.contains("CLASSIFIED"),
+        "{}",
+        shown.raw
+    );
     people.ask("root", "edit box{secret=2}").ok();
     socket.accept("commit");
     let flags = [raised, root.notification()].map(|it| it.content.child("cleared").text.clone());

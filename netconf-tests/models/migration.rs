@@ -83,7 +83,7 @@ fn two_whens_can_depend_on_each_other() {
     assert_eq!(edit(&agent, "<fast/><slow/>").errors()[0].tag, "unknown-element");
     edit(&agent, "<fast/>").ok();
     edit(&agent, "<fast nc:operation='delete'/><slow/>").ok();
-    assert!(running(&agent).contains("<slow/>"));
+    agent.session().holds("running", &c("<slow/>"));
 }
 
 #[test]

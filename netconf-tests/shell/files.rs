@@ -103,7 +103,7 @@ fn an_error_names_the_file_and_the_line() {
         "<config xmlns='urn:m'>\n\n<port>3</port>",
         "<data/>\n\n<data/>",
         "{\"data\": {\"m:config\": {\n\"port\": [1,\n300\n]}\n}}",
-        "{\"m:config\": {\n\"name\": \"a\",\n}\n}",
+        "{\"m:config\": {\n\"name\": \"a\",\n,}\n}",
     ];
     check(&files.map(Vec::from), Err("line 3: "));
 }

@@ -10,7 +10,7 @@ use crate::yang::path::InstancePath;
 
 const CORPUS: [&str; 7] = [
     "<config xmlns='http://tail-f.com/ns/config/1.0'><aaa xmlns='http://tail-f.com/ns/aaa/1.1'/>\n\
-     <rule xmlns='urn:ietf:params:xml:ns:yang:ietf-netconf-acm'><path>/c[k='$USER']\n</path><context>*</context></rule></config>",
+     <rule xmlns='urn:ietf:params:xml:ns:yang:ietf-netconf-acm'><path>/aaa[k='$USER']\n</path><context>*</context></rule></config>",
     "<?xml version='1.0' encoding='latin1'?>\n<rpc-reply><data><c><x>ä</x></c></data></rpc-reply>]]>]]>",
     "<instance-data-set><name>n</name><content-data><c><d>7</d></c><c><ll>1</ll></c></content-data></instance-data-set>",
     r#"{"ietf-restconf:data":{"t:c":{"x":"a","@x":{"m:n":1},"ll":[3,1]}}}"#,
@@ -32,7 +32,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     let (adapted, _) = crate::document::confd::adapted(&text, &schema);
     assert_eq!(adapted.matches('\n').count(), text.matches('\n').count());
     crate::management::export_mark::marked_member(&text);
-    load::parse(&schema, &InstancePath::default(), LoadMode::Override, &text).is_ok()
+    load::parse(&schema, &InstancePath::default(), LoadMode::Override, &adapted).is_ok()
 }
 
 #[test]

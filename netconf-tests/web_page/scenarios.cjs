@@ -200,7 +200,7 @@ const scenarios = {
     operator.failOver();
     assert.equal(await direct.getByRole("link", { name: "Open node-1" }).getAttribute("href"), `${process.env.OTHER_URL}/`);
     await direct.close();
-    await operator.sees("the data of node-0, although node-1 answers");
+    await operator.sees("the data of node-0. Cluster and Events come from node-1");
     await page.reload();
     await operator.sees("Pending (1) for node-0");
     await operator.open(`${FORM}/route`);

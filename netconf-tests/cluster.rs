@@ -28,6 +28,7 @@ mod seeds;
 mod separated;
 mod settings;
 mod sites;
+mod slow_disks;
 mod slow_links;
 mod takeover;
 mod versions;

@@ -186,6 +186,9 @@ impl Agent {
                 self.is_founded(txid);
             }
             self.leader.forget_request(txid);
+            if changed_data {
+                self.leader.anticipate_wait(&mut self.around, txid, position.index);
+            }
             self.session.committed(&mut self.around, txid, position.index, changed_data);
             self.pass_on();
         }

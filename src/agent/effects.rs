@@ -109,17 +109,17 @@ impl MemberList {
 /// out in their order.
 ///
 /// Invariant: an answer depends only on data that were durable before these effects. The answers
-/// that depend on `persist` are among the next effects, after `Agent::persisted`.
+/// that depend on `persist` are among later effects, after `Agent::persisted`.
 #[derive(Debug, Default)]
 #[must_use]
 pub(crate) struct Effects {
     /// Messages that may be sent before `persist` is durable, such as the entries of a leader. The
     /// followers can then write the entries at the same time as the leader.
     pub(crate) early: Vec<ToPeer>,
-    /// Writes to the log. They become durable together, before all other effects except `early`.
-    /// Then `Agent::persisted` gets the number of the last one. Only the last write can be a long
-    /// one: the other effects do not wait for it.
+    /// Writes to the log. Only the last one can be long.
     pub(crate) persist: Vec<Persist>,
+    /// How the writes become durable that are not long. `None` if there is nothing new to wait for.
+    pub(crate) flush: Option<Flush>,
     /// The position of a committed and durable entry, to be written beside the log in the
     /// background.
     pub(crate) committed: Option<LogPosition>,
@@ -137,7 +137,7 @@ pub(crate) struct Effects {
     pub(crate) stopped_evaluations: Vec<EvaluationId>,
     /// The state on which to try the conversion to the offered models.
     pub(crate) dry_run: Option<Box<State>>,
-    /// Messages that may be sent only when `persist` is durable and `view` is published.
+    /// Messages that may be sent only when `view` and `lease` are published, and after `Flush::First`.
     pub(crate) sends: Vec<ToPeer>,
     /// Snapshots to send in the background. `Agent::snapshot_sent` gets each result.
     pub(crate) snapshots: Vec<SendSnapshot>,
@@ -231,6 +231,18 @@ pub(crate) enum Lease {
     /// The lease ends at this time of the node's clock. If this time is in the past, there is no
     /// lease.
     Until(Timestamp),
+    /// The view must not be used now. The leader may answer ok for the entries up to `received`, but
+    /// the view has only those up to `applied`.
+    Behind { applied: LogIndex, received: LogIndex },
+}
+
+/// How the writes up to this number become durable. Then `Agent::persisted` gets the number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Flush {
+    /// Before all other effects except `early`, because these can depend on the writes.
+    First(ReadyNumber),
+    /// While the agent goes on.
+    Beside(ReadyNumber),
 }
 
 /// A write to the log, with its number.
@@ -257,8 +269,11 @@ pub(crate) trait Environment {
     fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), Self::End>;
     /// Appends to the log. The writes are durable only after `flush`.
     fn append(&mut self, writes: &[Persist]) -> Result<(), Self::End>;
-    /// Makes all appended writes durable.
+    /// Makes all appended writes durable, also those of `flush_beside`.
     fn flush(&mut self) -> Result<(), Self::End>;
+    /// Does the same, but may return earlier. Later, or at once, `Agent::persisted` gets `last`, or
+    /// the number of a later write that is durable too.
+    fn flush_beside(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
     /// Calls `Agent::persisted`. More effects can follow from this.
     fn persisted(&mut self, last: ReadyNumber) -> Result<(), Self::End>;
     /// Begins a long write on a thread of its own. `Agent::persisted` gets its number when it is
@@ -333,16 +348,17 @@ enum Kind {
     Snapshots,
     Answers,
     SessionEnds,
+    FlushBeside,
     Fatal,
     Ready,
 }
 
 /// The order in which effects are carried out.
-const ORDER: [Kind; 19] = [
+const ORDER: [Kind; 20] = [
     Kind::EarlyMessages,
     Kind::Append,
     Kind::Flush,
-    // The writes are durable now, so all later effects may depend on them.
+    // After `Flush::First`, the writes are durable, so all later effects may depend on them.
     Kind::Persisted,
     Kind::LongWrite,
     Kind::CommitIndex,
@@ -360,6 +376,8 @@ const ORDER: [Kind; 19] = [
     Kind::Snapshots,
     Kind::Answers,
     Kind::SessionEnds,
+    // This comes late, because a fast disk is flushed at once.
+    Kind::FlushBeside,
     Kind::Fatal,
     Kind::Ready,
 ];
@@ -415,7 +433,7 @@ impl Effects {
     /// Returns a `Course` that carries out the effects one kind at a time.
     pub(crate) fn begin(mut self, rules: Rules) -> Course {
         let long_write = self.persist.pop_if(|last| last.is_long);
-        let wrote = !self.persist.is_empty();
+        let wrote = !self.persist.is_empty() || self.flush.is_some();
         Course { effects: self, long_write, left: order(rules).into_iter(), wrote }
     }
 }
@@ -426,7 +444,7 @@ impl Course {
         self.left.len()
     }
 
-    /// Returns whether the effects contain a write to the disk that is complete at the end. Then
+    /// Returns whether the effects contain a write to the disk that can be complete at the end. Then
     /// there may be more effects.
     pub(crate) fn wrote(&self) -> bool {
         self.wrote
@@ -438,13 +456,14 @@ impl Course {
         let effects = &mut self.effects;
         match kind {
             Kind::EarlyMessages => world.send(std::mem::take(&mut effects.early)),
-            Kind::Append if self.wrote => world.append(&effects.persist),
-            Kind::Flush if must_flush(&effects.persist) => world.flush(),
-            Kind::Append | Kind::Flush => Ok(()),
-            Kind::Persisted => {
-                let last = effects.persist.last().map(|persist| persist.number);
-                last.map_or(Ok(()), |last| world.persisted(last))
-            }
+            Kind::Append if effects.persist.is_empty() => Ok(()),
+            Kind::Append => world.append(&effects.persist),
+            Kind::Flush | Kind::Persisted | Kind::FlushBeside => match (kind, effects.flush) {
+                (Kind::Flush, Some(Flush::First(_))) => world.flush(),
+                (Kind::Persisted, Some(Flush::First(last))) => world.persisted(last),
+                (Kind::FlushBeside, Some(Flush::Beside(last))) => world.flush_beside(last),
+                _ => Ok(()),
+            },
             Kind::LongWrite => once(&mut self.long_write, |write| world.write_beside(write)),
             Kind::CommitIndex => once(&mut effects.committed, |one| world.note_commit(one)),
             Kind::OwnFiles => {
@@ -493,10 +512,6 @@ impl Course {
             Kind::Ready => Ok(()),
         }
     }
-}
-
-fn must_flush(writes: &[Persist]) -> bool {
-    writes.iter().any(|persist| persist.sync == WaitForSync::Yes)
 }
 
 fn once<T, E>(effect: &mut Option<T>, carry_out: impl FnOnce(T) -> Result<(), E>) -> Result<(), E> {

@@ -82,6 +82,8 @@ pub(crate) enum Input {
     DryRun(DryRunResult),
     /// The node at this address has the secret of this cluster, but belongs to another one.
     ForeignMember(String),
+    /// A client has read without an open session.
+    SessionlessRead,
 }
 
 impl Agent {
@@ -101,6 +103,7 @@ impl Agent {
             }
             Input::DryRun(result) => self.around.switchover.dry_run_ended(now.monotonic, result),
             Input::ForeignMember(address) => self.around.met_foreign_member(address),
+            Input::SessionlessRead => self.around.note_sessionless_read(),
             Input::Stranger(peer) => self.around.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.around.snapshot_progress(arrived, of),

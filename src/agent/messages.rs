@@ -79,6 +79,11 @@ impl Agent {
                     self.leader.look_after_acks(around);
                 }
             }
+            PeerMessage::Received(last) => {
+                if around.heard_receipt(from, last) {
+                    self.leader.look_after_acks(around);
+                }
+            }
             PeerMessage::Request(request) => self.leader.take_request(around, from, *request, None),
             PeerMessage::RequestFor(member, request) => {
                 self.leader.take_request(around, from, *request, Some(member))
@@ -215,8 +220,7 @@ impl Agent {
             return;
         }
 
-        let delays_commits =
-            self.leader.delays_ack(self.around.now, self.around.peers.applied_by(from));
+        let delays_commits = self.leader.delays_ack(self.around.now, self.around.shown_by(from));
         self.around.answer_keepalive(from, keepalive, delays_commits);
         self.leader.look_after_acks(&mut self.around);
     }

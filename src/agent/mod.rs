@@ -59,8 +59,8 @@ use crate::agent::input::AgentStart;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::duties::rollback_due;
 use crate::agent::member::MemberRole;
-use crate::agent::member::long_write::is_long_write;
 use crate::agent::member::participants::Participants;
+use crate::agent::member::writes::is_long_write;
 use crate::agent::question::RequiredData;
 use crate::agent::session::SessionRole;
 use crate::agent::sharing::{ShareEvent, Sharing};
@@ -171,6 +171,7 @@ impl Agent {
             self.member.participants_deadline(),
             self.session.pending_due(&self.around),
             self.ack_due(now),
+            self.around.deferred_commit_due(),
             self.session.kill_due(),
             self.session.reads_due(),
             self.member.opening_due(&self.around),
@@ -235,6 +236,7 @@ impl Agent {
             self.around.view_is_stale = false;
         }
 
+        self.member.preview_entries(&mut self.around);
         self.around.keep_up_peers(self.member.condition(&self.around));
         self.member.say_quarantined(&mut self.around);
         self.around.speak_to_partner();
@@ -292,6 +294,7 @@ impl Agent {
         }
 
         self.leader.release_barriers(&mut self.around);
+        self.leader.look_after_acks(&mut self.around);
         self.pass_on();
     }
 

@@ -9,6 +9,7 @@ mod disks;
 mod leases;
 mod links;
 mod preference;
+mod receipts;
 mod refusals;
 mod settings;
 
@@ -68,8 +69,9 @@ pub(in crate::agent) struct Peers {
     shown_peers: MemberList,
     /// True if the transport has got the certificate authority.
     shown_authority: bool,
-    /// The last applied entry that this member has reported to the leader.
+    /// The last entry that this member has reported to the leader, as applied or with a receipt.
     said_applied: LogIndex,
+    receipts: receipts::Receipts,
     /// The members whose disks are full, as the leader reported last.
     disks_full: Vec<Incarnation>,
     /// The time since when full disks prevent that a majority stores anything.
@@ -103,6 +105,8 @@ struct Contact {
     /// answered in this term.
     answered: Option<Timestamp>,
     applied: LogIndex,
+    /// The last entry for which it has given a receipt.
+    received: LogIndex,
     confirmed: Option<(LogIndex, u64)>,
     /// True if the member should not lead, for example because its disk or thread is too slow.
     overloaded: bool,
@@ -142,6 +146,7 @@ impl Peers {
             shown_peers: MemberList::default(),
             shown_authority: false,
             said_applied: LogIndex(0),
+            receipts: receipts::Receipts::default(),
             disks_full: Vec::new(),
             stuck_since: None,
             missed: None,
@@ -238,9 +243,16 @@ impl Surroundings {
             // Answers must not wait behind the bulk data that this member sends.
             MessageKind::Heartbeat | MessageKind::Election | MessageKind::Other => Lane::Prompt,
             MessageKind::Append if !self.peers.has_room_for(to, &large) => return,
-            MessageKind::Append => Lane::Bulk,
+            MessageKind::Append | MessageKind::Commit => Lane::Bulk,
         };
         let message = PeerMessage::Consensus { frame, lane, large };
+        if kind == MessageKind::Commit && self.has_receipt_of(to) {
+            return self.defer_commit(to, message);
+        }
+        if kind == MessageKind::Append {
+            self.peers.receipts.entries_go_to(to);
+        }
+
         let queue = if early { &mut self.effects.early } else { &mut self.effects.sends };
         queue.push(ToPeer { to, message });
     }
@@ -321,6 +333,8 @@ impl Surroundings {
         }
         self.peers.is_calm = self.is_calm(own);
         self.keep_alive(own);
+        self.send_deferred_commits();
+        self.give_receipt(own);
         let lease = self.lease(own);
         if self.peers.shown_lease != Some(lease) {
             self.peers.shown_lease = Some(lease);

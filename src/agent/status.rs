@@ -194,6 +194,8 @@ impl Surroundings {
         if !is_measured && self.state.memory_bound > self.parameters.memory.configuration() {
             self.state.memory_bound = self.state.measure_memory();
             self.facts.measured_bytes = self.state.memory_bound;
+            // They still have the estimate.
+            self.previews.clear();
         }
     }
 

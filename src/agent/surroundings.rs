@@ -7,6 +7,7 @@ use crate::agent::evaluation::queue::Evaluations;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::head::Head;
 use crate::agent::input::AgentStart;
+use crate::agent::member::previews::Previews;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Origin;
 use crate::agent::pair::Pairing;
@@ -54,6 +55,7 @@ pub(super) struct Surroundings {
     /// The free space on the disk of this node.
     pub(super) room: Room,
     pub(super) head: Head,
+    pub(super) previews: Previews,
     /// The events of roles that are not passed on yet.
     ///
     /// Invariant: empty between two inputs of the agent.
@@ -132,6 +134,7 @@ impl Surroundings {
             leaderless_since: None,
             room,
             head: Head::default(),
+            previews: Previews::default(),
             notices: Vec::new(),
             indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
             evaluations: Evaluations::default(),

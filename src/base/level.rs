@@ -47,7 +47,8 @@ pub(crate) const SAFE_UPDATES: FeatureLevel = FeatureLevel(17);
 /// From this level on, the state has the key for cookies, and the logins that have signed out.
 pub(crate) const WEB_LOGINS: FeatureLevel = FeatureLevel(18);
 
-/// From this level on, two members can be a pair, and a leader can say how soon its addresses end.
+/// From this level on, two members can be a pair, a leader can say how soon its addresses end, and
+/// members give receipts.
 pub(crate) const PAIRS: FeatureLevel = FeatureLevel(19);
 /// The newest level that this program supports.
 pub(crate) const NEWEST: FeatureLevel = PAIRS;

@@ -441,6 +441,8 @@ pub(crate) const PREPARE_TIMEOUT_MS: u64 = 10_000;
 /// The average duration of a durable write in milliseconds above which a disk is too slow for a
 /// leader: two heartbeats.
 pub(crate) const SLOW_DISK_MS: u64 = 100;
+/// The average duration of a flush in microseconds below which a disk counts as fast.
+pub(crate) const FAST_FLUSH_US: u64 = 1_000;
 /// The average delay of the agent's thread in milliseconds above which it is too slow for a leader:
 /// two heartbeats.
 pub(crate) const SLOW_THREAD_MS: u64 = 100;

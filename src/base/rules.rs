@@ -11,6 +11,9 @@ pub(crate) enum Rule {
     DurableBeforeSends,
     /// The same, for a write that another thread carries out.
     LongWriteBeforeSends,
+    /// A flush makes only those writes durable that were appended before it began.
+    #[cfg(any(test, feature = "sim"))]
+    FlushCoversEarlier,
     /// Readers see the effect of an entry before anybody is told that it is applied.
     ViewBeforeSends,
     /// The log before a snapshot is deleted only when the snapshot is durable.
@@ -72,6 +75,10 @@ pub(crate) enum Rule {
     /// A member whose read lease has expired catches up with the log before it answers reads under
     /// a new one (M2).
     CatchUpFirst,
+    /// The ok for a change of another member also waits until the leader has applied it (ACK).
+    LeaderShowsToo,
+    /// A member answers no read before it has applied the entries of its last receipt (ACK).
+    ReceiptHoldsReads,
     /// A member aborts what participants have prepared for an earlier leader (M1).
     PreparedEnds,
     /// Participants that register while a vote is open are asked too, before the change is decided
@@ -288,6 +295,7 @@ impl Rule {
         (Rule::DurableBeforePersisted, "durable-before-persisted"),
         (Rule::DurableBeforeSends, "durable-before-sends"),
         (Rule::LongWriteBeforeSends, "long-write-before-sends"),
+        (Rule::FlushCoversEarlier, "flush-covers-earlier"),
         (Rule::ViewBeforeSends, "view-before-sends"),
         (Rule::SnapshotBeforePrune, "snapshot-before-prune"),
         (Rule::FailedWriteEnds, "failed-write-ends"),
@@ -313,6 +321,8 @@ impl Rule {
         (Rule::OldLeasesCount, "old-leases-count"),
         (Rule::LeaseIsProven, "lease-is-proven"),
         (Rule::CatchUpFirst, "catch-up-first"),
+        (Rule::LeaderShowsToo, "leader-shows-too"),
+        (Rule::ReceiptHoldsReads, "receipt-holds-reads"),
         (Rule::PreparedEnds, "prepared-ends"),
         (Rule::RegistrationsCompared, "registrations-compared"),
         (Rule::NewcomersWait, "newcomers-wait"),

@@ -1,18 +1,19 @@
 //! The engine runs the agent on a thread of its own. It owns the agent and the log, and carries out
 //! the agent's effects as their `Environment`.
 //!
-//! It processes requests in batches: it passes everything that has arrived to the agent, makes the
-//! results durable with a single write, and then sends the replies. The next batch collects during
-//! the write.
+//! It processes requests in batches: it passes everything that has arrived to the agent, and carries
+//! out the effects. All batches that come during one flush of the log share the next one.
 
 mod disk_space;
 mod end;
 mod environment;
+mod flushes;
 mod long_write;
 mod snapshot_work;
 mod waiting;
 
 pub(super) use self::disk_space::Usage;
+use self::flushes::{Flushes, Synced};
 use self::long_write::LongWrites;
 use self::snapshot_work::SnapshotOutcome;
 use self::waiting::{Sleeper, finished_snapshot, snapshot_result, take_more};
@@ -125,8 +126,8 @@ struct Engine {
     evaluations: EvaluationThreads,
     events: EventStream,
     peers: PeerHandle,
-    /// Collects the messages of an idle member, so that each receiver wakes only once for them.
-    held_messages: Option<Vec<ToPeer>>,
+    /// Collects the messages of a batch, so that each receiver wakes only once for them.
+    held_messages: Vec<ToPeer>,
     spare: SpareSegments,
     commit_index: CommitIndexWriter,
     waiting: BTreeMap<ReplyTo, ReplySender>,
@@ -134,7 +135,7 @@ struct Engine {
     views: watch::Sender<Arc<View>>,
     lease: Arc<ReadLease>,
     /// The times that durable writes took, for the metrics.
-    flushes: Arc<Durations>,
+    flush_times: Arc<Durations>,
     changes: broadcast::Sender<Arc<View>>,
     pulse: Arc<Pulse>,
     ends: broadcast::Sender<End>,
@@ -151,6 +152,7 @@ struct Engine {
     /// The memory of long log entries that the agent has not read yet, with their senders. While it
     /// is held, the node receives only few of them.
     reading: Vec<(Incarnation, LargeEntryPermit)>,
+    flushes: Flushes,
     long_writes: LongWrites,
     /// The result of the work on snapshots that is being done in the background, if there is one.
     snapshot_work: Option<oneshot::Receiver<SnapshotOutcome>>,
@@ -177,6 +179,7 @@ struct Batch {
     /// Large messages of members.
     bulk: Vec<PeerEvent>,
     snapshot: Option<SnapshotOutcome>,
+    synced: Option<Result<Synced, EngineError>>,
     written: Option<Result<WrittenLongRecord, EngineError>>,
     stop: bool,
 }
@@ -195,7 +198,7 @@ impl Batch {
             && self.bulk.iter().all(is_report)
             && self.hooks.is_empty()
             && self.evaluated.is_empty();
-        !is_idle || self.snapshot.is_some() || self.written.is_some()
+        !is_idle || self.snapshot.is_some() || self.synced.is_some() || self.written.is_some()
     }
 }
 
@@ -210,7 +213,6 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
     let (stop, stopped) = oneshot::channel();
     let (ended_sender, ended) = oneshot::channel();
     let handle = AgentHandle::new(request_sender, view_receiver, ends.clone());
-    let (lease, flushes, pulse) = (handle.lease(), handle.flushes(), handle.pulse());
     let (hook_answers, peer_events) = (parts.hook_answers, parts.peer_events);
     let spare = SpareSegments::start(Arc::clone(&parts.disk), Arc::clone(&parts.schema))?;
     let commit_index = CommitIndexWriter::start(Arc::clone(&parts.disk))?;
@@ -227,16 +229,16 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         evaluations: EvaluationThreads::new(),
         events: parts.events,
         peers: parts.peers,
-        held_messages: None,
+        held_messages: Vec::new(),
         spare,
         commit_index,
         waiting: BTreeMap::new(),
         next_reply: 1,
         views,
-        lease,
-        flushes,
+        lease: handle.lease(),
+        flush_times: handle.flushes(),
         changes: handle.changes(),
-        pulse,
+        pulse: handle.pulse(),
         ends,
         unfounded: Some(unfounded_sender),
         ready: Some(ready_sender),
@@ -247,6 +249,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         usage: parts.usage,
         ends_by: None,
         reading: Vec::new(),
+        flushes: Flushes::start()?,
         long_writes: LongWrites::start()?,
         snapshot_work: None,
         snapshot_thread: None,
@@ -297,6 +300,10 @@ impl Engine {
             }
             self.peers.work().computes();
             self.pulse.beats();
+            match batch.synced {
+                Some(synced) => self.flush_ended(synced?)?,
+                None => self.await_slow_flush(clock::now())?,
+            }
             let now = now();
             if let Some(ended) = batch.snapshot {
                 self.snapshot_work_ended(ended)?;
@@ -309,6 +316,9 @@ impl Engine {
             }
             self.check_space(now, is_idle)?;
             self.check_set_aside_files();
+            if self.lease.take_sessionless_read() {
+                self.agent.take_in(now, Input::SessionlessRead);
+            }
             // The events in `prompt` come first. They report new connections, and the agent must
             // know a connection before it gets the messages in `bulk` that arrived on it.
             for event in batch.prompt.into_iter().chain(batch.bulk) {
@@ -332,10 +342,9 @@ impl Engine {
             // During a long write, Raft writes nothing else, so the node receives few long entries.
             let Self { agent, reading, long_writes, .. } = self;
             reading.retain(|(from, _)| agent.is_reading_from(*from) || long_writes.is_busy());
-            self.held_messages = is_idle.then(Vec::new);
             self.carry_out()?;
             if batch.stop && self.has_handed_over(now, &inbox)? {
-                return Ok(());
+                return self.finish_flushes();
             }
         }
     }
@@ -387,11 +396,13 @@ impl Engine {
         let mut batch = Batch::default();
         let began = now();
         let clients_wait = self.usage.clients_wait;
-        let wake_at = self.agent.wake_at(began).into_iter().chain(clients_wait).min();
+        let due = [self.agent.wake_at(began), clients_wait, self.flushes.patience_ends()];
+        let wake_at = due.into_iter().flatten().min();
         let PeerEvents { prompt, bulk } = &mut inbox.peer_events;
         sleeper.wait(wake_at, async {
             tokio::select! {
                 biased;
+                synced = self.flushes.next() => batch.synced = Some(synced),
                 Some(event) = prompt.recv() => batch.prompt.push(event),
                 request = inbox.requests.recv(), if clients_wait.is_none() => match request {
                     Some(request) => batch.requests.push(request),
@@ -427,6 +438,9 @@ impl Engine {
         if batch.snapshot.is_none() {
             batch.snapshot = self.snapshot_work.as_mut().and_then(finished_snapshot);
         }
+        if batch.synced.is_none() {
+            batch.synced = self.flushes.try_next().map(Ok);
+        }
         if batch.written.is_none() {
             batch.written = self.long_writes.try_next().map(Ok);
         }
@@ -436,7 +450,13 @@ impl Engine {
 
     /// Carries out the agent's effects until there are no more.
     fn carry_out(&mut self) -> Result<(), EngineError> {
-        while logging::together(|| self.agent.take_effects(now())).carry_out(self)? {}
+        loop {
+            while logging::together(|| self.agent.take_effects(now())).carry_out(self)? {}
+            if !self.flushes.is_due() {
+                break;
+            }
+            self.begin_next_flush()?;
+        }
         self.release_messages();
         self.request_spare_segment();
         self.look_after_snapshots()

@@ -1,11 +1,11 @@
-//! Joins the messages that append entries. The `raft` crate creates one message for each proposed
-//! entry.
+//! Saves messages of the `raft` crate. It creates one message for each proposed entry, and answers
+//! each new commit index.
 //!
 //! The option `batch_append` of the crate is not usable: it also adds entries to a waiting message
 //! that has none, even if they do not follow the position in this message.
 
 use crate::base::limits::RAFT_MESSAGE_BYTES;
-use crate::raft::large;
+use crate::raft::{RaftNode, large};
 use raft::eraftpb::{Entry, Message, MessageType};
 use std::collections::BTreeMap;
 
@@ -51,6 +51,18 @@ fn follows(first: &Message, second: &Message) -> bool {
 fn entry_bytes(message: &Message) -> u64 {
     let bytes = |entry: &Entry| large::length(entry).unwrap_or(entry.data.len());
     u64::try_from(message.entries.iter().map(bytes).sum::<usize>()).unwrap_or(u64::MAX)
+}
+
+impl RaftNode {
+    /// Drops the answer to a message that has only raised the commit index. The new messages begin at
+    /// `from`. If the leader does need an answer, it repeats the message after the next heartbeat, and
+    /// then the commit index stays as it is.
+    pub(super) fn leave_out_acknowledgement(&mut self, from: usize) {
+        let is_acknowledgement = |message: &mut Message| {
+            message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject
+        };
+        self.raw.raft.msgs.extract_if(from.., is_acknowledgement).for_each(drop);
+    }
 }
 
 #[cfg(test)]

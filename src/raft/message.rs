@@ -34,8 +34,10 @@ pub(crate) struct Outgoing {
 /// The kind of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MessageKind {
-    /// New entries, or a new commit index.
+    /// New entries.
     Append,
+    /// The same message without entries. It usually brings a new commit index.
+    Commit,
     /// The receiver first needs the snapshot at this index. Report the result to
     /// `RaftNode::snapshot_sent`.
     Snapshot(LogIndex),
@@ -249,6 +251,7 @@ fn check_content(
 /// Converts a message of the `raft` crate, with the data of its large entries.
 pub(super) fn encode(message: &Message, large: Vec<EntryPayload>) -> Outgoing {
     let kind = match message.get_msg_type() {
+        MessageType::MsgAppend if message.entries.is_empty() => MessageKind::Commit,
         MessageType::MsgAppend => MessageKind::Append,
         MessageType::MsgSnapshot => {
             MessageKind::Snapshot(LogIndex(message.get_snapshot().get_metadata().index))

@@ -269,7 +269,9 @@ impl RaftNode {
             self.hurry();
             return Ok(());
         }
-        if message.get_msg_type() == MessageType::MsgAppend && message.term >= self.term().0 {
+        let is_append = message.get_msg_type() == MessageType::MsgAppend;
+        let commit_before = (is_append && message.entries.is_empty()).then(|| self.committed());
+        if is_append && message.term >= self.term().0 {
             self.remove_unwanted_entries(&mut message);
         }
         let entries = message.entries.iter().filter(|entry| large::length(entry).is_some());
@@ -299,6 +301,9 @@ impl RaftNode {
         let answers_begin = self.raw.raft.msgs.len();
         let outcome = self.raw.step(message);
         self.add_committed_to_votes(answers_begin);
+        if commit_before.is_some_and(|before| before < self.committed()) {
+            self.leave_out_acknowledgement(answers_begin);
+        }
         if self.term() != term {
             self.ahead.clear();
             self.raw.raft.pending_request_snapshot = 0;

@@ -166,6 +166,11 @@ impl RaftNode {
         self.report_applied();
     }
 
+    /// Returns whether nothing waits any more for the write of this `Ready`, or for an earlier one.
+    pub(crate) fn is_persisted(&self, number: ReadyNumber) -> bool {
+        number <= self.persisted
+    }
+
     /// Reports that the caller has applied all entries up to `index`.
     pub(crate) fn advance_applied(&mut self, index: LogIndex) {
         assert!(index <= self.handed_out, "an entry cannot be applied before it was returned");

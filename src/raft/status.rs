@@ -2,7 +2,7 @@
 
 use crate::base::ids::{Incarnation, LogIndex, Term};
 use crate::raft::store::member_from_crate;
-use crate::raft::{ConfState, LogPosition, RaftNode};
+use crate::raft::{ConfState, LogEntry, LogPosition, RaftNode};
 use raft::{ProgressState, StateRole};
 
 /// The role of a node in Raft.
@@ -109,6 +109,11 @@ impl RaftNode {
     /// Returns the last index of the log.
     pub(crate) fn last_index(&self) -> LogIndex {
         LogIndex(self.raw.raft.raft_log.last_index())
+    }
+
+    /// Returns the entry at `index`, if a `Ready` has returned it and it is still in memory.
+    pub(crate) fn entry(&self, index: LogIndex) -> Option<&LogEntry> {
+        self.raw.store().entry(index)
     }
 
     /// Returns the position of the last entry. Members exchange it when they connect (PROTOCOL M3).

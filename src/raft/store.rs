@@ -75,9 +75,14 @@ impl RaftStorage {
         self.conf_state = conf_state;
     }
 
+    /// Returns the entry at `index`, if it is in memory.
+    pub(super) fn entry(&self, index: LogIndex) -> Option<&LogEntry> {
+        self.entries.get(self.offset(index.0)).filter(|_| index > self.base.index)
+    }
+
     /// Returns the data of an entry.
     pub(super) fn payload(&self, LogPosition { index, term }: LogPosition) -> Option<EntryPayload> {
-        let entry = self.entries.get(self.offset(index.0)).filter(|_| index > self.base.index)?;
+        let entry = self.entry(index)?;
         (entry.term == term).then(|| entry.data.clone())
     }
 

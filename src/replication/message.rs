@@ -142,6 +142,9 @@ pub(crate) enum PeerMessage {
     ExpiryQuery { term: Term },
     /// The answer to `ExpiryQuery`.
     ExpiryIs { term: Term, within_ms: u64 },
+    /// To the leader of this term: the sender has received this entry, and answers no read before it
+    /// has applied it (PROTOCOL ACK). From the feature level `PAIRS` on.
+    Received(LogPosition),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -541,6 +544,7 @@ impl PeerMessage {
             | Self::Keepalive(_)
             | Self::KeepaliveOk(_)
             | Self::Applied { .. }
+            | Self::Received(_)
             | Self::Working
             | Self::Diverged { .. }
             | Self::Rebuild { .. }

@@ -7,12 +7,11 @@ use super::shutdown::Shutdown;
 use crate::agent::effects::Lease;
 use crate::agent::event::{Answer, End, EndCause, SessionEvent};
 use crate::base::ids::SessionId;
-use crate::base::limits::HANG_MS;
-use crate::base::limits::PUSH_QUEUE_MAX;
+use crate::base::limits::{HANG_MS, PUSH_QUEUE_MAX, READ_WAIT_MS};
 use crate::base::time::Timestamp;
 use crate::management::metrics::Durations;
 use crate::management::view::View;
-use portable_atomic::{AtomicU64, Ordering};
+use portable_atomic::{AtomicBool, AtomicU64, Ordering};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,10 +56,15 @@ pub(crate) struct Pulse(
 );
 
 /// The read lease of this node: the time until which reads can trust the view (PROTOCOL M2).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ReadLease {
     /// Milliseconds of the clock of this node. `u64::MAX` means that the lease does not expire.
     until_ms: AtomicU64,
+    /// The two indexes of `Lease::Behind`. `received` is 0 for every other lease.
+    applied: AtomicU64,
+    received: AtomicU64,
+    /// True if a client without an open session has read since the agent has last asked.
+    has_sessionless_read: AtomicBool,
     renewed: Notify,
 }
 
@@ -81,8 +85,7 @@ impl AgentHandle {
         views: watch::Receiver<Arc<View>>,
         ends: broadcast::Sender<End>,
     ) -> Self {
-        let lease = ReadLease { until_ms: AtomicU64::new(0), renewed: Notify::new() };
-        let (lease, flushes, pulse) = (Arc::new(lease), Arc::default(), Arc::default());
+        let (lease, flushes, pulse) = (Arc::default(), Arc::default(), Arc::default());
         Self {
             requests,
             views,
@@ -233,6 +236,17 @@ impl AgentHandle {
         Ok(self.view())
     }
 
+    /// Waits until the published state has the entries for which this member has given a receipt,
+    /// because another member may have answered them with ok (PROTOCOL ACK). Call this before a login
+    /// and when a session has opened. If it takes long, the others have stopped waiting for this member.
+    pub(crate) async fn catch_up(&self) {
+        let received = self.lease.received.load(Ordering::Acquire);
+        if received != 0 {
+            let applied = Box::pin(self.lease.applied(received));
+            timeout(Duration::from_millis(READ_WAIT_MS), applied).await.unwrap_or_default();
+        }
+    }
+
     /// Returns the published state if the read lease is valid. Checks the lease before and after it
     /// takes the state. With only the second check, it could return an old state after one lease
     /// has expired and the next one has begun.
@@ -292,12 +306,41 @@ impl ReplySender {
 impl ReadLease {
     /// Publishes a new lease. The view that it covers must already have been published.
     pub(crate) fn publish(&self, lease: Lease) {
-        let until_ms = match lease {
-            Lease::Unlimited => u64::MAX,
-            Lease::Until(until) => until.0,
+        let (until_ms, received) = match lease {
+            Lease::Unlimited => (u64::MAX, 0),
+            Lease::Until(until) => (until.0, 0),
+            Lease::Behind { applied, received } => {
+                self.applied.store(applied.0, Ordering::Release);
+                (0, received.0)
+            }
         };
+        self.received.store(received, Ordering::Release);
         self.until_ms.store(until_ms, Ordering::Release);
         self.renewed.notify_waiters();
+    }
+
+    /// Records a read of a client of which the agent knows nothing.
+    pub(crate) fn note_sessionless_read(&self) {
+        self.has_sessionless_read.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether there was such a read since the last call.
+    pub(crate) fn take_sessionless_read(&self) -> bool {
+        self.has_sessionless_read.swap(false, Ordering::Relaxed)
+    }
+
+    /// Waits until the entry at `index` is applied, or no receipt binds this member any more.
+    async fn applied(&self, index: u64) {
+        loop {
+            let mut renewed = pin!(self.renewed.notified());
+            renewed.as_mut().enable();
+
+            let is_bound = self.received.load(Ordering::Acquire) != 0;
+            if !is_bound || self.applied.load(Ordering::Acquire) >= index {
+                return;
+            }
+            renewed.await;
+        }
     }
 
     /// Returns whether the lease never expires, because there is no other member.
@@ -331,6 +374,7 @@ mod tests {
     use super::{AgentHandle, HANG_MS, MaybeStale, Ordering, Timestamp};
     use crate::agent::effects::Lease;
     use crate::agent::event::{Answer, SessionEvent};
+    use crate::base::ids::LogIndex;
     use crate::management::test_server::view;
     use crate::management::view::View;
     use crate::runtime::clock;
@@ -383,6 +427,29 @@ mod tests {
             Some(MaybeStale),
             "a lease can be revoked"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_waits_only_for_the_receipts_before_it() {
+        let behind = |applied, received| Lease::Behind {
+            applied: LogIndex(applied),
+            received: LogIndex(received),
+        };
+        for (next, waits) in
+            [(behind(4, 7), true), (behind(5, 7), false), (Lease::Until(Timestamp(0)), false)]
+        {
+            let (handle, _views) = handle();
+            handle.lease().publish(behind(3, 5));
+            let waiting = handle.clone();
+            let login = tokio::spawn(async move { waiting.catch_up().await });
+            tokio::time::sleep(SHORT).await;
+            assert!(!login.is_finished() && handle.leased_view().is_none());
+
+            handle.lease().publish(next);
+            tokio::time::sleep(SHORT).await;
+            assert_eq!(!login.is_finished(), waits, "{next:?}");
+            login.await.expect("the wait has a limit");
+        }
     }
 
     #[tokio::test]

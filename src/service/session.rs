@@ -45,7 +45,7 @@ pub(crate) struct ClientSession {
     /// True if the client is connected to another member.
     pub(super) is_relayed: bool,
     /// True if the agent never learns of the session. It can only read.
-    is_probe: bool,
+    pub(super) is_probe: bool,
     /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
     pub(super) ends_with_logout: AtomicBool,
     /// Counts the denials and other failures that have an audit line.
@@ -306,6 +306,8 @@ async fn open_in_agent(
 
     match service.agent.ask(SessionEvent::Open(client)).await {
         Some(Answer::Opened(key)) => {
+            // With this session, the member gives no further receipts.
+            service.agent.catch_up().await;
             service.events.tell_in_batch(peer.session(key.id).start());
             Stage::Open(key)
         }

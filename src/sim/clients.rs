@@ -146,6 +146,10 @@ impl World {
     }
 
     fn open(&mut self, c: usize) {
+        if self.is_visitor(c) && self.chance.below(4) != 0 {
+            return self.act_soon(c, 15 * MS);
+        }
+
         let any = self.chance.place(self.nodes.len());
         self.open_at(c, if self.is_watcher(c) { c } else { any });
     }
@@ -183,11 +187,6 @@ impl World {
         let n = client.node;
         self.replies.insert(reply, c);
         self.give(n, NodeInput::Question(reply, event));
-    }
-
-    /// Returns whether this client only reads. If there are several nodes, each has such a client.
-    pub(super) fn is_watcher(&self, c: usize) -> bool {
-        self.founders > 1 && c < self.founders
     }
 
     fn perform(&mut self, c: usize, action: Action) -> Result<(), Violation> {

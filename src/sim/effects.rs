@@ -59,6 +59,11 @@ impl crate::agent::effects::Environment for Host<'_> {
         Ok(())
     }
 
+    fn flush_beside(&mut self, last: ReadyNumber) -> Result<(), Self::End> {
+        self.life()?.flushes.waiting = Some(last);
+        Ok(self.world.begin_next_flush(self.n)?)
+    }
+
     fn persisted(&mut self, last: ReadyNumber) -> Result<(), Self::End> {
         self.life()?.agent.persisted(last);
         Ok(())
@@ -132,6 +137,7 @@ impl crate::agent::effects::Environment for Host<'_> {
 
     fn set_lease(&mut self, lease: Lease) -> Result<(), Self::End> {
         self.life()?.lease = lease;
+        self.world.oracle.counts.held += u64::from(matches!(lease, Lease::Behind { .. }));
         Ok(())
     }
 

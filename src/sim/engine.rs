@@ -4,6 +4,7 @@
 
 use super::applications::SimApplications;
 use super::effects::Host;
+use super::flushes::SimFlushes;
 use super::node::{Boundary, Death, Life, Node, NodeInput};
 use super::oracle::{Violation, ensure};
 use super::participants::Scripted;
@@ -105,6 +106,7 @@ impl World {
             turn_due: false,
             course: None,
             is_flushing: false,
+            flushes: SimFlushes::default(),
             long_write: None,
             wake_at: None,
             shown: None,
@@ -348,6 +350,7 @@ impl World {
 
     /// Lets the thread sleep until the next input or the next work of the agent.
     fn rest(&mut self, n: usize) -> Result<(), Violation> {
+        self.begin_next_flush(n)?;
         let Some(life) = &mut self.nodes[n].life else { return Ok(()) };
         if life.snapshot.is_none()
             && life.agent.has_sound_data()
@@ -387,8 +390,9 @@ impl World {
     pub(super) fn flushed(&mut self, n: usize) -> Result<(), Violation> {
         let death = self.death_while_writing(n);
         let Some(life) = &mut self.nodes[n].life else { return Ok(()) };
-        let outcome = life.log.flush();
+        let outcome = life.flush_at_once();
         if self.is_durable(n, outcome, death)? {
+            self.nodes[n].journal.flushed();
             if let Some(life) = &mut self.nodes[n].life {
                 life.is_flushing = false;
             }
@@ -404,6 +408,7 @@ impl World {
         let Some((number, record)) = life.long_write.take() else { return Ok(()) };
         let outcome = life.log.end_long_record(record.write());
         if self.is_durable(n, outcome, death)? {
+            self.nodes[n].journal.flushed();
             self.give(n, NodeInput::Persisted(number));
         }
         Ok(())
@@ -411,7 +416,7 @@ impl World {
 
     /// Lets the disk crash during the next write, if this was planned. Returns how the node dies
     /// then.
-    fn death_while_writing(&mut self, n: usize) -> Option<Death> {
+    pub(super) fn death_while_writing(&mut self, n: usize) -> Option<Death> {
         let node = &self.nodes[n];
         let doom = node.life.as_ref()?.doom?;
         let Boundary::Writing(operation) = doom.at else { return None };
@@ -420,7 +425,7 @@ impl World {
     }
 
     /// Handles the end of a write to the log. Returns false if the node has crashed.
-    fn is_durable(
+    pub(super) fn is_durable(
         &mut self,
         n: usize,
         mut outcome: Result<(), LogError>,
@@ -445,7 +450,6 @@ impl World {
             let death = self.draw_death();
             return self.kill(n, death).map(|()| false);
         }
-        node.journal.flushed();
         Ok(true)
     }
 

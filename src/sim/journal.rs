@@ -21,6 +21,8 @@ pub(super) struct Journal {
     written: Content,
     durable: Content,
     pending: Vec<LogWrite>,
+    /// The number of pending writes that the running flush covers.
+    covered: usize,
 }
 
 impl Content {
@@ -70,7 +72,18 @@ impl Journal {
 
     /// Notes that all writes are durable.
     pub(super) fn flushed(&mut self) {
-        for write in std::mem::take(&mut self.pending) {
+        self.flush_begins();
+        self.flush_ends();
+    }
+
+    /// Notes that a flush begins, which covers the writes so far.
+    pub(super) fn flush_begins(&mut self) {
+        self.covered = self.pending.len();
+    }
+
+    /// Notes that the writes of that flush are durable.
+    pub(super) fn flush_ends(&mut self) {
+        for write in self.pending.drain(..std::mem::take(&mut self.covered)) {
             self.durable.take(&write);
         }
     }
@@ -95,7 +108,10 @@ impl Journal {
     pub(super) fn recovered(&mut self, recovered: &RecoveredLog) -> Result<(), Violation> {
         let installed = recovered.base().index
             > self.durable.entries.keys().next_back().copied().unwrap_or(self.durable.base.index);
-        let known = installed || self.durable.is(recovered) || self.written.is(recovered);
+        let mut flushed = self.durable.clone();
+        self.pending.iter().take(std::mem::take(&mut self.covered)).for_each(|it| flushed.take(it));
+        let known =
+            installed || [&self.durable, &flushed, &self.written].iter().any(|it| it.is(recovered));
         ensure("S6", known && recovered.hard_state.term >= self.durable.hard_state.term, || {
             let last = self.durable.entries.keys().next_back();
             let found = recovered.last();

@@ -2,6 +2,7 @@
 
 use super::alone::Unconfirmed;
 use super::applications::SimApplications;
+use super::flushes::SimFlushes;
 use super::journal::Journal;
 use super::participants::Scripted;
 use crate::agent::Agent;
@@ -164,6 +165,7 @@ pub(super) struct Life {
     pub(super) course: Option<Course>,
     /// True if the thread waits for the disk.
     pub(super) is_flushing: bool,
+    pub(super) flushes: SimFlushes,
     /// The long write that another thread carries out.
     pub(super) long_write: Option<(ReadyNumber, LongRecord)>,
     /// The earliest scheduled time at which the thread wakes up.
@@ -223,6 +225,7 @@ impl Life {
     pub(super) fn may_read(&self, now: Now) -> bool {
         match self.lease {
             Lease::Unlimited => true,
+            Lease::Behind { .. } => false,
             Lease::Until(end) => now.monotonic < end,
         }
     }

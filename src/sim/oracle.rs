@@ -124,6 +124,8 @@ pub struct Counts {
     pub evaluations: u64,
     /// Long writes to the log, outside the agent's thread.
     pub long_writes: u64,
+    /// Times at which a receipt has held the reads of a member.
+    pub held: u64,
     /// Changes that an application prepared on top of an undecided one.
     pub stacked: u64,
     /// Edits of applications that were answered ok.
@@ -169,6 +171,7 @@ impl std::ops::AddAssign for Counts {
         self.snapshots_sent += other.snapshots_sent;
         self.evaluations += other.evaluations;
         self.long_writes += other.long_writes;
+        self.held += other.held;
         self.stacked += other.stacked;
         self.own_edits += other.own_edits;
         self.in_views += other.in_views;
@@ -190,7 +193,7 @@ impl fmt::Display for Counts {
             "{} ok, {} refused, {} unknown, {} repeated, {} reads, {} of them with a read index, \
              {} crashes, {} leaders, {} lost, {} joined, {} removed, {} joint changes, \
              {} transfers, {} policies, {} upgrades, {} snapshots sent, {} background evaluations, \
-             {} long writes, \
+             {} long writes, {} holds for receipts, \
              {} stacked votes, {} edits of applications, {} changes in views, \
              {} refused for other views, {} provisional, {} terms of witnesses, {} separations, \
              {} takeovers, {} changes of the address, {} stops, {} failovers, {} failed fences",
@@ -212,6 +215,7 @@ impl fmt::Display for Counts {
             self.snapshots_sent,
             self.evaluations,
             self.long_writes,
+            self.held,
             self.stacked,
             self.own_edits,
             self.in_views,

@@ -50,6 +50,17 @@ pub(super) enum Action {
 }
 
 impl World {
+    /// Returns whether this client only reads. If there are several nodes, each has such a client.
+    pub(super) fn is_watcher(&self, c: usize) -> bool {
+        self.founders > 1 && c < self.founders
+    }
+
+    /// Returns whether this watcher opens a session for each read. In between, its node can give
+    /// receipts.
+    pub(super) fn is_visitor(&self, c: usize) -> bool {
+        self.is_watcher(c) && self.seed % 3 == 1
+    }
+
     /// Returns the next plan of a client.
     pub(super) fn plan(&mut self, c: usize) -> Vec<Action> {
         use Action::{
@@ -63,6 +74,9 @@ impl World {
             self.model.spot(number)
         };
         let (a, b) = (spot(), spot());
+        if self.is_visitor(c) {
+            return vec![Read, Action::Close];
+        }
         if self.is_watcher(c) {
             return vec![Read, Sleep(self.chance.below((self.habits.pace - 1) * 20 * MS))];
         }

@@ -5,14 +5,16 @@
 //! and the short delays.
 
 use super::applications::Cast;
+use super::habits::Habits;
 use super::model::Spot;
 use super::network::Weather;
 use super::node::Node;
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::views::{ViewAction, remove};
-use super::world::{Habits, MS, World, WorldPhase};
+use super::world::{MS, World, WorldPhase};
 use super::{CALM_US, QUIET_US};
+use crate::base::level;
 use crate::base::limits::{KEEPALIVE_MS, LEADER_STAYS_MS};
 use crate::base::rules::Rule;
 use crate::datastore::layout::DataClass;
@@ -43,6 +45,7 @@ pub(super) struct Scenario {
 /// All scenarios.
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::CatchUpFirst, nodes: 3, script: World::read_at_lagging_member },
+    Scenario { rule: Rule::ReceiptHoldsReads, nodes: 3, script: World::read_after_receipt },
     Scenario { rule: Rule::LeaseIsProven, nodes: 5, script: World::read_beside_stale_leader },
     Scenario { rule: Rule::ProvenConclusions, nodes: 3, script: World::remove_at_stale_leader },
     Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
@@ -64,6 +67,7 @@ impl World {
             cast: Cast::Nobody,
             applications_edit: false,
             has_roles: false,
+            first_level: level::NEWEST,
             ..self.habits
         };
         if scenario.nodes == 2 {
@@ -98,6 +102,16 @@ impl World {
         // The leader lets the lease of the member expire, answers ok, and grants leases again.
         self.complete(leader, Action::Edit(SPOT))?;
         self.run_until(self.time + EXCHANGE_US)?;
+        self.complete(member, Action::Read)
+    }
+
+    /// Reads at a member that has received an acknowledged change, and is still writing it (ACK).
+    fn read_after_receipt(&mut self, leader: usize) -> Result<(), Violation> {
+        let member = self.node_after(leader);
+        let usual_us = std::mem::replace(&mut self.nodes[member].flush_us, DELAY_US);
+
+        self.complete(leader, Action::Edit(SPOT))?;
+        self.nodes[member].flush_us = usual_us;
         self.complete(member, Action::Read)
     }
 

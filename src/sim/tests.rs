@@ -32,10 +32,10 @@ fn three_nodes_keep_their_guarantees() {
 fn three_nodes_keep_their_guarantees_in_more_runs() {
     let sum = check(3, 25..50);
     let Counts { lost, joined, removed, transfers, policies, upgrades, .. } = sum;
-    let Counts { snapshots_sent, evaluations, long_writes, .. } = sum;
+    let Counts { snapshots_sent, evaluations, long_writes, held, .. } = sum;
     // A run without these events would not test them.
     let seen = [lost, joined, removed, transfers, policies, upgrades];
-    let beside = [snapshots_sent, evaluations, long_writes];
+    let beside = [snapshots_sent, evaluations, long_writes, held];
     assert!(seen.iter().chain(&beside).all(|count| *count > 0), "{sum}");
 }
 
@@ -83,7 +83,7 @@ fn members_keep_their_own_data() {
 #[test]
 fn clusters_get_out_of_trouble() {
     let mut sum = Counts::default();
-    for seed in [5, 16, 64, 91] {
+    for seed in [5, 16, 51, 91] {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.witness_terms > 0 && sum.separations > 0 && sum.takeovers > 0, "{sum}");
@@ -152,15 +152,16 @@ fn holds_behind(first: &str, rule: &str, seeds: (u64, u64), by: &str) {
 fn planted_bugs_of_the_engine_are_detected() {
     for (rule, seeds, by) in [
         ("durable-before-persisted", (0, 100), &["S20"][..]),
-        ("durable-before-sends", (10, 100), &["S20"][..]),
-        ("long-write-before-sends", (69, 300), &["S20"][..]),
+        ("durable-before-sends", (2, 100), &["S20"][..]),
+        ("long-write-before-sends", (108, 300), &["S20"][..]),
+        ("flush-covers-earlier", (43, 100), &["S20"][..]),
         ("view-before-sends", (24, 100), &["S8"][..]),
-        ("failed-write-ends", (19, 100), &["S6"][..]),
-        ("lease-before-view", (7, 100), &["S8"][..]),
+        ("failed-write-ends", (13, 100), &["S6"][..]),
+        ("lease-before-view", (13, 100), &["S8"][..]),
     ] {
         notices(rule, 3, seeds, by);
     }
-    notices("snapshot-before-prune", 1, (453, 500), &["S6"]);
+    notices("snapshot-before-prune", 1, (190, 500), &["S6"]);
 }
 
 /// Even if a leader evaluates changes on the wrong data, or proposes entries of another term,
@@ -182,11 +183,11 @@ fn planted_bugs_of_apply_are_detected() {
     let stale = "decides-on-head+base-revision";
     for (first, rule, seeds, by) in [
         ("proposals-stay", "own-term", (1, 100), "S9"),
-        ("decides-on-head", "lock-fences", (7, 100), "S10"),
+        ("decides-on-head", "lock-fences", (11, 100), "S10"),
         ("decides-on-head", "base-revision", (7, 100), "S14"),
-        (stale, "base-digest", (19, 300), "S7"),
-        (stale, "generation-named", (0, 100), "S11"),
-        ("decides-on-head+base-revision+base-digest", "result-digest", (7, 100), "S7"),
+        (stale, "base-digest", (235, 300), "S7"),
+        (stale, "generation-named", (57, 100), "S11"),
+        ("decides-on-head+base-revision+base-digest", "result-digest", (2, 100), "S7"),
         ("requests-known", "first-outcome-stands", (12, 100), "S13"),
     ] {
         holds_behind(first, rule, seeds, by);
@@ -198,14 +199,15 @@ fn planted_bugs_of_leaders_are_detected() {
     for (rules, seeds, by) in [
         ("merged-with-head", (19, 400), &["S13"][..]),
         ("no-op-first", (0, 100), &["S14"][..]),
-        ("head-ends", (3, 100), &["S12", "V2"][..]),
+        ("head-ends", (2, 100), &["S12", "V2"][..]),
         ("requests-known", (12, 100), &["S12"][..]),
-        ("members-before-ok", (5, 100), &["S2", "S8"][..]),
-        ("old-leases-count", (61, 200), &["S8"][..]),
-        ("age-of-generation", (91, 600), &["S11"][..]),
+        ("members-before-ok", (12, 100), &["S2", "S8"][..]),
+        ("leader-shows-too", (24, 200), &["S2", "S8"][..]),
+        ("old-leases-count", (81, 200), &["S8"][..]),
+        ("age-of-generation", (24, 600), &["S11"][..]),
         ("age-of-names", (39, 300), &["S13"][..]),
         ("best-connected-leads", (9, 100), &["V4"][..]),
-        ("age-before-requests", (216, 400), &["S11"][..]),
+        ("age-before-requests", (832, 400), &["S11"][..]),
     ] {
         notices(rules, 3, seeds, by);
     }
@@ -214,12 +216,12 @@ fn planted_bugs_of_leaders_are_detected() {
 #[test]
 fn planted_bugs_of_members_are_detected() {
     for (rule, seeds, by) in [
-        ("sessions-stay-ended", (24, 400), &["S12"][..]),
+        ("sessions-stay-ended", (91, 400), &["S12"][..]),
         ("prepared-ends", (0, 100), &["S5"][..]),
-        ("registrations-compared", (5, 150), &["S2"][..]),
+        ("registrations-compared", (0, 150), &["S2"][..]),
         ("starts-alone", (3, 100), &["V1"][..]),
-        ("commit-index-written", (5, 150), &["U0"][..]),
-        ("level-of-all", (2, 100), &["fatal"][..]),
+        ("commit-index-written", (14, 150), &["U0"][..]),
+        ("level-of-all", (17, 100), &["fatal"][..]),
         ("seats-speak", (6, 200), &["fatal"][..]),
     ] {
         notices(rule, 3, seeds, by);
@@ -229,12 +231,12 @@ fn planted_bugs_of_members_are_detected() {
 #[test]
 fn planted_bugs_of_votes_of_applications_are_detected() {
     for (rule, seeds) in [
-        ("newcomers-wait", (8, 200)),
+        ("newcomers-wait", (28, 200)),
         ("dead-is-no", (28, 200)),
         ("tagged-is-no", (8, 200)),
-        ("required-blocks", (38, 200)),
+        ("required-blocks", (78, 200)),
         ("votes-in-order", (8, 200)),
-        ("voted-is-committed", (748, 400)),
+        ("voted-is-committed", (908, 400)),
         ("only-own-edit-passes", (38, 200)),
     ] {
         notices(rule, 3, seeds, &["S22"]);
@@ -256,11 +258,11 @@ fn planted_bugs_of_views_are_detected() {
         ("conflicts-in-own-view", 111, "S25"),
         ("local-by-name", 155, "S25"),
         ("every-view-valid", 155, "S25"),
-        ("invalid-blocks-nobody", 826, "S25"),
+        ("invalid-blocks-nobody", 155, "S25"),
         ("rollback-of-own", 111, "S25"),
         ("undo-restores-all", 133, "S11"),
         ("copy-at-move", 111, "S25"),
-        ("provisional-ends", 1541, "S15"),
+        ("provisional-ends", 177, "S15"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }
@@ -276,12 +278,12 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("learners-stay", 45, "S27"),
         ("witness-stands", 91, "V9"),
         ("witness-decides-nothing", 91, "S27"),
-        ("witness-hands-over", 252, "V1"),
-        ("read-only-holds", 22, "S27"),
+        ("witness-hands-over", 45, "V1"),
+        ("read-only-holds", 91, "S27"),
         ("lost-are-named", 207, "S29"),
-        ("no-majority-heard", 25, "S29"),
-        ("whole-log-counts", 25, "S29"),
-        ("revisions-jump", 51, "S29"),
+        ("no-majority-heard", 51, "S29"),
+        ("whole-log-counts", 51, "S29"),
+        ("revisions-jump", 116, "S29"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }
@@ -289,33 +291,26 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
 
 #[test]
 fn planted_bugs_of_seeds_are_detected() {
-    let (model, seeds) = (Model::new(), (1012..1200).step_by(17));
-    for seed in seeds.clone() {
+    for seed in (1012..1200).step_by(17) {
         check(3, seed..seed + 1);
     }
-    for (rule, by) in [
-        ("all-seeds-empty", "S31"),
-        ("call-stops-founding", "S31"),
-        ("token-gives-role", "S32"),
-        ("voters-stay", "S32"),
-        ("settings-again", "V13"),
+    for (rule, hint, by) in [
+        ("all-seeds-empty", 1012, "S31"),
+        ("call-stops-founding", 1012, "S31"),
+        ("token-gives-role", 1012, "S32"),
+        ("voters-stay", 1012, "S32"),
+        ("settings-again", 1012, "V13"),
     ] {
-        let options = Options::new(3).planted(rule).expect("the rule exists");
-        let found: Vec<_> = seeds
-            .clone()
-            .filter_map(|seed| simulate(seed, options, &model, None).violation)
-            .take(2)
-            .collect();
-        assert!(found.iter().any(|it| it.property == by), "{rule}: {found:?}");
+        notices(rule, 3, (hint, 1200), &[by]);
     }
 }
 
 #[test]
 fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     for (rule, hint, by) in [
-        ("all-offer", 17, &["S33"][..]),
-        ("loss-blocks-switch", 24, &["S33"]),
-        ("last-data-are-tried", 80, &["S33"]),
+        ("all-offer", 10, &["S33"][..]),
+        ("loss-blocks-switch", 73, &["S33"]),
+        ("last-data-are-tried", 500, &["S33"]),
         ("switch-drains", 94, &["S2", "S8", "S12"]),
         ("switch-is-followed", 94, &["V2", "V14"]),
     ] {
@@ -326,13 +321,13 @@ fn planted_bugs_of_a_switch_to_new_models_are_detected() {
 #[test]
 fn planted_bugs_of_one_device_and_of_sites_are_detected() {
     for (rule, hint, by) in [
-        ("unlock-discards", 26, "S34"),
+        ("unlock-discards", 169, "S34"),
         ("commit-empties", 26, "S34"),
         ("preferred-leads", 26, "V15"),
         ("partial-locks-hold", 26, "S42"),
         ("conditions-hold", 26, "S43"),
-        ("host-keys-stay", 1013, "S29"),
-        ("cookie-key-ends", 1013, "S44"),
+        ("host-keys-stay", 1039, "S29"),
+        ("cookie-key-ends", 1039, "S44"),
         ("sign-out-everywhere", 26, "S44"),
     ] {
         notices(rule, 3, (hint, 2000), &[by]);
@@ -342,17 +337,13 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
 
 #[test]
 fn planted_bugs_of_sharing_are_detected() {
-    let model = Model::new();
-    for (rule, by) in [
-        ("reports-again", "V20"),
-        ("relayed-once", "S40"),
-        ("copy-on-majority", "S41"),
-        ("push-outranks-adoption", "S41"),
+    for (rule, hint, by) in [
+        ("reports-again", 1012, "V20"),
+        ("relayed-once", 1012, "S40"),
+        ("copy-on-majority", 1012, "S41"),
+        ("push-outranks-adoption", 1012, "S41"),
     ] {
-        let options = Options::new(3).planted(rule).expect("the rule exists");
-        let mut seeds = (1012..1200).step_by(17);
-        let found = seeds.find_map(|seed| simulate(seed, options, &model, None).violation);
-        assert_eq!(found.map(|it| it.property), Some(by), "{rule}");
+        notices(rule, 3, (hint, 1200), &[by]);
     }
 }
 
@@ -361,6 +352,7 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
     let model = Model::new();
     for (rule, by) in [
         ("catch-up-first", "S8"),
+        ("receipt-holds-reads", "S8"),
         ("lease-is-proven", "S8"),
         ("proven-conclusions", "S7"),
         ("to-one-term", "S12"),
@@ -396,11 +388,11 @@ fn a_virtual_address_never_has_two_holders() {
 fn planted_bugs_of_virtual_addresses_are_detected() {
     let model = Model::new();
     for (rule, hint) in [
-        ("address-is-proven", 2),
+        ("address-is-proven", 0),
         ("address-outlasted", 1),
         ("each-term-vacates", 1),
         ("vacated-after-release", 1),
-        ("short-wait-needs-gate", 1),
+        ("short-wait-needs-gate", 0),
         ("expiry-of-majority", 1),
     ] {
         let options = attended().planted(rule).expect("the rule exists");
@@ -430,12 +422,12 @@ fn a_pair_keeps_its_guarantees() {
 fn planted_bugs_of_pairs_are_detected() {
     for (rule, hint, by) in [
         ("armed-for-one-boot", 4, "S45"),
-        ("fence-in-silence", 12, "S45"),
+        ("fence-in-silence", 25, "S45"),
         ("no-vote-disarms", 0, "S45"),
         ("fence-resets", 4, "S45"),
-        ("alone-keeps-log", 2, "S46"),
-        ("switch-is-awaited", 15, "S47"),
-        ("armed-across-switch", 3, "V24"),
+        ("alone-keeps-log", 4, "S46"),
+        ("switch-is-awaited", 4, "S47"),
+        ("armed-across-switch", 14, "V24"),
     ] {
         notices_in(Options::pair(), rule, (hint, 300), &[by]);
     }

@@ -4,13 +4,13 @@ use super::address::SimAttendant;
 use super::applications::{ApplicationEvent, Cast};
 use super::clients::SimClient;
 use super::faults::Faults;
+use super::habits::{Habits, first_level, steps_at_once, wire, with_applications};
 use super::members::{JoiningNode, first_state};
 use super::model::{Model, SPOTS, Spot};
 use super::network::{Network, Packet, Stray, Weather};
 use super::node::{Clock, Node, NodeInput, Shown};
 use super::oracle::{Oracle, Violation};
 use super::pair::{PairEvent, SimCard, SimPair};
-use super::participants::have_pipelines;
 use super::roles::has_roles;
 use super::separation::LinkValue;
 use super::trace::{Sink, Trace};
@@ -19,11 +19,9 @@ use crate::agent::effects::StartedEvaluation;
 use crate::agent::event::ReplyTo;
 use crate::api::hook::{CallId, HookAnswer};
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey};
-use crate::base::level::{self, FeatureLevel};
-use crate::base::limits::EVALUATION_STEPS_AT_ONCE;
 use crate::base::rules::Rules;
 use crate::base::steps::Steps;
-use crate::raft::{LogEntry, LogPosition, SplitMix64};
+use crate::raft::{LogEntry, LogPosition, ReadyNumber, SplitMix64};
 use crate::storage::simulated_disk::SimulatedDisk;
 use crate::storage::write_commit_index;
 use crate::yang::tree::Seed;
@@ -62,6 +60,12 @@ pub(super) enum WorldEvent {
     Flushed {
         node: usize,
         life: u64,
+    },
+    /// Another thread has completed the flush of the writes up to `last`.
+    Synced {
+        node: usize,
+        life: u64,
+        last: ReadyNumber,
     },
     /// Another thread has completed a long write to the log.
     LongWritten {
@@ -132,49 +136,6 @@ pub(super) enum WorldEvent {
     /// A new node wants to join.
     Join,
     Pair(PairEvent),
-}
-
-/// The kind of load and faults in a run, drawn once from the seed.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Habits {
-    /// True if clients only edit and read, so that there are more edits and reads.
-    pub(super) is_simple: bool,
-    /// True if nodes join and members are removed.
-    pub(super) is_growing: bool,
-    /// True if nodes join in pairs.
-    pub(super) by_twos: bool,
-    /// True if removed members send false messages.
-    pub(super) have_liars: bool,
-    /// The factor by which clients are slower than usual.
-    pub(super) pace: u64,
-    /// The number of places for values. With fewer places, more requests conflict.
-    pub(super) spots: usize,
-    /// The percentage of plans that are requests of an operator: changes of leader, policy and
-    /// membership.
-    pub(super) operations: u64,
-    /// The percentage of plans that remove a value, which may be absent.
-    pub(super) removals: u64,
-    /// The percentage of calls that participants reject. If it is 0, none is late either, and
-    /// applications reject nothing.
-    pub(super) refusals: u64,
-    /// The number of steps that an evaluation may take on the agent's thread. If it is low, more
-    /// evaluations run outside this thread.
-    pub(super) steps_at_once: u64,
-    /// True if several sessions send the same confirmation with a persist-id at the same time.
-    pub(super) echoes: bool,
-    /// True if clients name their edits, and repeat them later, whatever the outcome was.
-    pub(super) repeats: bool,
-    /// True if the links between the nodes depend on their participants (see `alone.rs`).
-    pub(super) is_wired: bool,
-    /// The newest feature level of the first programs.
-    pub(super) first_level: FeatureLevel,
-    pub(super) cast: Cast,
-    /// True if the applications also edit running (see `own_edits.rs`).
-    pub(super) applications_edit: bool,
-    /// True if there are node-local data (see `views.rs`).
-    pub(super) has_views: bool,
-    /// True if there are a witness, learners and maintenance (see `roles.rs`).
-    pub(super) has_roles: bool,
 }
 
 /// A named edit that may be repeated.
@@ -400,6 +361,7 @@ impl World {
         match event {
             WorldEvent::Turn { node, life }
             | WorldEvent::Flushed { node, life }
+            | WorldEvent::Synced { node, life, .. }
             | WorldEvent::LongWritten { node, life }
             | WorldEvent::SnapshotTaken { node, life }
             | WorldEvent::Committed { node, life, .. }
@@ -450,6 +412,7 @@ impl World {
         match event {
             WorldEvent::Turn { node, .. } => self.turn(node),
             WorldEvent::Flushed { node, .. } => self.flushed(node),
+            WorldEvent::Synced { node, last, .. } => self.synced(node, last),
             WorldEvent::LongWritten { node, .. } => self.long_written(node),
             WorldEvent::SnapshotTaken { node, .. } => self.snapshot_taken(node),
             WorldEvent::Committed { node, committed, .. } => {
@@ -519,34 +482,6 @@ impl World {
     }
 }
 
-/// In some runs, makes the links between the nodes depend on their participants, and excludes the
-/// faults that would disturb this.
-fn wire(seed: u64, may_be_wired: bool, habits: Habits, faults: Faults) -> (Habits, Faults) {
-    if !may_be_wired || SplitMix64::new(seed ^ 0xA10E).below(6) != 0 {
-        return (habits, faults);
-    }
-    let faults = Faults {
-        partitions: true,
-        pauses: false,
-        slow_disks: false,
-        sync_errors: false,
-        full_disks: false,
-        ..faults
-    };
-    (Habits { is_wired: true, is_simple: false, ..habits }, faults)
-}
-
-/// Returns the habits and the number of linked participants. Most runs with applications have none,
-/// because they vote on every change, one at a time.
-fn with_applications(seed: u64, habits: Habits, participants: u32) -> (Habits, u32) {
-    let least = u32::from(habits.is_wired || have_pipelines(seed));
-    if habits.cast == Cast::Nobody {
-        return (habits, participants.max(least));
-    }
-    let participants = if seed.is_multiple_of(3) { participants } else { 0 };
-    (Habits { spots: SPOTS, ..habits }, participants.max(least))
-}
-
 pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut SplitMix64) -> Node {
     let clock = Clock {
         offset_us: chance.below(1_000_000_000_000),
@@ -572,27 +507,5 @@ pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut Spli
         known: LogIndex(0),
         paused_until: 0,
         flush_us: 2 * MS,
-    }
-}
-
-/// Returns the number of steps that an evaluation may take on the agent's thread. In some runs,
-/// this is zero, or only enough for rebasing or for small changes.
-fn steps_at_once(seed: u64) -> u64 {
-    match (seed % 16, seed / 16 % 3) {
-        (3 | 4 | 10 | 15, 0) => 0,
-        (3 | 4 | 10 | 15, 1) => 24,
-        (3 | 4 | 10 | 15, _) => 48,
-        _ => EVALUATION_STEPS_AT_ONCE,
-    }
-}
-
-/// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
-fn first_level(seed: u64) -> FeatureLevel {
-    let may_stack = Cast::of(seed) != Cast::Nobody || have_pipelines(seed);
-    if seed % 17 == 9 || may_stack && !seed.is_multiple_of(7) || has_views(seed) || has_roles(seed)
-    {
-        level::NEWEST
-    } else {
-        level::OLDEST
     }
 }

@@ -80,8 +80,8 @@ pub(super) struct Segment {
 /// The log of one member, open for appending. The function `recover` opens the log in the data
 /// directory and returns this value.
 ///
-/// Invariant: every record before `sequence` is durable, and `buffer` contains everything that was
-/// appended but not flushed.
+/// Invariant: every record before `sequence` is durable, except the last one between `begin_flush`
+/// and `end_flush`. `buffer` contains everything that was appended but not flushed.
 pub(crate) struct Log {
     disk: Arc<dyn Disk>,
     options: LogOptions,
@@ -103,7 +103,23 @@ pub(crate) struct Log {
     spare_wanted: bool,
     /// True while another thread writes a record.
     writes_long_record: bool,
+    /// True between `begin_flush` and `end_flush`.
+    has_unsynced_record: bool,
     failed: bool,
+}
+
+/// A record that is written, but not durable yet.
+#[must_use]
+pub(crate) struct UnsyncedRecord {
+    disk: Arc<dyn Disk>,
+    file: String,
+}
+
+impl UnsyncedRecord {
+    /// Makes the record durable. Any thread may call this. Give the result to `Log::end_flush`.
+    pub(crate) fn sync(self) -> Result<(), DiskError> {
+        self.disk.sync(&self.file)
+    }
 }
 
 /// The state that results from the writes in the buffer.
@@ -139,6 +155,7 @@ impl Log {
             buffer: vec![0; HEADER_BYTES],
             spare_wanted: true,
             writes_long_record: false,
+            has_unsynced_record: false,
             failed: false,
         }
     }
@@ -178,11 +195,22 @@ impl Log {
     /// Makes all pending writes durable, with one write to the disk and one sync. After a crash,
     /// the log has all of them or none.
     pub(crate) fn flush(&mut self) -> Result<(), LogError> {
+        match self.begin_flush()? {
+            Some(record) => self.end_flush(record.sync()),
+            None => Ok(()),
+        }
+    }
+
+    /// Does the work of `flush` up to the sync. Until `end_flush`, writes can be appended, but not
+    /// flushed. Returns `None` if the pending writes are durable already, because there were none or
+    /// they have begun a segment.
+    pub(crate) fn begin_flush(&mut self) -> Result<Option<UnsyncedRecord>, LogError> {
+        assert!(!self.has_unsynced_record, "no record follows another before that is durable");
         if self.failed {
             return Err(LogError::Failed);
         }
         if !self.has_pending() {
-            return Ok(());
+            return Ok(None);
         }
         let clear = self.encrypt_buffer().inspect_err(|_| self.failed = true)?;
         let payload = self.buffer.len().saturating_sub(HEADER_BYTES);
@@ -192,16 +220,17 @@ impl Log {
                 !self.sealed && self.offset.saturating_add(needed) <= segment.bytes
             });
         let outcome = match segment {
-            Some(segment) => self.write_record(segment),
-            None => self.begin_segment(needed),
+            Some(segment) => self.write_record(segment).map(Some),
+            None => self.begin_segment(needed).map(|()| None),
         };
         if let Some(clear) = clear {
             self.buffer = clear;
         }
         match outcome {
-            Ok(()) => {
-                self.record_is_durable(needed);
-                Ok(())
+            Ok(record) => {
+                self.record_is_written(needed);
+                self.has_unsynced_record = record.is_some();
+                Ok(record)
             }
             Err(DiskError::NoSpace { .. }) => Err(LogError::NoSpace),
             Err(error) => {
@@ -209,6 +238,13 @@ impl Log {
                 Err(LogError::Fatal(error))
             }
         }
+    }
+
+    /// Ends a flush with the result of `UnsyncedRecord::sync`.
+    pub(crate) fn end_flush(&mut self, synced: Result<(), DiskError>) -> Result<(), LogError> {
+        self.has_unsynced_record = false;
+        self.failed |= synced.is_err();
+        synced.map_err(LogError::Fatal)
     }
 
     /// Encrypts the buffer if there is a key. Then it returns the earlier buffer, to which more writes
@@ -228,6 +264,7 @@ impl Log {
     /// Begins a long write. Another thread carries it out (`LongRecord::write`), together with all
     /// pending writes. Nothing can be appended until `end_long_record`.
     pub(crate) fn begin_long_record(&mut self, write: LogWrite) -> Result<LongRecord, LogError> {
+        assert!(!self.has_unsynced_record, "no record follows another before that is durable");
         self.make_room(&write)?;
         self.pending.take(&write);
         self.writes_long_record = true;
@@ -242,7 +279,7 @@ impl Log {
         match outcome {
             Ok(bytes) => {
                 self.segment_begins(bytes.saturating_add(u64_of(SEGMENT_HEAD_BYTES)));
-                self.record_is_durable(bytes);
+                self.record_is_written(bytes);
                 Ok(())
             }
             Err(DiskError::NoSpace { .. }) => {
@@ -345,7 +382,7 @@ impl Log {
         Ok(removed)
     }
 
-    fn write_record(&mut self, segment: Segment) -> Result<(), DiskError> {
+    fn write_record(&mut self, segment: Segment) -> Result<UnsyncedRecord, DiskError> {
         let id = RecordId { segment: segment.number, sequence: self.sequence };
         let payload = self.buffer.len().saturating_sub(HEADER_BYTES);
         let mask = seal(&mut self.buffer, id, self.offset);
@@ -355,7 +392,7 @@ impl Log {
             self.sealed = true;
             return Err(error);
         }
-        self.disk.sync(&file)
+        Ok(UnsyncedRecord { disk: Arc::clone(&self.disk), file })
     }
 
     /// Writes the record as the first one of a new segment. The segment gets its final name when it
@@ -416,7 +453,7 @@ impl Log {
         }
     }
 
-    fn record_is_durable(&mut self, bytes: u64) {
+    fn record_is_written(&mut self, bytes: u64) {
         self.offset = self.offset.saturating_add(bytes);
         self.sequence = self.sequence.saturating_add(1);
         self.durable = self.pending.state;

@@ -64,6 +64,28 @@ pub(super) fn model(writes: &[LogWrite]) -> RecoveredLog {
     model
 }
 
+#[test]
+fn a_flush_covers_only_the_writes_before_its_beginning() {
+    let writes = [hard_state(1, 1, 0), entries(1, 1, 1, 9), entries(2, 2, 1, 9)];
+    for (steps, durable) in [(0, 1), (1, 2), (2, 3)] {
+        let disk = SimulatedDisk::new();
+        let mut log = open(&disk).unwrap().log;
+        write_all(&mut log, &writes[..1]);
+        log.append(&writes[1]).unwrap();
+        let record = log.begin_flush().unwrap().unwrap();
+        log.append(&writes[2]).unwrap();
+
+        if steps >= 1 {
+            log.end_flush(record.sync()).unwrap();
+        }
+        if steps >= 2 {
+            log.flush().unwrap();
+        }
+        disk.restart(Unsynced::Lost);
+        assert_eq!(open(&disk).unwrap().raft, model(&writes[..durable]));
+    }
+}
+
 /// Returns twelve writes. As records, they fill several segments.
 pub(super) fn sample() -> Vec<LogWrite> {
     vec![

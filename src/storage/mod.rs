@@ -51,7 +51,7 @@ pub(crate) use disk::{Disk, DiskError, replace_file};
 pub(crate) use encryption::{FILE as ENCRYPTION_FILE, apply_key};
 pub(crate) use events::{EventCursor, EventFiles, EventLog, EventRecord, verify_events};
 pub(crate) use identity::{FILE as IDENTITY_FILE, IdentityError, MemberIdentity};
-pub(crate) use log::{Log, LogError, LogOptions, prepare_spare};
+pub(crate) use log::{Log, LogError, LogOptions, UnsyncedRecord, prepare_spare};
 pub(crate) use long_record::{LongRecord, WrittenLongRecord};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use recovery::RecoveryError;

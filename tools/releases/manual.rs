@@ -1,6 +1,6 @@
 //! Writes the man pages, and the completion for bash, zsh and fish, into a directory.
 //!
-//! `cargo run --example manual -- DIRECTORY`
+//! `cargo run --package quorate-tools --example manual -- DIRECTORY`
 
 #[path = "../../src/bin/quorate-linux/arguments.rs"]
 mod linux;
@@ -27,7 +27,7 @@ fn main() -> anyhow::Result<()> {
         clap_complete::generate_to(shell, &mut definition.clone(), "quorate", &directory)?;
     }
     std::fs::write(directory.join("quorate.toml.5"), settings_page(SETTINGS)?)?;
-    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/conf/pages"))? {
+    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../conf/pages"))? {
         let file = file?;
         let page = trouble_page(&std::fs::read_to_string(file.path())?)?;
         std::fs::write(directory.join(file.file_name()).with_extension("7"), page)?;

@@ -18,7 +18,9 @@ use crate::agent::notice::Notice;
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, LogIndex, TxId};
+use crate::base::level::PAIRS;
 use crate::base::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
+use crate::base::policy::Policy;
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::management::error::RequestError;
@@ -78,8 +80,8 @@ impl Decisions {
     }
 
     /// Returns the oldest commit that waits until the members have applied it.
-    pub(super) fn first_unacknowledged(&self) -> Option<LogIndex> {
-        self.acks.first().map(|ack| ack.index)
+    pub(super) fn first_unacknowledged(&self) -> Option<Ack> {
+        self.acks.first().copied()
     }
 
     /// Forgets the request: its outcome is in the log, or another copy of it may be decided.
@@ -318,6 +320,22 @@ impl LeaderRole {
         self.look_after_acks(around);
     }
 
+    /// Does the same for a change of another member that was just committed, before that member asks.
+    /// So its client saves a round trip.
+    pub(in crate::agent) fn anticipate_wait(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        index: LogIndex,
+    ) {
+        let is_awaited = around.state.policy != Policy::Majority && around.state.level >= PAIRS;
+        let is_forwarded = txid.incarnation != around.parameters.incarnation;
+        if is_awaited && is_forwarded && around.leading_term().is_some() {
+            let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
+            self.wait_for_members(around, Ack { txid, index, until });
+        }
+    }
+
     /// Reports each commit that all members have applied, as far as the policy waits for them.
     pub(in crate::agent) fn look_after_acks(&mut self, around: &mut Surroundings) {
         // Before the first entry of the term is applied, this leader does not know which members
@@ -325,9 +343,8 @@ impl LeaderRole {
         if self.decisions.acks.is_empty() || around.leading_term().is_none() {
             return;
         }
-        let through = around.shown_by_all();
         while let Some(ack) = self.decisions.acks.first().copied()
-            && ack.index <= through
+            && around.awaited_for(ack).next().is_none()
         {
             self.acknowledge(around, ack);
         }
@@ -347,8 +364,8 @@ impl LeaderRole {
 
     fn acknowledge(&mut self, around: &mut Surroundings, ack: Ack) {
         self.decisions.acks.remove(&ack);
-        let Ack { txid, index, .. } = ack;
-        let missing = around.not_shown_by(index);
+        let txid = ack.txid;
+        let missing = around.awaited_for(ack).collect();
         let to = txid.incarnation;
         if to == around.parameters.incarnation {
             around.notices.push(Notice::Acknowledged { txid, missing });

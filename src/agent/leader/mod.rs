@@ -21,9 +21,10 @@ mod transactions;
 mod vote_ends;
 mod votes;
 
+use crate::agent::asked::Ack;
 use crate::agent::leader::decisions::Decisions;
 use crate::agent::leader::votes::Votes;
-use crate::base::ids::{Incarnation, LogIndex, TxId};
+use crate::base::ids::{Incarnation, TxId};
 use crate::base::time::Timestamp;
 
 /// The state that the agent needs to lead.
@@ -68,7 +69,7 @@ impl LeaderRole {
     }
 
     /// Returns the oldest commit that waits until the members have applied it.
-    pub(super) fn first_unacknowledged(&self) -> Option<LogIndex> {
+    pub(super) fn first_unacknowledged(&self) -> Option<Ack> {
         self.decisions.first_unacknowledged()
     }
 

@@ -30,6 +30,7 @@ impl MemberRole {
     ) -> Option<Revision> {
         let received = self.incoming.take_if(|received| received.meta == *meta)?;
         let previous = std::mem::replace(&mut around.state, received.state);
+        around.previews.clear();
         feed(around, meta.position.index, None);
         self.end_divergence(around);
         around.applied = meta.position.index;
@@ -58,7 +59,8 @@ impl MemberRole {
         mut read: Option<ReadEntry>,
     ) -> Option<AppliedEntry> {
         let is_settled = self.settled.is_some();
-        let (entry, state, applied) = match around.head.take(position) {
+        let known = around.head.take(position).or_else(|| around.previews.take(position));
+        let (entry, state, applied) = match known {
             Some(ours) => (ours.entry, ours.state, ours.applied),
             None => {
                 let result = read.as_mut().and_then(|read| result_of(around, read));
@@ -123,7 +125,7 @@ impl MemberRole {
     }
 
     /// Returns the view that a decision leads to, if this member has computed it for the vote on the change.
-    fn voted_result(&self, around: &Surroundings, body: &Body) -> Option<Tree> {
+    pub(super) fn voted_result(&self, around: &Surroundings, body: &Body) -> Option<Tree> {
         let Body::Decision(decision) = body else { return None };
         let after = self.participants.result_of_vote(decision.request.txid)?;
         let fits =

@@ -97,6 +97,7 @@ impl MemberRole {
             may_resync: false,
         });
         around.is_diverged = true;
+        around.previews.clear();
         around.view_is_stale = true;
     }
 
@@ -297,7 +298,7 @@ impl MemberRole {
             *member == around.parameters.incarnation
                 || !heard.contains_key(member)
                     && !around.peers.has_diverged(*member)
-                    && around.peers.applied_by(*member) >= index
+                    && around.shown_by(*member) >= index
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
         let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));

@@ -11,16 +11,17 @@ pub(in crate::agent) mod divergence;
 mod fallback;
 pub(super) mod feed;
 pub(in crate::agent) mod long_entries;
-pub(super) mod long_write;
 pub(in crate::agent) mod opening;
 pub(crate) mod overload;
 mod own_data;
 pub(crate) mod participants;
+pub(super) mod previews;
 pub(super) mod quarantine;
 mod questions;
 mod refusal;
 mod shortage;
 pub(crate) mod start;
+pub(super) mod writes;
 
 use crate::agent::evaluated::ReadEntry;
 use crate::agent::event::ReplyTo;
@@ -28,11 +29,11 @@ use crate::agent::input::SnapshotContent;
 use crate::agent::member::commit_index::CommitIndex;
 use crate::agent::member::divergence::Divergence;
 use crate::agent::member::long_entries::LongEntries;
-use crate::agent::member::long_write::LongWrite;
 use crate::agent::member::overload::Overload;
 use crate::agent::member::own_data::OwnData;
 use crate::agent::member::participants::Participants;
 use crate::agent::member::start::Conversion;
+use crate::agent::member::writes::Writes;
 use crate::agent::peers::claims::Claim;
 use crate::api::hook::CallId;
 use crate::base::ids::{Digest, Incarnation, LogIndex};
@@ -70,7 +71,7 @@ pub(super) struct MemberRole {
     /// continued, and the time at which this member last reported them.
     passed: Option<(Claim, Timestamp)>,
     long_entries: LongEntries,
-    long_write: Option<LongWrite>,
+    writes: Writes,
     /// The last log entry that could not be decoded, with the member that sent it.
     refused_entry: Option<(Incarnation, LogIndex)>,
     /// The digest that a majority has found, if the next entry to apply states another one. The
@@ -99,7 +100,7 @@ impl MemberRole {
             received: LogIndex(0),
             passed: None,
             long_entries: LongEntries::default(),
-            long_write: None,
+            writes: Writes::default(),
             refused_entry: None,
             settled: None,
             incoming: None,

@@ -2,10 +2,12 @@
 //! ACK), their read leases, and which of them are lost.
 
 use crate::agent::Agent;
+use crate::agent::asked::Ack;
 use crate::agent::peers::{Contact, Peers, lease_is_over_at};
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{Incarnation, LogIndex};
 use crate::base::level::ONE_DEVICE;
+use crate::base::policy::Policy;
 use crate::base::rules::Rule;
 use crate::base::time::{Now, Timestamp};
 use crate::replication::state::{Member, State};
@@ -47,11 +49,25 @@ impl Surroundings {
         applied.min().unwrap_or(LogIndex(u64::MAX))
     }
 
-    /// Returns the members that have not applied the entry at `index`, as far as the policy waits
-    /// for them.
-    pub(in crate::agent) fn not_shown_by(&self, index: LogIndex) -> Vec<Incarnation> {
-        let behind = counted(self).filter(|(_, contact)| contact.applied < index);
-        behind.map(|(member, _)| member).collect()
+    /// Returns the members for which the ok of a commit still waits. This leader can be among them,
+    /// because the others may commit an entry before its own disk has it. The origin never is, because
+    /// it answers only when it has applied the commit.
+    pub(in crate::agent) fn awaited_for(&self, ack: Ack) -> impl Iterator<Item = Incarnation> {
+        let is_own_late = self.applied < ack.index && self.rules.hold(Rule::LeaderShowsToo);
+        let own = is_own_late.then_some(self.parameters.incarnation);
+
+        let others = counted(self).map(|(member, _)| member);
+        let late = others.filter(move |member| self.shown_by(*member) < ack.index);
+        late.chain(own).filter(move |member| *member != ack.txid.incarnation)
+    }
+
+    /// Returns the last entry that each new read on a member shows, as far as the policy believes it.
+    pub(in crate::agent) fn shown_by(&self, member: Incarnation) -> LogIndex {
+        let Some(contact) = self.peers.contacts.get(&member) else { return LogIndex(0) };
+        match self.state.policy {
+            Policy::Synchronous => contact.applied.max(contact.received),
+            Policy::Majority | Policy::FullySynchronous => contact.applied,
+        }
     }
 
     /// Prepares the contacts when this node begins to lead. Every member may still hold a lease
@@ -114,7 +130,7 @@ impl Surroundings {
 /// Returns the other members for which commits wait under the policy: those that may answer
 /// reads, or all.
 fn counted(around: &Surroundings) -> impl Iterator<Item = (Incarnation, &Contact)> {
-    let strict = around.state.policy == crate::base::policy::Policy::FullySynchronous;
+    let strict = around.state.policy == Policy::FullySynchronous;
     let counts = move |(member, contact): &(&Incarnation, &Contact)| {
         // A removed member may still hold a lease.
         strict && around.state.member(**member).is_some()

@@ -197,6 +197,7 @@ impl Surroundings {
         }
 
         self.peers.leased_in = ok.term;
+        self.peers.receipts.leased_in(ok.term);
         let end = ok.sent.plus_ms(ok.valid_for_ms.min(LEASE_MS));
         self.peers.lease_end = self.peers.lease_end.max(end);
     }
@@ -237,6 +238,10 @@ impl Surroundings {
             let proven = self.proven().map(|proven| proven.min(self.now.monotonic));
             let end = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
             return Lease::Until(end.max(self.peers.lease_end));
+        }
+
+        if let Some(behind) = self.lease_behind_receipt() {
+            return behind;
         }
 
         match self.peers.catch_up {

@@ -34,7 +34,10 @@ impl SessionRole {
             matches!(pending.asked.content, RequestContent::Shared(_)) && !pending.asked.test_only;
         let about_logins =
             pending.asked.content.changes_logins() && around.rules.hold(Rule::SignOutEverywhere);
-        if !waits || !about_data && !is_lock && !is_shared && !about_logins {
+        if !waits
+            || pending.is_acknowledged
+            || !about_data && !is_lock && !is_shared && !about_logins
+        {
             return self.succeed(around, txid);
         }
         let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
@@ -87,10 +90,12 @@ impl SessionRole {
         txid: TxId,
         missing: Option<&[Incarnation]>,
     ) {
-        let is_applied = |pending: &Pending| matches!(pending.stage, PendingStage::Applied(..));
-        if !self.pending.get(&txid).is_some_and(is_applied) {
+        let Some(pending) = self.pending.get_mut(&txid) else { return };
+        if !matches!(pending.stage, PendingStage::Applied(..)) {
+            pending.is_acknowledged |= missing == Some(&[]);
             return;
         }
+
         if missing != Some(&[]) {
             degraded(around, txid, missing);
         }

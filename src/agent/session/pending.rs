@@ -39,6 +39,8 @@ pub(in crate::agent) struct Pending {
     pub(super) resend_ms: u64,
     pub(super) since: Timestamp,
     pub(super) stage: PendingStage,
+    /// True if the leader has reported that the other members show the change, before it was applied here.
+    pub(super) is_acknowledged: bool,
 }
 
 /// The state of a pending request.
@@ -116,6 +118,7 @@ impl SessionRole {
             resend_ms: RESEND_MS,
             since: around.now.monotonic,
             stage: PendingStage::Open,
+            is_acknowledged: false,
         };
         self.pending.insert(txid, pending);
         self.note_oldest_pending(around);

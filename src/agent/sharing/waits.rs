@@ -43,9 +43,9 @@ pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
                 .filter(|it| agent.around.node.matched(*it).is_some_and(|it| it <= committed));
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Store), committed.0)));
         }
-        if let Some(index) = agent.leader.first_unacknowledged() {
-            let behind = agent.around.not_shown_by(index).into_iter();
-            all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), index.0)));
+        if let Some(ack) = agent.leader.first_unacknowledged() {
+            let behind = agent.around.awaited_for(ack);
+            all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), ack.index.0)));
         }
     }
     all.retain(|(wait, _)| !wait.member.is_empty());

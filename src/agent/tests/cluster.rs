@@ -19,6 +19,7 @@ mod outcomes;
 mod participants;
 mod quarantine;
 mod reads;
+mod receipts;
 mod recovery;
 mod separate_votes;
 mod shortage;
@@ -77,6 +78,8 @@ struct Cluster {
     cut: Vec<[u64; 2]>,
     clock_ms: u64,
     next_reply: u64,
+    /// True if a deferred commit index waits for its time. Otherwise, it is sent when all else is done.
+    defers_commits: bool,
     /// The name that the client gives to the next request.
     named: Option<ClientName>,
     /// The evaluations that wait until the test ends them, each with its node. With `None`, each
@@ -136,6 +139,7 @@ impl Cluster {
             cut: Vec::new(),
             clock_ms: 1000,
             next_reply: 1,
+            defers_commits: false,
             named: None,
             evaluations: None,
         }
@@ -212,10 +216,24 @@ impl Cluster {
             for id in self.nodes.keys().copied().collect::<Vec<_>>() {
                 self.carry_out(id);
             }
-            if !self.deliver() {
+            if !self.deliver() && !self.hurry_deferred_commits() {
                 return;
             }
         }
+    }
+
+    /// Returns whether there was a deferred commit index, which is sent now.
+    fn hurry_deferred_commits(&mut self) -> bool {
+        let mut agents = self.nodes.values_mut().map(|node| &mut node.agent.around);
+        let Some(around) = agents.find(|it| it.takes_part() && it.deferred_commit_due().is_some())
+        else {
+            return false;
+        };
+
+        if !self.defers_commits {
+            around.hurry_deferred_commits();
+        }
+        !self.defers_commits
     }
 
     /// Delivers the oldest message. Returns false if there is none.
@@ -425,6 +443,7 @@ impl Cluster {
     fn may_read(&self, id: u64) -> bool {
         match self.nodes[&id].lease {
             Lease::Unlimited => true,
+            Lease::Behind { .. } => false,
             Lease::Until(end) => end > Timestamp(self.clock_ms),
         }
     }

@@ -97,3 +97,9 @@ pub(crate) const LINKS_REPORT_MS: u64 = 250;
 pub(crate) const IDLE_LINKS_DELAY_MS: u64 = 180;
 /// Milliseconds after which such a report is outdated.
 pub(crate) const LINKS_REPORT_COUNTS_MS: u64 = 1_000;
+/// Milliseconds for which a new commit index waits for the next entries, if no ok depends on it.
+pub(crate) const COMMIT_DEFERRED_MS: u64 = 2;
+/// Milliseconds after a read without a session for which a member gives no receipts (PROTOCOL ACK).
+pub(crate) const READER_STAYS_MS: u64 = 60_000;
+/// Entries that a member applies before they are committed. It gives no receipt for further ones.
+pub(crate) const PREVIEWS_MAX: usize = if super::LOW_LIMITS { 8 } else { 1_024 };

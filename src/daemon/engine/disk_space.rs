@@ -166,6 +166,11 @@ impl Engine {
         self.check_full_disk()
     }
 
+    /// Returns whether the disk is full, or can soon be.
+    pub(super) fn is_short_of_space(&self) -> bool {
+        self.agent.room().is_full() || !self.usage.has_free(&self.space, 0)
+    }
+
     fn measure(&mut self) -> Result<(), EngineError> {
         self.usage.free = self.disk.free_bytes()?;
         self.usage.held = Reserve::held_bytes(&*self.disk)?;

@@ -22,6 +22,7 @@ impl Engine {
         if self.resumes && !self.restarts {
             self.keep_for_next_models();
         }
+        self.flushes.stop();
         self.long_writes.stop();
         self.participants.stop();
         self.spare.stop();

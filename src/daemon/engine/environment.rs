@@ -8,7 +8,6 @@ use crate::agent::effects::{
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::event::{Answer, End, ReplyTo};
 use crate::agent::input::Input;
-use crate::agent::member::overload::Measured;
 use crate::agent::takeover::takeover_advice;
 use crate::api::hook::HookCall;
 use crate::base::ids::Incarnation;
@@ -18,20 +17,24 @@ use crate::management::view::{NodePhase, View};
 use crate::notification::event::StreamEvent;
 use crate::notification::feed::FeedItem;
 use crate::raft::{LogPosition, ReadyNumber};
+use crate::replication::message::Lane;
 use crate::replication::state::{Authority, State};
-use crate::runtime::clock;
-use crate::storage::LogError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Only writes with fewer bytes than this are used to measure the speed of the disk.
-const SMALL_WRITE_BYTES: u64 = 1 << 20;
-
 impl Engine {
-    /// Sends the messages that were collected, and collects no more.
+    /// Sends the messages that were collected, with one write for each connection.
     pub(super) fn release_messages(&mut self) {
-        if let Some(held) = self.held_messages.take() {
-            self.peers.send(held);
+        if !self.held_messages.is_empty() {
+            self.peers.send(std::mem::take(&mut self.held_messages));
+        }
+    }
+
+    /// Does the same if there are entries or requests among them. Other messages can wait for a quick
+    /// flush, and then leave together with the acknowledgement.
+    pub(super) fn release_bulk_messages(&mut self) {
+        if self.held_messages.iter().any(|held| held.message.lane() == Lane::Bulk) {
+            self.release_messages();
         }
     }
 }
@@ -40,45 +43,29 @@ impl Environment for Engine {
     type End = EngineError;
 
     fn send(&mut self, messages: Vec<ToPeer>) -> Result<(), EngineError> {
-        match &mut self.held_messages {
-            Some(held) => held.extend(messages),
-            None => self.peers.send(messages),
-        }
+        self.held_messages.extend(messages);
         Ok(())
     }
 
     fn append(&mut self, writes: &[Persist]) -> Result<(), EngineError> {
         let entries = writes.iter().flat_map(|persist| &persist.write.entries);
-        let bytes = entries.map(|entry| u64_of(entry.data.len())).sum();
-        self.peers.work().writes(bytes);
+        let bytes = entries.clone().map(|entry| u64_of(entry.data.len())).sum();
+        self.entries_come(entries.count(), bytes)?;
         self.usage.log_grows(bytes);
         Ok(writes.iter().try_for_each(|persist| self.log.append(&persist.write))?)
     }
 
-    /// Makes all appended entries durable with one write. If the disk is full, it uses the reserve,
-    /// and changes are refused until there is space again.
     fn flush(&mut self) -> Result<(), EngineError> {
         self.release_messages();
+        self.flush_at_once()
+    }
 
-        let (measured, bytes) = (clock::stopwatch(), self.log.pending_bytes());
-        match self.log.flush() {
-            Ok(()) => {}
-            Err(LogError::NoSpace) => self.flush_without_space()?,
-            Err(error) => return Err(error.into()),
-        }
-        let took = measured();
-        self.flushes.add(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
-        // A large write takes long on any disk, so it does not count.
-        if bytes < SMALL_WRITE_BYTES {
-            let ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-            self.agent.take_in(now(), Input::Measured(Measured::Write(ms)));
-        }
-        Ok(())
+    fn flush_beside(&mut self, last: ReadyNumber) -> Result<(), EngineError> {
+        self.request_flush(last)
     }
 
     fn persisted(&mut self, last: ReadyNumber) -> Result<(), EngineError> {
-        self.peers.work().computes();
-        self.agent.take_in(now(), Input::Persisted(last));
+        self.report_persisted(last);
         Ok(())
     }
 

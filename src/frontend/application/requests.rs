@@ -87,6 +87,8 @@ pub(super) fn restate(
 impl ApplicationUser {
     /// Carries out a request, and returns its response.
     pub(super) async fn answer(&self, request: ApplicationRequest) -> QueuedMessage {
+        self.session.service().catch_up().await;
+
         let ApplicationRequest { id, method, params } = request;
         let response = |result: String| QueuedMessage::Line(message::response(&id, &result));
         let mark = (method != "get").then(|| self.session.failure_mark());

@@ -52,6 +52,7 @@ impl WebClient {
     /// certificate.
     pub(super) async fn authenticate(&self, head: &Parts) -> Result<Authenticated, HttpFault> {
         refuse_other_sites(head)?;
+        self.service.catch_up().await;
 
         let transport = Transport::Restconf;
         let proven = match header(head, "authorization") {
@@ -71,6 +72,8 @@ impl WebClient {
         &self,
         head: &Parts,
     ) -> Result<AuthenticatedClient, HttpFault> {
+        self.service.catch_up().await;
+
         let proven = if let Some(user) = header(head, "username")
             && let Some(password) = header(head, "password")
             && !password.is_empty()

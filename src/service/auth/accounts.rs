@@ -113,6 +113,13 @@ impl Accounts {
         self.system_users.get().filter(|users| users.are_modelled())
     }
 
+    /// Waits until this member knows the users and logins of every change that was answered with ok.
+    pub(crate) async fn catch_up(&self) {
+        if let Some(users) = self.system_users.get() {
+            users.agent.catch_up().await;
+        }
+    }
+
     /// Returns a number that grows when an operator ends the logins of a user.
     pub(crate) fn login_epoch(&self, user: &str) -> u64 {
         self.system_users.get().map_or(0, |users| users.agent.view().login_epoch(user))

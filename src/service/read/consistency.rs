@@ -26,6 +26,10 @@ impl ClientSession {
         &self,
         consistency: Option<Consistency>,
     ) -> Result<ReadView, RequestError> {
+        if self.id().is_none() && !self.is_probe {
+            self.service.agent.lease().note_sessionless_read();
+        }
+
         let read = self.service.view_to_read(consistency).await?;
         self.stale_reads.fetch_add(read.is_stale.into(), Ordering::Relaxed);
         Ok(read)
@@ -40,6 +44,12 @@ impl ClientSession {
 }
 
 impl SessionService {
+    /// Waits until this member has every change that was answered with ok because of its receipt.
+    /// Call this before a request that may have no open session.
+    pub(crate) async fn catch_up(&self) {
+        self.agent.catch_up().await;
+    }
+
     /// Returns the published state without waiting, unless the node has no data that it may use.
     pub(in crate::service) fn usable_view(&self) -> Option<Arc<View>> {
         Some(self.agent.view()).filter(|view| without_data(view).is_none())

@@ -216,6 +216,7 @@ impl<S: Service> SshConnection<S> {
             return self.reject_password().await;
         }
         self.place.keys_exchanged();
+        self.shared.accounts.catch_up().await;
         let attempt = PasswordAttempt::new(&self.shared.accounts, user, password, self.source.ip());
         // Nobody waits for the authentication any more if the server has closed the connection.
         let turn = tokio::select! {
@@ -236,6 +237,7 @@ impl<S: Service> SshConnection<S> {
 
     async fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
         self.place.keys_exchanged();
+        self.shared.accounts.catch_up().await;
         let accounts = Arc::clone(&self.shared.accounts);
         let user = user.to_owned();
         tokio::task::spawn_blocking(move || accounts.keys_of(&user)).await.unwrap_or_default()

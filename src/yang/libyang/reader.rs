@@ -433,17 +433,17 @@ impl<'t> Lexer<'t> {
 
 /// Returns the length of the string in double quotes at the beginning of `text`.
 fn double_quoted(text: &str) -> Option<usize> {
-    let mut bytes = text.bytes().enumerate().skip(1);
-    while let Some((at, byte)) = bytes.next() {
-        match byte {
-            b'"' => return Some(at.saturating_add(1)),
-            b'\\' => {
-                bytes.next();
-            }
-            _ => {}
+    let bytes = text.as_bytes();
+    let mut at = 1;
+    loop {
+        at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
+        if bytes.get(at) == Some(&b'"') {
+            return Some(at + 1);
         }
+
+        // Skip the backslash and the character that it escapes.
+        at += 2;
     }
-    None
 }
 
 /// Returns the length of the unquoted string at the beginning of `text`.

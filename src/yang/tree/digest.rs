@@ -36,7 +36,7 @@ use super::pages::{Pages, Row};
 use super::{ChildRef, Container, NodeNames, Text, Tree};
 use crate::base::ids::Digest;
 use crate::yang::schema::{NodeId, OrderedBy};
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 const PAGE: u8 = 0;
 const NODE: u8 = 1;
@@ -72,10 +72,14 @@ fn write_blob(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Uses ring, because it is faster than sha2 on processors without instructions for SHA-256.
 fn hash(parts: &[&[u8]]) -> Digest {
-    let mut hasher = Sha256::new();
+    let mut hasher = Context::new(&SHA256);
     parts.iter().for_each(|part| hasher.update(part));
-    Digest(hasher.finalize().into())
+
+    let mut digest = Digest([0; 32]);
+    digest.0.copy_from_slice(hasher.finish().as_ref());
+    digest
 }
 
 fn node_digest(level: usize, children: &[Digest]) -> Digest {

@@ -1,0 +1,96 @@
+//! Applies entries before they are committed, for a receipt (PROTOCOL ACK).
+//!
+//! A receipt lets the leader answer ok. So it must prove as much as `Applied`: that the entry leads to
+//! the data that it states. Otherwise a leader with damaged memory could answer ok for a change that
+//! has no effect on the others. The result is kept, so each entry is still applied only once.
+
+use crate::agent::head::InFlight;
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
+use crate::base::ids::LogIndex;
+use crate::base::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
+use crate::raft::EntryKind;
+use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::entry::Entry;
+use std::collections::VecDeque;
+
+/// The results of the entries after the last applied one, without a gap. Nobody sees them.
+#[derive(Default)]
+pub(in crate::agent) struct Previews {
+    entries: VecDeque<InFlight>,
+    /// An entry that has no preview. Nor have later ones, until it is applied.
+    obstacle: LogIndex,
+}
+
+impl Previews {
+    /// Returns the position of the last entry that has a preview.
+    pub(in crate::agent) fn last(&self) -> Option<Position> {
+        self.entries.back().map(|preview| preview.position)
+    }
+
+    /// Returns the result of the next committed entry. If a later leader has replaced that entry, all
+    /// previews are wrong.
+    pub(super) fn take(&mut self, position: Position) -> Option<InFlight> {
+        let next = self.entries.pop_front().filter(|next| next.position == position);
+        if next.is_none() {
+            self.clear();
+        }
+        next
+    }
+
+    /// Drops all previews. Call this when the state changes without an entry.
+    pub(in crate::agent) fn clear(&mut self) {
+        self.entries.clear();
+    }
+}
+
+impl MemberRole {
+    /// Computes the previews of new entries, if this member gives receipts.
+    pub(in crate::agent) fn preview_entries(&self, around: &mut Surroundings) {
+        let is_replaced = |last: Position| around.node.term_at(last.index) != Some(last.term);
+        if around.previews.last().is_some_and(is_replaced) {
+            around.previews.clear();
+        }
+        if !around.gives_receipts(self.condition(around)) {
+            return;
+        }
+
+        while around.previews.obstacle <= around.applied
+            && around.previews.entries.len() < PREVIEWS_MAX
+        {
+            let last = around.previews.last().map_or(around.applied, |last| last.index);
+            if last >= around.node.last_index() {
+                return;
+            }
+
+            let next = LogIndex(last.0.saturating_add(1));
+            match self.preview(around, next) {
+                Some(preview) => around.previews.entries.push_back(preview),
+                None => around.previews.obstacle = next,
+            }
+        }
+    }
+
+    /// Returns `None` if the entry is long, belongs to Raft, or does not fit the data.
+    fn preview(&self, around: &Surroundings, index: LogIndex) -> Option<InFlight> {
+        let logged = around.node.entry(index)?;
+        if logged.kind != EntryKind::Normal || !(1..RAFT_LARGE_BYTES).contains(&logged.data.len()) {
+            return None;
+        }
+
+        let position = Position { index, term: logged.term };
+        let entry = Entry::decode(&logged.data).ok()?;
+        let result = self.voted_result(around, &entry.body);
+        let knowledge = Knowledge {
+            schema: &around.schema,
+            result: result.as_ref(),
+            settled: None,
+            rules: around.rules,
+        };
+
+        let before = around.previews.entries.back().map_or(&around.state, |last| &last.state);
+        let (state, applied) = apply(before, position, &entry, knowledge);
+        let fits = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
+        fits.then_some(InFlight { position, entry, state, applied })
+    }
+}

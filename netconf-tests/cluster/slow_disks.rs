@@ -3,10 +3,14 @@
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::cluster::Cluster;
 use crate::support::routes::{ids, read_routes, routes};
+use crate::support::session::Session;
 use crate::support::ssh::Client;
 use crate::support::xml::BASE;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+
+/// The number of the member that `with_slow_member` makes slow.
+const SLOW: usize = 2;
 
 /// Returns a command that runs an agent, and delays each of its flushes.
 fn slow_flushes(ms: u32) -> Vec<String> {
@@ -37,42 +41,66 @@ fn writes_through_all_members_outlast_a_crash_of_all() {
     assert_eq!(ids(&cluster.session(0).request(&read_routes())), BTreeSet::from_iter(0..120));
 }
 
-/// The slow member has no session, so the ok does not wait for its disk.
-#[test]
-fn logins_and_reads_at_a_slow_member_see_what_was_answered_with_ok() {
+/// Starts two members, and a third one with a slow disk and no session. Returns them with a session
+/// on the leader.
+fn with_slow_member(flush_ms: u32) -> (Cluster, Session) {
     let settings = Settings {
-        modules: Some(vec!["ietf-system".to_owned()]),
+        modules: Some(vec!["ietf-system".to_owned(), "bench-routes".to_owned()]),
         arguments: vec!["--feature".to_owned(), "ietf-system:*".to_owned()],
         ssh: Ssh::On,
         ..Settings::default()
     };
     let mut cluster = Cluster::start_like(2, &settings);
-    let slow = cluster.add_like(&Settings { runner: slow_flushes(60), ..settings });
+    let slow = cluster.add_like(&Settings { runner: slow_flushes(flush_ms), ..settings });
     cluster.start_node(slow);
 
-    let mut writer = cluster.session(cluster.leader());
-    let mut edit = |operation: &str, name: &str| {
-        let system = format!(
-            "<system xmlns='urn:ietf:params:xml:ns:yang:ietf-system' xmlns:nc='{BASE}'>\
-             <authentication><user nc:operation='{operation}'><name>{name}</name>\
-             <password>{PASSWORD_HASH}</password></user></authentication></system>"
-        );
-        writer.edit("running", &system).ok();
-    };
+    let writer = cluster.session(cluster.leader());
+    (cluster, writer)
+}
 
-    let agent: &Agent = &cluster.nodes[slow].agent;
-    for round in 0..3 {
-        let name = format!("user-{round}");
-        // A new address has no delay from earlier failures.
-        let connect = || Client::connect(agent.ssh_port(), Ipv4Addr::new(127, 0, 2, 1 + round));
-        let (mut first, mut second) = (connect(), connect());
+/// Creates or deletes a user.
+fn edit_user(writer: &mut Session, operation: &str, name: &str) {
+    let system = format!(
+        "<system xmlns='urn:ietf:params:xml:ns:yang:ietf-system' xmlns:nc='{BASE}'>\
+         <authentication><user nc:operation='{operation}'><name>{name}</name>\
+         <password>{PASSWORD_HASH}</password></user></authentication></system>"
+    );
+    writer.edit("running", &system).ok();
+}
 
-        edit("create", &name);
-        assert!(first.password(&name, PASSWORD));
-        edit("delete", &name);
-        assert!(!second.password(&name, PASSWORD));
+/// Connects from an address that has no delay from earlier failures.
+fn connect(agent: &Agent, address: u8) -> Client {
+    Client::connect(agent.ssh_port(), Ipv4Addr::new(127, 0, 2, address))
+}
 
-        edit("create", &name);
-        assert!(format!("{:?}", agent.session().read("running")).contains(&name));
+/// The ok does not wait for the slow disk.
+#[test]
+fn a_new_session_at_a_slow_member_sees_what_was_answered_with_ok() {
+    let (cluster, mut writer) = with_slow_member(60);
+    for number in 0..3 {
+        writer.edit("running", &routes([number])).ok();
+        let found = ids(&cluster.session(SLOW).request(&read_routes()));
+        assert_eq!(found, BTreeSet::from_iter(0..=number));
     }
+}
+
+#[test]
+fn a_deleted_user_stays_out_although_the_majority_is_lost_after_the_ok() {
+    let (mut cluster, mut writer) = with_slow_member(10);
+    edit_user(&mut writer, "create", "ann");
+    assert!(connect(&cluster.nodes[SLOW].agent, 1).password("ann", PASSWORD));
+
+    edit_user(&mut writer, "delete", "ann");
+    cluster.nodes[..SLOW].iter_mut().for_each(|node| node.agent.kill());
+    assert!(!connect(&cluster.nodes[SLOW].agent, 2).password("ann", PASSWORD));
+}
+
+/// The lease of the slow member ends, and the ok comes without it.
+#[test]
+fn a_login_waits_for_a_disk_that_hangs() {
+    let (cluster, mut writer) = with_slow_member(400);
+    let mut client = connect(&cluster.nodes[SLOW].agent, 3);
+
+    edit_user(&mut writer, "create", "ann");
+    assert!(client.password("ann", PASSWORD));
 }

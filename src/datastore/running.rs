@@ -109,6 +109,12 @@ impl Running {
         self.parts().map(|(name, _)| name)
     }
 
+    /// Returns the node-local data of a member.
+    pub(crate) fn local_root(&self, member: &str) -> Container {
+        let own = self.parts().find(|(name, _)| *name == member);
+        own.map(|(_, part)| part.root.clone()).unwrap_or_default()
+    }
+
     fn parts(&self) -> impl Iterator<Item = (&SmolStr, &LocalPart)> {
         self.local.iter().flat_map(|local| &local.parts)
     }

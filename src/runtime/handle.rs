@@ -7,7 +7,9 @@ use super::shutdown::Shutdown;
 use crate::agent::effects::Lease;
 use crate::agent::event::{Answer, End, EndCause, SessionEvent};
 use crate::base::ids::SessionId;
-use crate::base::limits::{HANG_MS, PUSH_QUEUE_MAX, READ_WAIT_MS};
+use crate::base::limits::{
+    HANG_MS, KEEPALIVE_MS, PUSH_QUEUE_MAX, READ_WAIT_MS, READ_WAITS_FOR_LEADER,
+};
 use crate::base::time::Timestamp;
 use crate::management::metrics::Durations;
 use crate::management::view::View;
@@ -236,15 +238,31 @@ impl AgentHandle {
         Ok(self.view())
     }
 
-    /// Waits until the published state has the entries for which this member has given a receipt,
-    /// because another member may have answered them with ok (PROTOCOL ACK). Call this before a login
-    /// and when a session has opened. If it takes long, the others have stopped waiting for this member.
+    /// Waits for changes that another member may have answered with ok, although they are not published
+    /// here: those of a receipt (PROTOCOL ACK), and those behind a hanging disk. Call this before a login,
+    /// before a request without a session, and when a session has opened. It gives up after some time.
     pub(crate) async fn catch_up(&self) {
+        let wait = Duration::from_millis(READ_WAIT_MS);
         let received = self.lease.received.load(Ordering::Acquire);
         if received != 0 {
-            let applied = Box::pin(self.lease.applied(received));
-            timeout(Duration::from_millis(READ_WAIT_MS), applied).await.unwrap_or_default();
+            timeout(wait, Box::pin(self.lease.applied(received))).await.unwrap_or_default();
         }
+
+        if self.is_left_behind() {
+            for _ in 0..READ_WAITS_FOR_LEADER {
+                let has_caught_up = Box::pin(self.view_with_lease(wait)).await.is_ok();
+                if has_caught_up || self.view().cluster.leader.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Returns whether the cluster may go on without this member, because its agent is stuck in one step.
+    pub(crate) fn is_left_behind(&self) -> bool {
+        !self.lease.holds()
+            && self.busy_ms().is_some_and(|ms| ms >= KEEPALIVE_MS)
+            && self.view().cluster.leader.is_some()
     }
 
     /// Returns the published state if the read lease is valid. Checks the lease before and after it
@@ -430,7 +448,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_login_waits_only_for_the_receipts_before_it() {
+    async fn a_request_waits_only_for_the_receipts_before_it() {
         let behind = |applied, received| Lease::Behind {
             applied: LogIndex(applied),
             received: LogIndex(received),

@@ -153,7 +153,7 @@ fn planted_bugs_of_the_engine_are_detected() {
     for (rule, seeds, by) in [
         ("durable-before-persisted", (0, 100), &["S20"][..]),
         ("durable-before-sends", (2, 100), &["S20"][..]),
-        ("long-write-before-sends", (108, 300), &["S20"][..]),
+        ("long-write-before-sends", (43, 300), &["S20"][..]),
         ("flush-covers-earlier", (43, 100), &["S20"][..]),
         ("view-before-sends", (24, 100), &["S8"][..]),
         ("failed-write-ends", (13, 100), &["S6"][..]),
@@ -184,8 +184,8 @@ fn planted_bugs_of_apply_are_detected() {
     for (first, rule, seeds, by) in [
         ("proposals-stay", "own-term", (1, 100), "S9"),
         ("decides-on-head", "lock-fences", (11, 100), "S10"),
-        ("decides-on-head", "base-revision", (7, 100), "S14"),
-        (stale, "base-digest", (235, 300), "S7"),
+        ("decides-on-head", "base-revision", (2, 100), "S14"),
+        (stale, "base-digest", (285, 300), "S7"),
         (stale, "generation-named", (57, 100), "S11"),
         ("decides-on-head+base-revision+base-digest", "result-digest", (2, 100), "S7"),
         ("requests-known", "first-outcome-stands", (12, 100), "S13"),
@@ -216,7 +216,7 @@ fn planted_bugs_of_leaders_are_detected() {
 #[test]
 fn planted_bugs_of_members_are_detected() {
     for (rule, seeds, by) in [
-        ("sessions-stay-ended", (91, 400), &["S12"][..]),
+        ("sessions-stay-ended", (187, 400), &["S12"][..]),
         ("prepared-ends", (0, 100), &["S5"][..]),
         ("registrations-compared", (0, 150), &["S2"][..]),
         ("starts-alone", (3, 100), &["V1"][..]),
@@ -236,7 +236,7 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
         ("tagged-is-no", (8, 200)),
         ("required-blocks", (78, 200)),
         ("votes-in-order", (8, 200)),
-        ("voted-is-committed", (908, 400)),
+        ("voted-is-committed", (108, 400)),
         ("only-own-edit-passes", (38, 200)),
     ] {
         notices(rule, 3, seeds, &["S22"]);
@@ -258,11 +258,11 @@ fn planted_bugs_of_views_are_detected() {
         ("conflicts-in-own-view", 111, "S25"),
         ("local-by-name", 155, "S25"),
         ("every-view-valid", 155, "S25"),
-        ("invalid-blocks-nobody", 155, "S25"),
+        ("invalid-blocks-nobody", 507, "S25"),
         ("rollback-of-own", 111, "S25"),
         ("undo-restores-all", 133, "S11"),
         ("copy-at-move", 111, "S25"),
-        ("provisional-ends", 177, "S15"),
+        ("provisional-ends", 232, "S15"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }
@@ -279,7 +279,7 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("witness-stands", 91, "V9"),
         ("witness-decides-nothing", 91, "S27"),
         ("witness-hands-over", 45, "V1"),
-        ("read-only-holds", 91, "S27"),
+        ("read-only-holds", 137, "S27"),
         ("lost-are-named", 207, "S29"),
         ("no-majority-heard", 51, "S29"),
         ("whole-log-counts", 51, "S29"),
@@ -326,8 +326,8 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
         ("preferred-leads", 26, "V15"),
         ("partial-locks-hold", 26, "S42"),
         ("conditions-hold", 26, "S43"),
-        ("host-keys-stay", 1039, "S29"),
-        ("cookie-key-ends", 1039, "S44"),
+        ("host-keys-stay", 1013, "S29"),
+        ("cookie-key-ends", 1013, "S44"),
         ("sign-out-everywhere", 26, "S44"),
     ] {
         notices(rule, 3, (hint, 2000), &[by]);
@@ -338,7 +338,7 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
 #[test]
 fn planted_bugs_of_sharing_are_detected() {
     for (rule, hint, by) in [
-        ("reports-again", 1012, "V20"),
+        ("reports-again", 1029, "V20"),
         ("relayed-once", 1012, "S40"),
         ("copy-on-majority", 1012, "S41"),
         ("push-outranks-adoption", 1012, "S41"),
@@ -393,7 +393,7 @@ fn planted_bugs_of_virtual_addresses_are_detected() {
         ("each-term-vacates", 1),
         ("vacated-after-release", 1),
         ("short-wait-needs-gate", 0),
-        ("expiry-of-majority", 1),
+        ("expiry-of-majority", 2),
     ] {
         let options = attended().planted(rule).expect("the rule exists");
         let found = |seed| simulate(seed, options, &model, None).violation;
@@ -427,7 +427,7 @@ fn planted_bugs_of_pairs_are_detected() {
         ("fence-resets", 4, "S45"),
         ("alone-keeps-log", 4, "S46"),
         ("switch-is-awaited", 4, "S47"),
-        ("armed-across-switch", 14, "V24"),
+        ("armed-across-switch", 19, "V24"),
     ] {
         notices_in(Options::pair(), rule, (hint, 300), &[by]);
     }

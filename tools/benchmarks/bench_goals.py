@@ -11,25 +11,20 @@ from typing import Any
 from unittest import mock
 
 from bench_applications import OBSERVERS, ROUTES, ApplicationsBench
-from bench_bars import bars
-from bench_members import ROOT, Agent, EtcdMembers, Nodes
-from bench_peers import program
+from bench_members import Agent, Nodes
 from bench_rows import Failed
 from bench_services import libyang_ms
 
 ENTRIES, MANY, ROUNDS, MERGE_MS = 10_000, 1_000_000, 5, 250
 VALIDATION_ROUNDS = 3
-# Long enough for several snapshots.
-STEADY_S = 20
 # After this time, the memory that only a load needed is free again.
 REST_S = 20
-# The lowest ratio to the plain cluster, or to etcd, by the number of clients.
+# The lowest ratio to the plain cluster, by the number of clients.
 VOTERS: dict[str, dict[int, float]] = {
     "a linked participant with a pipeline": {32: 0.7, 128: 0.7},
     "a linked participant without one": {},
     "an application": {128: 0.6},
 }
-ETCD = {8: 1.2, 128: 1.5}
 
 Rounds = list[dict[str, float]]
 
@@ -115,14 +110,8 @@ class GoalsBench(ApplicationsBench):
         return Nodes(agent, directory, participant)
 
     def three_nodes(self) -> None:
-        etcd, agent = program("etcd", self.options.work), self.options.agent
-        if not etcd:
-            raise Failed("etcd is neither installed nor available as Debian's etcd-server")
-        self.say(etcd.version())
-        both = {
-            "Quorate": self.started(self.nodes(agent)),
-            "etcd": self.started(EtcdMembers(etcd.path, self.options.work)),
-        }
+        agent = self.options.agent
+        plain = {"Quorate": self.started(self.nodes(agent))}
         leaders = [self.started(self.nodes(agent, self.options.participant))]
         with mock.patch.dict(os.environ, ONE_AT_A_TIME="1"):
             leaders.append(self.started(self.nodes(agent, self.options.participant)))
@@ -130,37 +119,12 @@ class GoalsBench(ApplicationsBench):
         self.in_service(
             leaders[-1], [self.application(it.applications, "C", "voter") for it in nodes.members]
         )
-        voters, rates = dict(zip(VOTERS, leaders, strict=True)), {}
-        for clients in (1, 8, 32, 128):
-            measured = self.turns(both | voters if clients >= 32 else both, clients)
-            ours, theirs = measured["Quorate"], measured["etcd"]
-            rates[clients] = {name: median(measured[name]) for name in both}
-            self.ratio(
-                f"three nodes, {clients} clients, against etcd", ours, theirs, ETCD.get(clients)
-            )
-            if clients == 1:
-                self.ratio("three nodes, time of one write, against etcd", ours, theirs, 0.9, "p50")
-            for name in (it for it in voters if it in measured):
-                self.ratio(
-                    f"{name}, {clients} clients", measured[name], ours, VOTERS[name].get(clients)
-                )
-        if not self.options.quick:
-            (ROOT / "src/docs/images/etcd.svg").write_text(
-                bars("Durable writes a second, three nodes", rates)
-            )
-        if self.options.earlier:
-            both["earlier"] = self.started(self.nodes(self.options.earlier))
-        for name, leader in both.items():
-            numbers = self.write(
-                leader, 8, self.options.seconds if self.options.quick else STEADY_S
-            )
-            self.row(
-                ENTRIES,
-                f"longest write with 8 clients, {name}",
-                numbers["max"],
-                "ms",
-                note=f"p99 {numbers['p99']:.1f} ms",
-            )
+        voters = dict(zip(VOTERS, leaders, strict=True))
+        for clients in (32, 128):
+            measured = self.turns(plain | voters, clients)
+            for name, goals in VOTERS.items():
+                what = f"{name}, {clients} clients"
+                self.ratio(what, measured[name], measured["Quorate"], goals.get(clients))
 
     def observed(self, arguments: Iterable[int]) -> Agent:
         agent = self.agent(ENTRIES)

@@ -9,10 +9,23 @@ use crate::agent::member::MemberRole;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::LogIndex;
 use crate::base::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
+use crate::datastore::running::Running;
 use crate::raft::EntryKind;
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
-use crate::replication::entry::Entry;
+use crate::replication::entry::{Body, Entry};
+use crate::yang::schema::Schema;
+use crate::yang::tree::{ChildRef, Container, NodeNames};
 use std::collections::VecDeque;
+
+/// The modules whose data decide who may log in, and with which rights.
+const ACCESS_MODULES: [&str; 6] = [
+    "ietf-keystore",
+    "ietf-netconf-acm",
+    "ietf-netconf-server",
+    "ietf-system",
+    "ietf-truststore",
+    "openconfig-system",
+];
 
 /// The results of the entries after the last applied one, without a gap. Nobody sees them.
 #[derive(Default)]
@@ -71,7 +84,7 @@ impl MemberRole {
         }
     }
 
-    /// Returns `None` if the entry is long, belongs to Raft, or does not fit the data.
+    /// Returns `None` if the entry is long, belongs to Raft, does not fit the data, or changes access.
     fn preview(&self, around: &Surroundings, index: LogIndex) -> Option<InFlight> {
         let logged = around.node.entry(index)?;
         if logged.kind != EntryKind::Normal || !(1..RAFT_LARGE_BYTES).contains(&logged.data.len()) {
@@ -89,8 +102,35 @@ impl MemberRole {
         };
 
         let before = around.previews.entries.back().map_or(&around.state, |last| &last.state);
+        if before.former.is_some() || matches!(entry.body, Body::Logins { .. }) {
+            return None;
+        }
+
         let (state, applied) = apply(before, position, &entry, knowledge);
         let fits = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
-        fits.then_some(InFlight { position, entry, state, applied })
+        let is_usable = fits && !changes_access(around, &before.running, &state.running);
+        is_usable.then_some(InFlight { position, entry, state, applied })
     }
+}
+
+/// Returns whether users, their rights, or what the listeners trust may differ for this member. Such a
+/// change must be applied before its ok: if the majority is lost right afterwards, nobody tells this
+/// member of the commit, but it still accepts logins.
+fn changes_access(around: &Surroundings, before: &Running, after: &Running) -> bool {
+    let own_part = |running: &Running| running.local_root(around.own_name());
+
+    differs_in_access(&around.schema, &before.shared.root, &after.shared.root)
+        || differs_in_access(&around.schema, &own_part(before), &own_part(after))
+}
+
+fn differs_in_access(schema: &Schema, before: &Container, after: &Container) -> bool {
+    let is_same = |node| match (before.get(node), after.get(node)) {
+        (Some(ChildRef::Container(one)), Some(ChildRef::Container(other))) => {
+            one.known_equal(other)
+        }
+        _ => false,
+    };
+
+    let mut nodes = before.iter().chain(after.iter()).map(|(node, _)| node);
+    nodes.any(|node| !is_same(node) && ACCESS_MODULES.contains(&NodeNames::name(schema, node).0))
 }

@@ -7,7 +7,7 @@
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::MemberCondition;
 use crate::agent::surroundings::{Phase, Surroundings};
-use crate::base::ids::{Incarnation, LogIndex, Term};
+use crate::base::ids::{Incarnation, Term};
 use crate::base::level::PAIRS;
 use crate::base::limits::{COMMIT_DEFERRED_MS, READER_STAYS_MS};
 use crate::base::policy::Policy;

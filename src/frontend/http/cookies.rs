@@ -21,7 +21,6 @@ const COOKIE_ATTRIBUTES: &str = "Path=/; Secure; HttpOnly; SameSite=Strict";
 impl WebClient {
     /// Gives the web page a new cookie.
     pub(super) async fn log_in(&self, head: &Parts) -> Result<HttpReply, HttpFault> {
-        self.service.catch_up().await;
         self.service.renew_cookie_key().await;
         // A renewal must not carry a cookie over to a key that is set meanwhile.
         let key = self.service.cookie_key();
@@ -93,7 +92,6 @@ impl WebClient {
     }
 
     async fn sign_out(&self, head: &Parts) -> Result<(), HttpFault> {
-        self.service.catch_up().await;
         let key = self.service.cookie_key().ok_or_else(no_key)?;
         let Some(ticket) = self.ticket_in(head, key).await else { return Ok(()) };
 

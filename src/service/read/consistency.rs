@@ -30,6 +30,12 @@ impl ClientSession {
             self.service.agent.lease().note_sessionless_read();
         }
 
+        // The state belongs to this node, but the rules for it do not.
+        let needs_rules = consistency.is_none() && !self.is_recovery() && !self.is_probe;
+        if needs_rules && self.service.agent.is_left_behind() {
+            Box::pin(self.service.leased()).await?;
+        }
+
         let read = self.service.view_to_read(consistency).await?;
         self.stale_reads.fetch_add(read.is_stale.into(), Ordering::Relaxed);
         Ok(read)
@@ -44,8 +50,8 @@ impl ClientSession {
 }
 
 impl SessionService {
-    /// Waits until this member has every change that was answered with ok because of its receipt.
-    /// Call this before a request that may have no open session.
+    /// Waits for changes that were answered with ok, but are not applied here yet. Call this before a
+    /// request that may have no open session.
     pub(crate) async fn catch_up(&self) {
         self.agent.catch_up().await;
     }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::agent::input::Input;
 use crate::base::limits::{RAFT_LARGE_BYTES, READER_STAYS_MS};
+use crate::replication::web_logins::WebLoginChange;
 
 /// Returns a cluster, a session on its leader, and a follower.
 fn start(newest_level: FeatureLevel) -> (Cluster, At, u64) {
@@ -95,4 +96,14 @@ fn a_leader_with_damaged_data_gets_no_receipts() {
     });
     cluster.wait(10);
     assert!(replies.iter().all(|reply| cluster.answer(at.0, *reply) != Some(Answer::Ok)));
+}
+
+#[test]
+fn a_change_of_logins_gets_no_receipt() {
+    let (mut cluster, at, follower) = start(level::NEWEST);
+    let change = WebLoginChange::EndAllOf("ann".to_owned());
+    let reply = cluster.send(at.0, SessionEvent::Logins(change));
+
+    assert_eq!(cluster.answer(at.0, reply), Some(Answer::Ok));
+    assert!(cluster.nodes[&follower].agent.around.state.web_logins.epochs.contains_key("ann"));
 }

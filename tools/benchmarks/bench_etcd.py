@@ -1,4 +1,4 @@
-"""tools/bench --slow-hardware: three members beside three of etcd, on slow flash and at a distance."""
+"""tools/bench --etcd: three members beside three of etcd, on fast and slow disks and at a distance."""
 
 import asyncio
 import contextlib
@@ -15,15 +15,22 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
-from bench_members import EtcdMembers, Node, Nodes, Process
+from bench_bars import bars
+from bench_cluster import ClusterBench
+from bench_goals import await_idle_machine
+from bench_members import ROOT, EtcdMembers, Node, Nodes, Process
 from bench_peers import program
-from bench_rows import Failed, Rows
+from bench_rows import Failed
 
 ENTRIES = 10_000
 ROUNDS = 3
+KILLS = 5
+# Long enough for several snapshots.
+STEADY_S = 20
 FLUSH_MS = 10
 ROUND_TRIP_MS = 20
 # The lowest shares of etcd's writes.
+FAST_GOALS = {8: 1.2, 128: 1.5}
 FLUSH_GOAL = 1.3
 DISTANCE_GOAL = 0.9
 
@@ -100,14 +107,15 @@ def sessions_at(members: list[Node]) -> Iterator[None]:
         yield
 
 
-class SlowBench(Rows):
-    """The rows of --slow-hardware. The systems take turns, and the median of the rounds counts."""
+class EtcdBench(ClusterBench):
+    """The rows of --etcd. The systems take turns, and the median of the rounds counts."""
 
     def run(self) -> None:
         self.directories = (self.options.work / f"cluster-{n}" for n in itertools.count())
-        self.rounds = range(1 if self.options.quick else ROUNDS)
+        self.entries = ENTRIES
+        self.rounds = 1 if self.options.quick else ROUNDS
         self.proxies = Proxies()
-        for measure in (self.slow_flash, self.distance, self.fast_disk):
+        for measure in (self.fast_disk, self.slow_flash, self.distance):
             with contextlib.ExitStack() as self.running:
                 self.attempt(None, measure.__name__.replace("_", " "), measure)
 
@@ -149,13 +157,8 @@ class SlowBench(Rows):
         directory.mkdir()
         return directory
 
-    @staticmethod
-    def stop(system: Any) -> None:
-        for member in system.members:
-            member.stop(signal.SIGKILL)
-
-    def rate(self, member: Any, task: str, clients: int) -> dict[str, float]:
-        seconds = self.options.seconds
+    def rate(self, member: Any, task: str, clients: int, seconds: float = 0) -> dict[str, float]:
+        seconds = seconds or self.options.seconds
         numbers = self.load(member.target, task, entries=ENTRIES, sessions=clients, seconds=seconds)
         if numbers["errors"]:
             raise Failed(f"{numbers['errors']:.0f} requests failed")
@@ -163,12 +166,13 @@ class SlowBench(Rows):
 
     def compare(
         self, systems: dict[str, Any], name: str, place: str, clients: int, goal: float | None
-    ) -> None:
-        """Adds a row with the share of etcd's writes for each other system."""
+    ) -> dict[str, float]:
+        """Adds a row with the share of etcd's writes for each other system. Returns two rates."""
         rates: dict[str, list[float]] = {label: [] for label in systems}
-        for _ in self.rounds:
+        for _ in range(self.rounds):
             for label, system in systems.items():
                 member = system.leader() if place == "leader" else followers(system)[0]
+                await_idle_machine()
                 rates[label].append(self.rate(member, "write", clients)["per_s"])
 
         theirs = statistics.median(rates.pop("etcd"))
@@ -177,6 +181,7 @@ class SlowBench(Rows):
             what = f"{name}, {clients} at the {place}, {label}"
             note = f"{ours:.0f} against {theirs:.0f} writes a second"
             self.row(ENTRIES, what, ours / theirs, "times", goal, rate=True, note=note)
+        return {"Quorate": statistics.median(rates["Quorate"]), "etcd": theirs}
 
     def reads(self, systems: dict[str, Any], name: str) -> None:
         """Measures reads at a follower, while one client writes at the leader."""
@@ -187,7 +192,7 @@ class SlowBench(Rows):
             leader = system.leader()
             follower = followers(system)[0]
             rounds = []
-            for _ in self.rounds:
+            for _ in range(self.rounds):
                 with ThreadPoolExecutor() as threads:
                     writer = threads.submit(self.rate, leader, "write", 1)
                     rounds.append(self.rate(follower, "read", 1))
@@ -222,10 +227,29 @@ class SlowBench(Rows):
 
     def fast_disk(self) -> None:
         systems = self.start()
+        rates = {}
+        for clients in (1, 8, 32, 128):
+            goal = FAST_GOALS.get(clients)
+            rates[clients] = self.compare(systems, "fast disk", "leader", clients, goal)
+        if not self.options.quick:
+            picture = bars("Durable writes a second, three nodes", rates)
+            (ROOT / "src/docs/images/etcd.svg").write_text(picture)
+
         for label, system in systems.items():
-            leader = system.leader()
-            before = sleeps(system)
-            writes = self.rate(leader, "write", 1)["per_s"] * self.options.seconds
-            what = f"fast disk, sleeps for a write of one client, {label}"
-            self.row(ENTRIES, what, (sleeps(system) - before) / writes, "")
+            self.sleeps_and_pauses(label, system)
         self.reads(systems, "fast disk")
+
+        self.etcd = systems["etcd"]
+        for system in (self.etcd, systems["Quorate"]):
+            self.failover(system, 1 if self.options.quick else KILLS)
+
+    def sleeps_and_pauses(self, label: str, system: Any) -> None:
+        leader = system.leader()
+        before = sleeps(system)
+        writes = self.rate(leader, "write", 1)["per_s"] * self.options.seconds
+        what = f"fast disk, sleeps for a write of one client, {label}"
+        self.row(ENTRIES, what, (sleeps(system) - before) / writes, "")
+
+        numbers = self.rate(leader, "write", 8, 0 if self.options.quick else STEADY_S)
+        what = f"fast disk, longest write of 8 clients, {label}"
+        self.row(ENTRIES, what, numbers["max"], "ms", note=f"p99 {numbers['p99']:.1f} ms")

@@ -274,14 +274,7 @@ impl RaftNode {
         if is_append && message.term >= self.term().0 {
             self.remove_unwanted_entries(&mut message);
         }
-        let entries = message.entries.iter().filter(|entry| large::length(entry).is_some());
-        for (entry, payload) in entries.zip(large) {
-            let position = LogPosition { index: LogIndex(entry.index), term: Term(entry.term) };
-            // An entry can arrive again while it is being written.
-            if self.raw.store().payload(position).is_none() {
-                self.large.keep(position, payload);
-            }
-        }
+        self.keep_large_entries(&message, large);
         let is_of_leader = matches!(
             message.get_msg_type(),
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
@@ -512,6 +505,18 @@ impl RaftNode {
     pub(super) fn log_is_durable(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         log.persisted == log.last_index()
+    }
+
+    /// Keeps the data of the large entries of a message until they are in the log.
+    fn keep_large_entries(&mut self, message: &Message, large: Vec<EntryPayload>) {
+        let entries = message.entries.iter().filter(|entry| large::length(entry).is_some());
+        for (entry, payload) in entries.zip(large) {
+            let position = LogPosition { index: LogIndex(entry.index), term: Term(entry.term) };
+            // An entry can arrive again while it is being written.
+            if self.raw.store().payload(position).is_none() {
+                self.large.keep(position, payload);
+            }
+        }
     }
 
     /// Removes the new entries that do not fit on the disk, or all new ones if this node is waiting

@@ -6,7 +6,6 @@ import itertools
 import os
 import pathlib
 import shutil
-import signal
 import socket
 import statistics
 import threading
@@ -131,7 +130,8 @@ class EtcdBench(ClusterBench):
                 member.proxy = "http://" + self.proxies.leading_to(member.peer.split("//")[1])
             theirs.cluster = ",".join(f"{it.name}={it.proxy}" for it in theirs.members)
 
-        systems = {"etcd": theirs, "Quorate": Nodes(self.options.agent, self.new_directory())}
+        systems: dict[str, Any] = {"etcd": theirs}
+        systems["Quorate"] = Nodes(self.options.agent, self.new_directory())
         if self.options.earlier:
             systems["earlier"] = Nodes(self.options.earlier, self.new_directory())
 

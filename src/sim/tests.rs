@@ -47,7 +47,7 @@ fn a_repeated_named_edit_takes_effect_once() {
 
 #[test]
 fn two_learners_become_voters_by_a_joint_change() {
-    let sum = check(3, 58..59);
+    let sum = check(3, 50..51);
     assert!(sum.joint > 0, "{sum}");
 }
 
@@ -257,7 +257,7 @@ fn planted_bugs_of_views_are_detected() {
         ("local-stays-local", 111, "S25"),
         ("conflicts-in-own-view", 111, "S25"),
         ("local-by-name", 155, "S25"),
-        ("every-view-valid", 155, "S25"),
+        ("every-view-valid", 111, "S25"),
         ("invalid-blocks-nobody", 507, "S25"),
         ("rollback-of-own", 111, "S25"),
         ("undo-restores-all", 133, "S11"),

@@ -2,6 +2,7 @@
 
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::cluster::Cluster;
+use crate::support::http;
 use crate::support::routes::{ids, read_routes, routes};
 use crate::support::session::Session;
 use crate::support::ssh::Client;
@@ -44,14 +45,18 @@ fn writes_through_all_members_outlast_a_crash_of_all() {
 /// Starts two members, and a third one with a slow disk and no session. Returns them with a session
 /// on the leader.
 fn with_slow_member(flush_ms: u32) -> (Cluster, Session) {
+    with_runner_for_last(slow_flushes(flush_ms))
+}
+
+fn with_runner_for_last(runner: Vec<String>) -> (Cluster, Session) {
     let settings = Settings {
         modules: Some(vec!["ietf-system".to_owned(), "bench-routes".to_owned()]),
         arguments: vec!["--feature".to_owned(), "ietf-system:*".to_owned()],
         ssh: Ssh::On,
-        ..Settings::default()
+        ..http::settings()
     };
     let mut cluster = Cluster::start_like(2, &settings);
-    let slow = cluster.add_like(&Settings { runner: slow_flushes(flush_ms), ..settings });
+    let slow = cluster.add_like(&Settings { runner, ..settings });
     cluster.start_node(slow);
 
     let writer = cluster.session(cluster.leader());
@@ -87,12 +92,12 @@ fn a_new_session_at_a_slow_member_sees_what_was_answered_with_ok() {
 #[test]
 fn a_deleted_user_stays_out_although_the_majority_is_lost_after_the_ok() {
     let (mut cluster, mut writer) = with_slow_member(10);
-    edit_user(&mut writer, "create", "ann");
-    assert!(connect(&cluster.nodes[SLOW].agent, 1).password("ann", PASSWORD));
+    edit_user(&mut writer, "create", "cleo");
+    assert!(connect(&cluster.nodes[SLOW].agent, 1).password("cleo", PASSWORD));
 
-    edit_user(&mut writer, "delete", "ann");
+    edit_user(&mut writer, "delete", "cleo");
     cluster.nodes[..SLOW].iter_mut().for_each(|node| node.agent.kill());
-    assert!(!connect(&cluster.nodes[SLOW].agent, 2).password("ann", PASSWORD));
+    assert!(!connect(&cluster.nodes[SLOW].agent, 2).password("cleo", PASSWORD));
 }
 
 /// The lease of the slow member ends, and the ok comes without it.
@@ -101,6 +106,75 @@ fn a_login_waits_for_a_disk_that_hangs() {
     let (cluster, mut writer) = with_slow_member(400);
     let mut client = connect(&cluster.nodes[SLOW].agent, 3);
 
-    edit_user(&mut writer, "create", "ann");
-    assert!(client.password("ann", PASSWORD));
+    edit_user(&mut writer, "create", "cleo");
+    assert!(client.password("cleo", PASSWORD));
+}
+
+mod long {
+    use super::{SLOW, connect, edit_user, with_runner_for_last};
+    use crate::support::agent::{Agent, PASSWORD};
+    use crate::support::push::{Subscriber, terms};
+    use crate::support::routes::{ids, read_routes, routes};
+    use crate::support::{eventually, http};
+    use std::process::{Child, Command};
+
+    /// Holds the flushes of an agent, until it is dropped.
+    struct HangingDisk(Child);
+
+    impl HangingDisk {
+        fn of(agent: &Agent) -> Self {
+            let mut strace = Command::new("strace");
+            strace.args(["-qfo", "/dev/null", "-e", "inject=fdatasync:delay_exit=600s", "-p"]);
+            let disk = Self(strace.arg(agent.pid().to_string()).spawn().expect("strace"));
+
+            eventually("all threads are traced", || {
+                let threads = std::fs::read_dir(format!("/proc/{}/task", agent.pid())).unwrap();
+                for thread in threads {
+                    let status = std::fs::read_to_string(thread.ok()?.path().join("status"));
+                    if status.ok()?.contains("TracerPid:\t0") {
+                        return None;
+                    }
+                }
+                Some(())
+            });
+            disk
+        }
+    }
+
+    impl Drop for HangingDisk {
+        fn drop(&mut self) {
+            self.0.kill().unwrap();
+            self.0.wait().unwrap();
+        }
+    }
+
+    #[test]
+    #[ignore = "waits for 20 seconds"]
+    fn a_member_whose_disk_hangs_for_good_serves_nobody_with_its_old_users() {
+        let (cluster, mut writer) = with_runner_for_last(Vec::new());
+        let agent = &cluster.nodes[SLOW].agent;
+        edit_user(&mut writer, "create", "cleo");
+        let mut boss = Subscriber::login(agent, "boss");
+        let mut reader = Subscriber::login(agent, "cleo");
+        let mut subscriber = Subscriber::login(agent, "cleo");
+        let state = "ncm:netconf-state{statistics}";
+        subscriber.establish(&terms("operational", state, "periodic{period=100}"));
+
+        let disk = HangingDisk::of(agent);
+        edit_user(&mut writer, "delete", "cleo");
+        assert_eq!(http::Client::at(agent).user("cleo").get("/restconf").status, 503);
+        assert!(!connect(agent, 4).password("cleo", PASSWORD));
+        subscriber.awaits("subscription-terminated{reason=datastore-not-subscribable}");
+
+        let read = reader.ask(&format!("nc:get{{filter{{{state}}}}}"));
+        let edit = boss.session.edit("running", &routes([1]));
+        for reply in [read, edit] {
+            assert_eq!(reply.error().app_tag.as_deref(), Some("quorate:not-confirmed"));
+        }
+
+        drop(disk);
+        eventually("a login", || connect(agent, 5).password("boss", PASSWORD).then_some(()));
+        assert!(!connect(agent, 6).password("cleo", PASSWORD));
+        assert!(ids(&writer.request(&read_routes())).is_empty());
+    }
 }

@@ -43,6 +43,12 @@ pub(crate) fn lacks_storage(cluster: &ClusterState) -> bool {
     voters().any(|one| one.disk_full) && unable.saturating_mul(2) >= voters().count()
 }
 
+/// Returns whether there is a leader that will answer this node. A leader does not confirm reads
+/// while it applies or writes a large change. If disks are full, it may never do so.
+pub(crate) fn has_ready_leader(cluster: &ClusterState) -> bool {
+    cluster.phase == NodePhase::Ready && cluster.leader.is_some() && !lacks_storage(cluster)
+}
+
 /// Returns why a node that answers reads refuses changes.
 pub(crate) fn why_no_changes(cluster: &ClusterState) -> Option<String> {
     if let Some(pair) = cluster.pair_in_force() {

@@ -1,15 +1,17 @@
 //! The connection of sessions to the thread of the agent. It carries requests to the agent, and
 //! answers and views back.
 
+mod catch_up;
+
+use self::catch_up::Currency;
+pub(crate) use self::catch_up::LeftBehind;
 use super::admission::MemoryReservation;
 use super::clock;
 use super::shutdown::Shutdown;
 use crate::agent::effects::Lease;
 use crate::agent::event::{Answer, End, EndCause, SessionEvent};
 use crate::base::ids::SessionId;
-use crate::base::limits::{
-    HANG_MS, KEEPALIVE_MS, PUSH_QUEUE_MAX, READ_WAIT_MS, READ_WAITS_FOR_LEADER,
-};
+use crate::base::limits::{HANG_MS, LEASE_MS, PUSH_QUEUE_MAX, READ_WAIT_MS};
 use crate::base::time::Timestamp;
 use crate::management::metrics::Durations;
 use crate::management::view::View;
@@ -52,10 +54,12 @@ pub(crate) struct AgentHandle {
 /// The time since when the thread of the agent has been busy with one step, so that a supervisor can
 /// restart a node that hangs.
 #[derive(Debug, Default)]
-pub(crate) struct Pulse(
+pub(crate) struct Pulse {
     /// Milliseconds of the clock. 0 means that the thread waits for events.
-    AtomicU64,
-);
+    busy_since_ms: AtomicU64,
+    /// The end of the last step that took longer than a read lease lasts.
+    stall_ended_ms: AtomicU64,
+}
 
 /// The read lease of this node: the time until which reads can trust the view (PROTOCOL M2).
 #[derive(Debug, Default)]
@@ -68,6 +72,7 @@ pub(crate) struct ReadLease {
     /// True if a client without an open session has read since the agent has last asked.
     has_sessionless_read: AtomicBool,
     renewed: Notify,
+    currency: Currency,
 }
 
 /// The data of this node may be old, because there was neither a read lease nor a confirmed read
@@ -122,9 +127,11 @@ impl AgentHandle {
     /// Returns for how many milliseconds the agent has been busy with one step, or `None` if it has
     /// ended.
     pub(crate) fn busy_ms(&self) -> Option<u64> {
-        (!self.requests.is_closed()).then(|| match self.pulse.0.load(Ordering::Relaxed) {
-            0 => 0,
-            since => clock::now().ms_since(Timestamp(since)),
+        (!self.requests.is_closed()).then(|| {
+            match self.pulse.busy_since_ms.load(Ordering::Relaxed) {
+                0 => 0,
+                since => clock::now().ms_since(Timestamp(since)),
+            }
         })
     }
 
@@ -230,39 +237,23 @@ impl AgentHandle {
     ) -> Result<Arc<View>, MaybeStale> {
         if !self.lease.is_unlimited() {
             let wait_ms = u64::try_from(read_wait.as_millis()).unwrap_or(u64::MAX);
+            let asked = clock::now();
             match self.ask(SessionEvent::Read { wait_ms }).await {
-                Some(Answer::Ok) => {}
+                Some(Answer::Ok) => self.lease.currency.confirm(asked),
                 Some(_) | None => return Err(MaybeStale),
             }
         }
         Ok(self.view())
     }
 
-    /// Waits for changes that another member may have answered with ok, although they are not published
-    /// here: those of a receipt (PROTOCOL ACK), and those behind a hanging disk. Call this before a login,
-    /// before a request without a session, and when a session has opened. It gives up after some time.
-    pub(crate) async fn catch_up(&self) {
+    /// Waits for the entries for which this member has given a receipt (PROTOCOL ACK). Call this before
+    /// a request without a session, and when a session has opened. It gives up after some time.
+    pub(crate) async fn await_receipts(&self) {
         let wait = Duration::from_millis(READ_WAIT_MS);
         let received = self.lease.received.load(Ordering::Acquire);
         if received != 0 {
             timeout(wait, Box::pin(self.lease.applied(received))).await.unwrap_or_default();
         }
-
-        if self.is_left_behind() {
-            for _ in 0..READ_WAITS_FOR_LEADER {
-                let has_caught_up = Box::pin(self.view_with_lease(wait)).await.is_ok();
-                if has_caught_up || self.view().cluster.leader.is_none() {
-                    break;
-                }
-            }
-        }
-    }
-
-    /// Returns whether the cluster may go on without this member, because its agent is stuck in one step.
-    pub(crate) fn is_left_behind(&self) -> bool {
-        !self.lease.holds()
-            && self.busy_ms().is_some_and(|ms| ms >= KEEPALIVE_MS)
-            && self.view().cluster.leader.is_some()
     }
 
     /// Returns the published state if the read lease is valid. Checks the lease before and after it
@@ -304,12 +295,18 @@ pub(crate) async fn report_hangs(agent: AgentHandle, mut shutdown: Shutdown) {
 impl Pulse {
     /// Records that the thread begins a step.
     pub(crate) fn beats(&self) {
-        self.0.store(clock::now().0.max(1), Ordering::Relaxed);
+        self.busy_since_ms.store(clock::now().0.max(1), Ordering::Relaxed);
     }
 
     /// Records that the thread waits for events, or for another thread.
     pub(crate) fn rests(&self) {
-        self.0.store(0, Ordering::Relaxed);
+        let since_ms = self.busy_since_ms.load(Ordering::Relaxed);
+        let now = clock::now();
+        if since_ms != 0 && now.ms_since(Timestamp(since_ms)) >= LEASE_MS {
+            self.stall_ended_ms.store(now.0, Ordering::Relaxed);
+        }
+
+        self.busy_since_ms.store(0, Ordering::Relaxed);
     }
 }
 
@@ -333,7 +330,10 @@ impl ReadLease {
             }
         };
         self.received.store(received, Ordering::Release);
-        self.until_ms.store(until_ms, Ordering::Release);
+        let earlier_ms = self.until_ms.swap(until_ms, Ordering::AcqRel);
+        if earlier_ms != until_ms {
+            self.currency.confirm(Timestamp(earlier_ms).min(clock::now()));
+        }
         self.renewed.notify_waiters();
     }
 
@@ -400,7 +400,7 @@ mod tests {
     use std::time::Duration;
     use tokio::sync::{broadcast, mpsc, watch};
 
-    fn handle() -> (AgentHandle, watch::Sender<Arc<View>>) {
+    pub(super) fn handle() -> (AgentHandle, watch::Sender<Arc<View>>) {
         let (views, receiver) = watch::channel(Arc::new(view()));
         let (requests, _) = mpsc::channel(1);
         (AgentHandle::new(requests, receiver, broadcast::channel(1).0), views)
@@ -414,7 +414,7 @@ mod tests {
         assert_eq!(handle.busy_ms(), Some(0));
         handle.pulse().beats();
         assert!(handle.busy_ms().unwrap() < HANG_MS);
-        handle.pulse.0.fetch_sub(HANG_MS, Ordering::Relaxed);
+        handle.pulse.busy_since_ms.fetch_sub(HANG_MS, Ordering::Relaxed);
         assert!(handle.busy_ms().unwrap() >= HANG_MS);
         handle.pulse().rests();
         assert_eq!(handle.busy_ms(), Some(0));
@@ -459,7 +459,7 @@ mod tests {
             let (handle, _views) = handle();
             handle.lease().publish(behind(3, 5));
             let waiting = handle.clone();
-            let login = tokio::spawn(async move { waiting.catch_up().await });
+            let login = tokio::spawn(async move { waiting.await_receipts().await });
             tokio::time::sleep(SHORT).await;
             assert!(!login.is_finished() && handle.leased_view().is_none());
 

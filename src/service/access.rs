@@ -2,6 +2,7 @@
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
 use super::computations::memory_shortage;
+use super::revocation::is_release;
 use super::{ClientSession, SessionService};
 use crate::base::identity::Identity;
 use crate::base::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
@@ -128,6 +129,9 @@ impl ClientSession {
         let view = if self.needs_current_rules(request) && !self.is_recovery() {
             self.service.leased().await?
         } else {
+            if !is_release(request.name()) {
+                self.keep_up().await?;
+            }
             self.service.agent.view()
         };
 

@@ -12,6 +12,7 @@ use crate::base::time::Timestamp;
 use crate::management::access::{check_operation, operation_denied};
 use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::management::error::RequestError;
+use crate::runtime::handle::LeftBehind;
 use crate::runtime::login::LoginState;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::disk_full;
@@ -63,16 +64,24 @@ impl Drop for AnswerGuard<'_> {
 }
 
 impl ClientSession {
+    /// Waits until the users and rules of this member are recent enough for a request or an update.
+    pub(crate) async fn keep_up(&self) -> Result<(), LeftBehind> {
+        if self.is_recovery() || self.is_probe {
+            return Ok(());
+        }
+        self.service.agent.keep_up().await
+    }
+
     /// Checks that the login still permits an operation. `None` stands for an operation of the
     /// device, or a relayed request.
     pub(super) async fn check_login(&self, operation: Option<&str>) -> Result<(), RequestError> {
-        // A client may always release what it holds.
-        if matches!(operation, Some("close-session" | "unlock")) {
+        if operation.is_some_and(is_release) {
             return Ok(());
         }
         if self.is_login_doubtful() {
             return Err(with_takeover_advice(disk_full(), self.service.cluster().pair.as_ref()));
         }
+        self.keep_up().await?;
 
         let is_permitted = match (self.login_state().await, operation) {
             (LoginState::Valid, _) => true,
@@ -102,8 +111,8 @@ impl ClientSession {
         lock(&self.access_watch).permits.entry((module, operation)).or_insert_with(new).clone()
     }
 
-    /// Returns whether a subscription may send what it has selected. Ask after the selection: a
-    /// commit that deletes a user can also end the rules that hid data from it.
+    /// Returns whether a subscription may send what it has selected. Ask after the selection and
+    /// `keep_up`: a commit that deletes a user can also end the rules that hid data from it.
     pub(crate) async fn may_go_on(&self, permit: &StreamPermit) -> bool {
         let StreamPermit { module, operation, withdrawal } = permit;
         let rights = self.current_rights().await;
@@ -201,6 +210,11 @@ impl ClientSession {
         let cluster = self.service.cluster();
         cluster.confirmed.as_ref().is_some_and(|pending| Some(pending.owner.session) == self.id())
     }
+}
+
+/// Returns whether an operation only releases what a client holds. That needs no valid login.
+pub(super) fn is_release(operation: &str) -> bool {
+    matches!(operation, "close-session" | "unlock")
 }
 
 impl SessionService {

@@ -307,7 +307,7 @@ async fn open_in_agent(
     match service.agent.ask(SessionEvent::Open(client)).await {
         Some(Answer::Opened(key)) => {
             // With this session, the member gives no further receipts.
-            service.agent.catch_up().await;
+            service.agent.await_receipts().await;
             service.events.tell_in_batch(peer.session(key.id).start());
             Stage::Open(key)
         }

@@ -279,7 +279,7 @@ impl<'a> Subscription<'a> {
         // The last notice has the time from which a replay would miss nothing.
         let reached = self.reached;
         let mut notices = self.next_events().await?;
-        if !self.session.may_go_on(&self.permit).await {
+        if self.session.keep_up().await.is_err() || !self.session.may_go_on(&self.permit).await {
             let time = if reached == EventTime::default() { clock::event_time() } else { reached };
             return Ok(vec![Notice::Complete(time)]);
         }

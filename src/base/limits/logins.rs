@@ -2,6 +2,10 @@
 
 /// Milliseconds between two checks that a session still has its login, and the rights for its subscriptions.
 pub(crate) const ACCESS_CHECK_MS: u64 = 500;
+/// Milliseconds after the end of its read lease for which a member still trusts its users and rules in open sessions.
+pub(crate) const ACCESS_AGE_MS: u64 = 1000;
+/// Milliseconds that a member gets to find its leader again, after its agent was stuck.
+pub(crate) const LEADER_SEARCH_MS: u64 = 2000;
 /// Milliseconds that a session without a login has to send the answer to its last change.
 pub(crate) const LAST_REPLY_MS: u64 = 750;
 /// Milliseconds for which these checks use what they have read from a file.

@@ -87,7 +87,7 @@ pub(super) fn restate(
 impl ApplicationUser {
     /// Carries out a request, and returns its response.
     pub(super) async fn answer(&self, request: ApplicationRequest) -> QueuedMessage {
-        self.session.service().catch_up().await;
+        self.session.service().await_receipts().await;
 
         let ApplicationRequest { id, method, params } = request;
         let response = |result: String| QueuedMessage::Line(message::response(&id, &result));

@@ -4,14 +4,14 @@
 use super::exchange::header;
 use super::reply::HttpReply;
 use super::{READ_TIMEOUT, WebClient};
-use crate::management::error::ErrorTag;
+use crate::management::error::{ErrorTag, RequestError};
 use crate::management::view::Transport;
 use crate::restconf::fault::HttpFault;
 use crate::runtime::admission::InSession;
 use crate::runtime::audit::LoginLine;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::login::LoginState;
-use crate::runtime::random;
+use crate::runtime::{clock, lock, random};
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::logins::{PasswordAttempt, RememberedLogins};
@@ -19,6 +19,7 @@ use crate::service::auth::tickets::LoginTicket;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::http::request::Parts;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use tokio::time::timeout;
 
@@ -52,7 +53,7 @@ impl WebClient {
     /// certificate.
     pub(super) async fn authenticate(&self, head: &Parts) -> Result<Authenticated, HttpFault> {
         refuse_other_sites(head)?;
-        self.service.catch_up().await;
+        self.catch_up().await?;
 
         let transport = Transport::Restconf;
         let proven = match header(head, "authorization") {
@@ -72,7 +73,7 @@ impl WebClient {
         &self,
         head: &Parts,
     ) -> Result<AuthenticatedClient, HttpFault> {
-        self.service.catch_up().await;
+        self.catch_up().await?;
 
         let proven = if let Some(user) = header(head, "username")
             && let Some(password) = header(head, "password")
@@ -89,6 +90,17 @@ impl WebClient {
         };
 
         self.admit(head, Transport::Gnmi, proven).await
+    }
+
+    /// Waits until this member knows the newest users. Meanwhile, the connection is not idle.
+    async fn catch_up(&self) -> Result<(), RequestError> {
+        let mut catching_up = pin!(self.logins.accounts.catch_up());
+        loop {
+            match timeout(READ_TIMEOUT / 4, &mut catching_up).await {
+                Ok(result) => return Ok(result?),
+                Err(_elapsed) => *lock(&self.last_request_at) = Some(clock::now()),
+            }
+        }
     }
 
     /// Admits the proven user, or else the user of the connection's certificate.

@@ -9,6 +9,7 @@ use super::system_users::SystemUsers;
 use crate::base::identity::{ADMINISTRATOR_MARK, Identity};
 use crate::management::view::Transport;
 use crate::runtime::connection::AuthenticatedClient;
+use crate::runtime::handle::LeftBehind;
 use crate::runtime::login::Login;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, operator_file};
@@ -114,9 +115,10 @@ impl Accounts {
     }
 
     /// Waits until this member knows the users and logins of every change that was answered with ok.
-    pub(crate) async fn catch_up(&self) {
-        if let Some(users) = self.system_users.get() {
-            users.agent.catch_up().await;
+    pub(crate) async fn catch_up(&self) -> Result<(), LeftBehind> {
+        match self.system_users.get() {
+            Some(users) => users.agent.catch_up().await,
+            None => Ok(()),
         }
     }
 

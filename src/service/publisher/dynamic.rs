@@ -238,9 +238,12 @@ impl<'a> DynamicSubscriptions<'a> {
         let mut out = subscription.outbox(self.session);
         let mut progress = subscription.take(&mut out).await;
 
-        // This check comes last, so that the user gets nothing that is newer than the loss of
+        // These checks come last, so that the user gets nothing that is newer than the loss of
         // the right.
-        if !self.session.may_go_on(&subscription.permit).await {
+        if self.session.keep_up().await.is_err() {
+            out = subscription.outbox(self.session);
+            progress = Progress::Terminated(subscription.source.reason_for(PlaceEnd::CutOff));
+        } else if !self.session.may_go_on(&subscription.permit).await {
             out = subscription.outbox(self.session);
             progress = Progress::Terminated(Reason::NoSuchSubscription);
         }

@@ -4,7 +4,7 @@ use crate::agent::UNFOUNDED;
 use crate::agent::takeover::{advises_takeover, with_takeover_advice};
 use crate::base::limits::READ_WAITS_FOR_LEADER;
 use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::health::lacks_storage;
+use crate::management::health::has_ready_leader;
 use crate::management::read::Consistency;
 use crate::management::view::{NodePhase, View};
 use crate::runtime::handle::{AgentHandle, MaybeStale};
@@ -31,9 +31,8 @@ impl ClientSession {
         }
 
         // The state belongs to this node, but the rules for it do not.
-        let needs_rules = consistency.is_none() && !self.is_recovery() && !self.is_probe;
-        if needs_rules && self.service.agent.is_left_behind() {
-            Box::pin(self.service.leased()).await?;
+        if consistency.is_none() {
+            self.keep_up().await?;
         }
 
         let read = self.service.view_to_read(consistency).await?;
@@ -50,10 +49,10 @@ impl ClientSession {
 }
 
 impl SessionService {
-    /// Waits for changes that were answered with ok, but are not applied here yet. Call this before a
-    /// request that may have no open session.
-    pub(crate) async fn catch_up(&self) {
-        self.agent.catch_up().await;
+    /// Waits for the entries for which this member has given a receipt. Call this before a request
+    /// that has neither a login nor an open session.
+    pub(crate) async fn await_receipts(&self) {
+        self.agent.await_receipts().await;
     }
 
     /// Returns the published state without waiting, unless the node has no data that it may use.
@@ -99,7 +98,7 @@ impl SessionService {
         let (agent, ReadPolicy { wait, .. }) = (&self.agent, self.limits.reads);
         let mut view = newest_view(agent, consistency, wait).await;
         for _ in 1..READ_WAITS_FOR_LEADER {
-            if view.is_ok() || !has_ready_leader(&agent.view()) {
+            if view.is_ok() || !has_ready_leader(&agent.view().cluster) {
                 break;
             }
             view = newest_view(agent, consistency, wait).await;
@@ -150,13 +149,6 @@ pub(in crate::service) fn without_data(view: &View) -> Option<&'static str> {
         | NodePhase::Outdated
         | NodePhase::Stopped => None,
     }
-}
-
-/// Returns whether there is a leader that will answer this node. A leader does not confirm reads
-/// while it applies or writes a large change. If disks are full, it may never do so.
-fn has_ready_leader(view: &View) -> bool {
-    let cluster = &view.cluster;
-    cluster.phase == NodePhase::Ready && cluster.leader.is_some() && !lacks_storage(cluster)
 }
 
 async fn newest_view(

@@ -211,12 +211,25 @@ impl<S: Service> SshConnection<S> {
         (!accounts.knows_revoked_keys()).then_some("the file of ssh.revoked-keys cannot be used")
     }
 
+    /// Waits until this member knows the newest users. Otherwise it returns a refusal, and ends the
+    /// connection, so that the client shows the reason instead of asking for another password.
+    async fn begin_attempt(&self, user: &str, method: &str) -> Option<Auth> {
+        self.place.keys_exchanged();
+        let reason = self.shared.accounts.catch_up().await.err()?.to_string();
+
+        self.line(user, method).failed(&reason);
+        self.dismiss(&reason).await;
+        Some(self.reject().await)
+    }
+
     async fn check_password(&mut self, user: &str, password: &str, method: &str) -> Auth {
         if self.failures >= self.shared.attempts_max {
             return self.reject_password().await;
         }
-        self.place.keys_exchanged();
-        self.shared.accounts.catch_up().await;
+        if let Some(refusal) = self.begin_attempt(user, method).await {
+            return refusal;
+        }
+
         let attempt = PasswordAttempt::new(&self.shared.accounts, user, password, self.source.ip());
         // Nobody waits for the authentication any more if the server has closed the connection.
         let turn = tokio::select! {
@@ -236,8 +249,6 @@ impl<S: Service> SshConnection<S> {
     }
 
     async fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
-        self.place.keys_exchanged();
-        self.shared.accounts.catch_up().await;
         let accounts = Arc::clone(&self.shared.accounts);
         let user = user.to_owned();
         tokio::task::spawn_blocking(move || accounts.keys_of(&user)).await.unwrap_or_default()
@@ -340,6 +351,10 @@ impl<S: Service> Handler for SshConnection<S> {
             let reason = "the client signs with SHA-1 (ssh-rsa); use rsa-sha2-256 or an ECDSA key";
             return Ok(self.reject_key(user, offer.public_key, reason).await);
         }
+        if let Some(refusal) = self.begin_attempt(user, "publickey").await {
+            return Ok(refusal);
+        }
+
         let keys = self.keys_of(user).await;
         // The library shows a certificate only after the client has signed.
         let may_be_certificate = patch::is_certificate(&offer)
@@ -358,6 +373,10 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         key: VerifiedPublicKey<'_>,
     ) -> Result<Auth, russh::Error> {
+        if let Some(refusal) = self.begin_attempt(user, "publickey").await {
+            return Ok(refusal);
+        }
+
         let proof = LoginProof::Key(Box::new(key.public_key.clone()));
         if let Some(reason) = self.revocation(&proof).await {
             return Ok(self.reject_key(user, key.public_key, reason).await);
@@ -379,6 +398,10 @@ impl<S: Service> Handler for SshConnection<S> {
         user: &str,
         certificate: &Certificate,
     ) -> Result<Auth, russh::Error> {
+        if let Some(refusal) = self.begin_attempt(user, "certificate").await {
+            return Ok(refusal);
+        }
+
         let proof = LoginProof::SshCertificate(Box::new(certificate.clone()));
         if let Some(reason) = self.revocation(&proof).await {
             return Ok(self

@@ -156,7 +156,11 @@ impl<S: Service> TlsEndpoint<S> {
             place.user_authenticated(user);
             let _in_session = InSession::new(place);
             let source_host = Some(source.ip().to_canonical().to_string());
-            self.context.accounts.catch_up().await;
+            if let Err(reason) = self.context.accounts.catch_up().await {
+                tracing::warn!(%source, user, %reason, "refused a session");
+                return;
+            }
+
             let peer =
                 AuthenticatedClient { source_host, ..self.context.accounts.certified(&certified) };
             let connection =

@@ -86,6 +86,7 @@ impl GnmiCall {
         update: Arc<SharedUpdate>,
         extent: Extent,
     ) -> Result<(), Status> {
+        self.session.keep_up().await.map_err(|behind| Status::unavailable(behind.to_string()))?;
         if !self.session.may_go_on(&self.session.stream_permit(operation_for(query))).await {
             return Err(no_longer_permitted());
         }

@@ -402,8 +402,9 @@ fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestErro
     }
     if !older.is_empty() && around.rules.hold(Rule::LevelOfAll) {
         let names = older.join(", ");
+        let newest = head.members.iter().map(|member| member.newest_level).max().unwrap_or(next);
         return Err(fault::operation_failed(format!(
-            "the program of {names} does not support feature level {next} yet: install the new \
+            "the program of {names} does not support feature level {newest} yet: install the new \
              version there, start it, and repeat this command"
         )));
     }

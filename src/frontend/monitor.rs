@@ -9,7 +9,7 @@ use crate::management::alarms::alarms;
 use crate::management::health::{blocking_alarm, why_closed, why_no_changes};
 use crate::management::view::ClusterView;
 use crate::runtime::shutdown::Shutdown;
-use crate::runtime::tasks::boxed;
+use crate::runtime::tasks::{boxed, spawn_blocking};
 use crate::service::SessionService;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
@@ -210,7 +210,7 @@ async fn accepts_changes(monitored: &Monitored) -> Result<(), String> {
 async fn metrics(monitored: &Monitored) -> String {
     let mut page = monitored.sessions.metrics(PATIENCE).await;
     let data_dir = monitored.data_dir.clone();
-    let measured = tokio::task::spawn_blocking(move || {
+    let measured = spawn_blocking(move || {
         process::add_storage(&mut page, &data_dir);
         process::add_process(&mut page);
         page.into_text()

@@ -7,6 +7,7 @@ use crate::agent::effects::MemberList;
 use crate::base::ids::Incarnation;
 use crate::base::limits::{MEMBERS_MAX, PEER_OPENING_BYTES_MAX};
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::spawn_blocking;
 use crate::storage::{Disk, read_file, replace_file};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -67,7 +68,7 @@ impl SeenAddresses {
             // The type has nothing that JSON cannot express.
             let bytes = serde_json::to_vec(&*changes.borrow_and_update()).unwrap_or_default();
             let disk = Arc::clone(disk);
-            let written = tokio::task::spawn_blocking(move || replace_file(&*disk, FILE, &bytes));
+            let written = spawn_blocking(move || replace_file(&*disk, FILE, &bytes));
             if let Ok(Err(error)) = written.await {
                 tracing::warn!(%error, "could not save the addresses of the other members");
             }

@@ -3,6 +3,7 @@
 use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, Proof};
 use super::tls::Tls;
 use crate::replication::state::Authority;
+use crate::runtime::tasks::spawn_blocking;
 use crate::storage::{Disk, DiskError, read_file, replace_file};
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -82,7 +83,7 @@ async fn certify(
     own: MemberName,
     disk: Arc<dyn Disk>,
 ) -> anyhow::Result<Credentials> {
-    let made = tokio::task::spawn_blocking(move || {
+    let made = spawn_blocking(move || {
         let credentials = key.certified_by(&authority, &own)?;
         write_credentials(&*disk, &credentials)?;
         Ok(credentials)

@@ -12,6 +12,7 @@ use crate::base::level::ONE_DEVICE;
 use crate::base::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::management::view::ClusterState;
+use crate::runtime::tasks::spawn_blocking;
 use crate::yang::libyang::ModelTexts;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,8 +48,7 @@ pub(super) async fn refuse(
     write_opening(stream, &Opening::OtherModels(served, why)).await?;
     frame::read(stream, 0, HANDSHAKE_TIMEOUT).await?;
     let schema = Arc::clone(&context.schema);
-    let texts =
-        tokio::task::spawn_blocking(move || serde_json::to_vec(&ModelTexts::of(&schema))).await??;
+    let texts = spawn_blocking(move || serde_json::to_vec(&ModelTexts::of(&schema))).await??;
     Ok(frame::write(stream, &texts, TRANSFER_TIMEOUT).await?)
 }
 

@@ -14,6 +14,7 @@ use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::raft::SnapshotMeta;
 use crate::replication::snapshot::SnapshotDecoder;
 use crate::replication::state::State;
+use crate::runtime::tasks::spawn_blocking;
 use crate::storage::{Disk, Reserve, SnapshotReader, SnapshotWriter};
 use crate::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
@@ -82,7 +83,7 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<(), SnapshotTransferError> {
     let (sender, mut pieces) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
     // The task ends after the last piece, or when the connection is lost.
-    let reading = tokio::task::spawn_blocking(move || read_pieces(disk, index, frame, &sender));
+    let reading = spawn_blocking(move || read_pieces(disk, index, frame, &sender));
     while let Some(piece) = pieces.recv().await {
         frame::write(stream, &piece, STALL_TIMEOUT).await?;
     }
@@ -158,7 +159,7 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
     tracing::info!(index = meta.position.index.0, bytes, "receiving a snapshot");
     let (sender, pieces) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
     let written = meta.clone();
-    let writing = tokio::task::spawn_blocking(move || match Reserve::make_room(&*disk, bytes) {
+    let writing = spawn_blocking(move || match Reserve::make_room(&*disk, bytes) {
         Ok(true) => write_pieces(disk, written, &schema, pieces),
         Ok(false) => write_without_revisions(&disk, written, &schema, pieces),
         Err(error) => Err(error.to_string()),

@@ -1,8 +1,10 @@
 //! Tasks with an owner that waits for their end.
 
+use std::any::Any;
 use std::future::Future;
 use std::pin::Pin;
 use tokio::sync::mpsc;
+use tokio::task::{JoinError, JoinHandle};
 
 /// Starts tasks.
 #[derive(Debug, Clone)]
@@ -36,6 +38,24 @@ pub(crate) fn boxed(
     future: impl Future<Output = ()> + Send + 'static,
 ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(future)
+}
+
+/// Does what `tokio::task::spawn_blocking` does, but with one type of task for all callers.
+pub(crate) fn spawn_blocking<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
+    work: F,
+) -> impl Future<Output = Result<T, JoinError>> + use<T, F> {
+    let work: Box<dyn FnOnce() -> AnyOutput + Send> = Box::new(|| Box::new(work()));
+    output_of(tokio::task::spawn_blocking(work))
+}
+
+/// The output of a task, with its type hidden.
+type AnyOutput = Box<dyn Any + Send>;
+
+async fn output_of<T: 'static>(task: JoinHandle<AnyOutput>) -> Result<T, JoinError> {
+    match task.await?.downcast() {
+        Ok(output) => Ok(*output),
+        Err(_other) => unreachable!("the task has boxed a value of this type"),
+    }
 }
 
 impl RunningTasks {

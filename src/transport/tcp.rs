@@ -10,6 +10,7 @@ use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
+use crate::runtime::tasks::spawn_blocking;
 use crate::service::auth::local_accounts::{LocalAccounts, LocalClient};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -91,7 +92,7 @@ impl Arrival {
         let (client, identity) = {
             let ends = (stream.peer_addr()?, stream.local_addr()?);
             let find = move || owner_of(ends.0, ends.1).and_then(LocalClient::of_account);
-            let client = tokio::task::spawn_blocking(find).await??;
+            let client = spawn_blocking(find).await??;
             (client, accounts.look_up(client).await?)
         };
 
@@ -130,7 +131,7 @@ async fn check_access(
     local_socket: &Path,
 ) -> io::Result<()> {
     let (user, path) = (identity.user.clone(), local_socket.to_owned());
-    if tokio::task::spawn_blocking(move || client.may_open(&identity, &path)).await?? {
+    if spawn_blocking(move || client.may_open(&identity, &path)).await?? {
         return Ok(());
     }
     Err(io::Error::other(format!("the account {user} may not open {}", local_socket.display())))

@@ -6,6 +6,7 @@ use crate::frontend::application::ApplicationService;
 use crate::management::view::Transport;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::spawn_blocking;
 use crate::service::auth::local_accounts::identity_of;
 use rustix::process::{getegid, geteuid};
 use std::os::unix::net::UnixStream;
@@ -57,8 +58,7 @@ impl LinkedSocket {
 /// After an error, the application finds its connection closed.
 async fn serve(service: ApplicationService, stream: UnixStream) -> std::io::Result<()> {
     let identity =
-        tokio::task::spawn_blocking(|| identity_of(geteuid().as_raw(), getegid().as_raw(), true))
-            .await?;
+        spawn_blocking(|| identity_of(geteuid().as_raw(), getegid().as_raw(), true)).await?;
     let peer = AuthenticatedClient {
         login: Default::default(),
         identity,

@@ -12,6 +12,7 @@ use crate::peer::rest::RestingLinks;
 use crate::raft::EntryPayload;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::runtime::admission::MemoryAccount;
+use crate::runtime::tasks::spawn_blocking;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, BufReader};
@@ -122,7 +123,6 @@ async fn decode(bytes: Vec<u8>, attachments: Vec<EntryPayload>) -> Result<PeerMe
     if bytes.len() < PEER_LONG_MESSAGE_BYTES {
         return Ok(PeerMessage::decode(&bytes, attachments)?);
     }
-    let decoded =
-        tokio::task::spawn_blocking(move || PeerMessage::decode(&bytes, attachments)).await;
+    let decoded = spawn_blocking(move || PeerMessage::decode(&bytes, attachments)).await;
     Ok(decoded.map_err(|_panic| LaneError::AgentGone)??)
 }

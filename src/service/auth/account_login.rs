@@ -11,6 +11,7 @@ use crate::base::time::Timestamp;
 use crate::management::view::Transport;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::login::{CertifiedUser, Login, LoginCheck, LoginChecking, LoginState};
+use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock};
 use russh::keys::{Certificate, PublicKey};
 use std::collections::BTreeMap;
@@ -160,7 +161,7 @@ impl Accounts {
 
         let password = password.to_owned();
         let compare = move || hash.matches(&password);
-        let compared = async { tokio::task::spawn_blocking(compare).await.unwrap_or_default() };
+        let compared = async { spawn_blocking(compare).await.unwrap_or_default() };
         *result.get_or_init(|| compared).await
     }
 }

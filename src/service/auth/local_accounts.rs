@@ -14,6 +14,7 @@ use crate::base::time::Timestamp;
 use crate::runtime::clock;
 use crate::runtime::login::{Login, LoginCheck, LoginChecking, LoginState};
 use crate::runtime::rare_line::RareLine;
+use crate::runtime::tasks::spawn_blocking;
 use smol_str::SmolStr;
 use std::fs;
 use std::io::{self, Read};
@@ -99,7 +100,7 @@ impl LocalAccounts {
             }
             answer => answer,
         };
-        self.in_turn(async { tokio::task::spawn_blocking(ask).await? }).await
+        self.in_turn(async { spawn_blocking(ask).await? }).await
     }
 
     /// Runs a look-up as soon as few enough others are running.

@@ -8,6 +8,7 @@ use crate::base::limits::{
     REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
 };
 use crate::base::time::Timestamp;
+use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock, random};
 use crate::service::device::logins::{Credential, DeviceLogins};
 use ring::hmac;
@@ -127,7 +128,7 @@ impl PasswordAttempt {
         let defined_in = self.accounts.defined_in(&self.user);
         if turn == PasswordTurn::Counted {
             let Self { accounts, user, password, .. } = self.clone();
-            let check = tokio::task::spawn_blocking(move || accounts.is_password(&user, &password));
+            let check = spawn_blocking(move || accounts.is_password(&user, &password));
             if check.await.unwrap_or_default() {
                 return Ok((defined_in, self.proof(&self.hash)));
             }

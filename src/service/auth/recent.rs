@@ -3,6 +3,7 @@
 use crate::base::limits::{LOGIN_FILE_AGE_MS, LOGIN_FILE_WAIT_MS};
 use crate::base::time::Timestamp;
 use crate::runtime::clock;
+use crate::runtime::tasks::spawn_blocking;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -43,7 +44,7 @@ impl<T: Clone + Send + 'static> RecentRead<T> {
             }
 
             // The thread keeps the lock, so that a file that hangs takes only one thread.
-            let reading = tokio::task::spawn_blocking(move || {
+            let reading = spawn_blocking(move || {
                 let value = read();
                 *last = LastRead { began_at: now, value: value.clone() };
                 value

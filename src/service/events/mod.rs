@@ -13,6 +13,7 @@ use crate::notification::feed::FeedItem;
 use crate::runtime::lock;
 use crate::runtime::memory;
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::spawn_blocking;
 use crate::storage::DiskError;
 use reader::Published;
 use std::collections::VecDeque;
@@ -222,7 +223,7 @@ impl EventStream {
                     synced.doubtful = if is_durable { synced.doubtful } else { synced.tried };
                     synced
                 };
-                synced = tokio::task::spawn_blocking(sync).await.ok()?;
+                synced = spawn_blocking(sync).await.ok()?;
             }
             Some(synced.doubtful < wanted)
         };

@@ -12,6 +12,7 @@ use crate::management::operational::streams::ReplayLog;
 use crate::notification::event::StreamEvent;
 use crate::notification::shown::SharedEvent;
 use crate::runtime::lock;
+use crate::runtime::tasks::spawn_blocking;
 use crate::storage::{EventCursor, EventFiles, EventLog, EventRecord};
 use portable_atomic::{AtomicU64, Ordering};
 use std::collections::{BTreeMap, VecDeque};
@@ -207,7 +208,7 @@ impl EventReader {
             let shared = |record| Arc::new(SharedRecord::new(record, decode(record).1));
             (records.iter().map(shared).collect(), cursor)
         };
-        let read = tokio::task::spawn_blocking(read).await;
+        let read = spawn_blocking(read).await;
         let records;
         (records, self.cursor) = read.unwrap_or((Vec::new(), EventCursor::before(end)));
         records

@@ -13,6 +13,7 @@ use crate::management::alarms::transports::TransportSource;
 use crate::runtime::connection::Service;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
+use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use crate::service::auth::private_keys::KeyLeafs;
 use crate::yang::tree::Tree;
@@ -98,7 +99,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
                 let (schema, tree, protocols) =
                     (Arc::clone(&schema), planned.clone(), Arc::clone(&self.protocols));
                 let watched = std::mem::take(&mut plan.watched);
-                let next = tokio::task::spawn_blocking(move || {
+                let next = spawn_blocking(move || {
                     Planner::plan(&schema, &tree, &protocols.0, &protocols.1, watched)
                 });
                 plan = next.await.unwrap_or_default();
@@ -120,7 +121,7 @@ impl<S: Service> ConfiguredEndpoints<S> {
         for endpoint in plan.watched.values() {
             if endpoint.clients.has_any() {
                 let clients = Arc::clone(&endpoint.clients);
-                tokio::task::spawn_blocking(move || clients.review(now)).await.unwrap_or_default();
+                spawn_blocking(move || clients.review(now)).await.unwrap_or_default();
             }
         }
     }

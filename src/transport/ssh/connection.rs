@@ -13,7 +13,7 @@ use crate::runtime::audit::{LOST_BY_LIMIT, LoginLine};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Service, ShellRequest};
 use crate::runtime::login::LoginState;
-use crate::runtime::tasks::Tasks;
+use crate::runtime::tasks::{Tasks, spawn_blocking};
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
@@ -251,7 +251,7 @@ impl<S: Service> SshConnection<S> {
     async fn keys_of(&self, user: &str) -> Vec<AuthorizedKey> {
         let accounts = Arc::clone(&self.shared.accounts);
         let user = user.to_owned();
-        tokio::task::spawn_blocking(move || accounts.keys_of(&user)).await.unwrap_or_default()
+        spawn_blocking(move || accounts.keys_of(&user)).await.unwrap_or_default()
     }
 
     /// Begins the session of a channel. `shell` gets its terminal, and returns `None` for NETCONF.

@@ -17,7 +17,7 @@ use crate::runtime::login::CertifiedUser;
 use crate::runtime::moving::{AddressUser, MovingAddresses};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::shutdown::Shutdown;
-use crate::runtime::tasks::Tasks;
+use crate::runtime::tasks::{Tasks, spawn_blocking};
 use crate::runtime::{clock, lock};
 use crate::service::auth::accounts::Accounts;
 use crate::transport::listener::{Protocol, Served};
@@ -181,7 +181,7 @@ impl<S: Service> TlsEndpoint<S> {
         let (identity, clients) = match self.identity.clone() {
             IdentitySource::Files(files) => {
                 let clients = Arc::clone(&files.clients);
-                (tokio::task::spawn_blocking(move || files.current().0).await.ok()?, clients)
+                (spawn_blocking(move || files.current().0).await.ok()?, clients)
             }
             IdentitySource::Fixed(identity, clients) => (identity, clients),
         };

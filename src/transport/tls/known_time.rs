@@ -3,6 +3,7 @@
 use crate::base::time::WallTime;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use portable_atomic::{AtomicU64, Ordering};
 use std::path::Path;
@@ -84,7 +85,7 @@ impl LastKnownTime {
                         .replace([FILE, &format!("{FILE}.tmp")], |file| writeln!(file, "{now_ms}"))
                 };
                 // A full or failing disk has its own alarm, and the next look tries again.
-                if matches!(tokio::task::spawn_blocking(store).await, Ok(Ok(()))) {
+                if matches!(spawn_blocking(store).await, Ok(Ok(()))) {
                     stored_ms = now_ms;
                 }
             }

@@ -25,6 +25,7 @@ use crate::management::alarms::transports::TransportSource;
 use crate::runtime::connection::Service;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
+use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use anyhow::Context;
 use serde::Deserialize;
@@ -139,7 +140,7 @@ impl ReservedTls {
                     files.clients.review(now);
                     state
                 };
-                if let Ok(state) = tokio::task::spawn_blocking(look).await {
+                if let Ok(state) = spawn_blocking(look).await {
                     sessions.report_transport(TransportSource::Files(table), state);
                 }
                 timeout(LOOK_PAUSE, shutdown.requested()).await.unwrap_or_default();

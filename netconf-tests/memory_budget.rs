@@ -177,9 +177,10 @@ fn a_candidate_cannot_take_all_memory() {
 fn a_budget_that_the_models_exceed_is_raised_with_a_warning() {
     let mut agent =
         Agent::stopped(Settings { file: "memory-mib = 32\n".to_owned(), ..Settings::default() });
-    let leafs = String::from_iter((0..20_000).map(|it| format!("leaf l{it} {{ type string; }}")));
-    let module =
-        format!("module large {{ namespace urn:large; prefix l; container c {{ {leafs} }} }}");
+    // The time to compile siblings grows faster than their number.
+    let leafs = String::from_iter((0..100).map(|it| format!("leaf l{it} {{ type string; }}")));
+    let containers = String::from_iter((0..200).map(|it| format!("container c{it} {{ {leafs} }}")));
+    let module = format!("module large {{ namespace urn:large; prefix l; {containers} }}");
     let models = tempfile::tempdir().unwrap();
     std::fs::write(models.path().join("large.yang"), module).unwrap();
     agent.add_arguments(&["--yang-dir", models.path().to_str().unwrap(), "--module", "large"]);

@@ -3,6 +3,7 @@ packages.
 
 Packages are unpacked but not installed, because an installation would start servers.
 """
+import functools
 import os
 import pathlib
 import pwd
@@ -50,6 +51,7 @@ def program(name, directory):
     return found if found and found.version() else None
 
 
+@functools.cache
 def unpacked(name, directory):
     """Unpacks Debian's packages in the directory, and returns the program."""
     if not shutil.which("apt-get"):

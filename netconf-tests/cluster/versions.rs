@@ -35,6 +35,9 @@ pub(super) fn change_version(cluster: &mut Cluster, node: usize, runner: Vec<Str
 #[ignore = "tools/check --long builds the earlier program, and names it in QUORATE_TEST_EARLIER"]
 fn members_are_upgraded_one_after_the_other_while_clients_write() {
     let earlier = std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER");
+    let newest = Cluster::start(1).nodes[0].status()["feature-level"].clone();
+    assert!(newest.is_number(), "{newest}");
+
     let places = (0..3).map(|_| (free_address(), instead(&earlier)));
     let mut cluster = Cluster::start_at(places);
     let ledgers = under_load(&mut cluster, |cluster| {
@@ -42,14 +45,20 @@ fn members_are_upgraded_one_after_the_other_while_clients_write() {
         change_version(cluster, 1, Vec::new());
         change_version(cluster, 0, instead(&earlier));
         change_version(cluster, 0, Vec::new());
+
+        // While the last earlier program is stopped, a new one leads and gives the answer.
+        assert!(cluster.nodes[2].agent.terminate().success());
+        await_changes(cluster);
+        let refusal = cluster.nodes[0].refused_command(&["finish-upgrade"]);
+        assert!(refusal.contains(&format!("does not support feature level {newest}")), "{refusal}");
+        cluster.nodes[2].agent.run();
+
         change_version(cluster, 2, Vec::new());
         let leader = cluster.leader();
         cluster.nodes[leader].cluster_command(&["finish-upgrade"]);
         await_changes(cluster);
     });
     check_ledgers(&cluster, &ledgers);
-    let newest = Cluster::start(1).nodes[0].status()["feature-level"].clone();
-    assert!(newest.is_number(), "{newest}");
     for node in &cluster.nodes {
         let status = node.status();
         assert_eq!(

@@ -24,7 +24,7 @@ fn check_patch(source: &str) {
 
     let wrapper = std::env::var_os("RUSTC_WRAPPER").unwrap_or_default();
     let has_wrapper = Path::new(&wrapper).with_file_name("russh.patch").is_file();
-    let is_archive = Path::new(source).join("tools/russh").is_dir();
+    let is_archive = Path::new(source).join("russh").is_dir();
     if has_wrapper || is_archive {
         return;
     }

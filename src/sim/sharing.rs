@@ -6,7 +6,7 @@ use super::oracle::{Violation, ensure};
 use super::world::{MS, World};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::agent::sharing::{ShareAnswer, ShareRequest};
-use crate::base::limits::COPY_WANTED_MS;
+use crate::base::limits::{COPY_WANTED_MS, IDLE_REPEAT_MS};
 use crate::base::report::ReportedAlarm;
 use crate::management::view::ClusterView;
 use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
@@ -18,8 +18,6 @@ const APPLICATION: &str = "leases";
 const ROUNDS: u8 = 24;
 /// The messages in a thousand that go astray.
 const STRAY: u64 = 250;
-/// The time in which stray messages arrive, and in which each member repeats itself to all others.
-const SETTLE_US: u64 = 6_000 * MS;
 
 /// The open requests of the nodes to their agents, and what they have led to.
 #[derive(Default)]
@@ -38,6 +36,13 @@ enum Purpose {
     Push(u8),
     /// The end of a version that was adopted.
     Adoption,
+}
+
+/// Returns the time in which stray messages arrive, and in which each member repeats itself to all
+/// others. An idle member does that for one of them in each period.
+fn settle_us(members: &[usize]) -> u64 {
+    let periods = u64::try_from(members.len().max(3)).expect("a cluster is small");
+    periods * IDLE_REPEAT_MS * MS
 }
 
 impl World {
@@ -71,7 +76,7 @@ impl World {
             self.run_until(self.time + 5 * MS)?;
         }
         self.network.weather.clear();
-        self.run_until(self.time + SETTLE_US)?;
+        self.run_until(self.time + settle_us(members))?;
         members.iter().try_for_each(|n| {
             let alarms =
                 self.shown_cluster(*n).map(|it| it.member_alarms.clone()).unwrap_or_default();
@@ -106,19 +111,19 @@ impl World {
             self.run_until(self.time + 5 * MS)?;
         }
         self.network.weather.clear();
-        self.run_until(self.time + COPY_WANTED_MS * MS + SETTLE_US)?;
+        self.run_until(self.time + COPY_WANTED_MS * MS + settle_us(members))?;
 
         // The writer was only taken for dead, and goes on.
         self.end_adopted(restarted, members)?;
         let request = ShareRequest::Push(APPLICATION.into(), vec![ROUNDS]);
         self.ask_to_share(writer, request, Some(Purpose::Push(ROUNDS)));
-        self.run_until(self.time + SETTLE_US)?;
+        self.run_until(self.time + settle_us(members))?;
 
         self.nodes[writer].is_gone = true;
         for n in [writer, restarted] {
             self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
         }
-        self.run_until(self.time + SETTLE_US)?;
+        self.run_until(self.time + settle_us(members))?;
         let waits =
             self.sharing.open.values().any(|it| matches!(it, Purpose::Push(_) | Purpose::Adoption));
         ensure("V2", !waits, || "a push has no outcome".to_owned())?;
@@ -131,7 +136,7 @@ impl World {
     fn end_adopted(&mut self, adopter: usize, members: &[usize]) -> Result<(), Violation> {
         let (name, serial) = self.sharing.pushed.clone().expect("a push");
         self.ask_to_share(adopter, ShareRequest::Adopted(name, serial), Some(Purpose::Adoption));
-        self.run_until(self.time + SETTLE_US)?;
+        self.run_until(self.time + settle_us(members))?;
         members.iter().try_for_each(|n| {
             ensure("V23", !self.holds(*n, 0), || format!("{n} still shows state that was adopted"))
         })

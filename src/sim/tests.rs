@@ -94,6 +94,13 @@ fn five_nodes_keep_their_guarantees() {
     check(5, 0..10);
 }
 
+#[test]
+fn five_idle_members_repeat_a_lost_report() {
+    for seed in [2015, 2525, 3205] {
+        check(5, seed..seed + 1);
+    }
+}
+
 /// These seeds found bugs in the past.
 #[test]
 fn seeds_that_once_found_a_bug_pass() {

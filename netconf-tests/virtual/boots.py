@@ -98,7 +98,8 @@ def survives_power_cuts(machine):
 def runs_the_compose_file(machine):
     manual = (ROOT / "src/docs/seeds.md").read_text()
     commands = re.search(r"```sh\n(echo .CLUSTER_SECRET.*?)```", manual, re.DOTALL)[1]
-    machine.run(COMPOSE + commands, 1200)
+    # On a terminal, compose redraws its progress faster than the serial line can carry it.
+    machine.run(f"set -o pipefail; ({COMPOSE}{commands}) 2>&1 | cat", 1200)
 
     eventually("five healthy containers", lambda: machine.succeeds(HEALTHY))
     eventually("a cluster without alarms", lambda: machine.succeeds(STATUS))

@@ -84,8 +84,11 @@ class Guest:
 
     def receive(self, timeout_s):
         self.shell.settimeout(timeout_s)
-        output = b""
+        deadline = time.monotonic() + timeout_s
+        output = bytearray()
         while not (end := re.search(rb"==status (\d+)==\r?\n$", output[-40:])):
+            if time.monotonic() > deadline:
+                raise TimeoutError(output[-2000:].decode(errors="replace"))
             output += self.shell.recv(1)
         return int(end[1]), output[: -len(end[0])].decode(errors="replace")
 

@@ -42,7 +42,7 @@ sync
 """
 
 # The image of tools/image needs rustup. This one has the program of the package, with its libraries.
-COMPOSE = """
+COMPOSE = r"""
 systemctl stop quorate quorate-linux
 systemctl start docker
 mkdir -p /image/root /image/empty
@@ -51,10 +51,20 @@ chmod 700 empty
 cp -rL --parents /usr/bin/quorate /usr/share/quorate/yang $(ldd /usr/bin/quorate | grep -o '/[^ ]*') root
 docker build --quiet --tag quorate:x86_64 --file /input/Containerfile .
 cd /input
-# With emulation, the engine would spend all its time on starting health checks.
-sed --in-place 's/interval: 5s/interval: 60s/' compose.yaml
+
+# The engine allows 30 s for starting a health check. With emulation, that suffices only for one at a time.
+sed --in-place 's/healthcheck:/& \&check/' compose.yaml
+seconds=160
+for service in n1 n2 n3 learner; do
+    sed --in-place "s/^  $service:/&\n    healthcheck: {<<: *check, interval: ${seconds}s}/" compose.yaml
+    seconds=$((seconds + 30))
+done
+
+# The pauses of the one emulated processor must not cause elections.
+sed --in-place 's/^ *seeds = .*/&\n      round-trip-ms = 250/' compose.yaml
 """
-HEALTHY = "cd /input; sleep 15; test $(docker compose ps | grep --count '(healthy)') = 5"
+HEALTHY = "sleep 60; test $(docker ps --quiet --filter health=healthy | wc --lines) = 5"
+HEALTH_LOGS = "docker inspect --format '{{json .State.Health}}' $(docker ps --all --quiet)"
 STATUS = "cd /input; docker compose exec --no-TTY n2 /usr/bin/quorate cluster status"
 
 
@@ -101,7 +111,12 @@ def runs_the_compose_file(machine):
     # On a terminal, compose redraws its progress faster than the serial line can carry it.
     machine.run(f"set -o pipefail; ({COMPOSE}{commands}) 2>&1 | cat", 1200)
 
-    eventually("five healthy containers", lambda: machine.succeeds(HEALTHY))
+    try:
+        eventually("five healthy containers", lambda: machine.succeeds(HEALTHY), 1200)
+    except AssertionError:
+        print(machine.run(HEALTH_LOGS))
+        raise
+
     eventually("a cluster without alarms", lambda: machine.succeeds(STATUS))
     print(machine.run(STATUS))
 

@@ -8,6 +8,7 @@ use super::electorate::Electorate;
 use super::model::{Model, Spot};
 use super::oracle::{Violation, ensure};
 use super::views::Intent;
+use crate::api::hook::ParticipantId;
 use crate::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
 };
@@ -64,8 +65,9 @@ pub(super) struct History {
     locks: Vec<Span>,
     effective: BTreeMap<(SessionKey, Effective), u64>,
     founders: Rc<Electorate>,
-    /// The digests of the data that participants have rejected, with the term and the member.
-    pub(super) vetoes: BTreeSet<(Term, Digest, Incarnation)>,
+    /// The digests of the data that participants have rejected, with the term and the member. Each
+    /// has the participants and stages whose last answer was a rejection.
+    pub(super) vetoes: BTreeMap<(Term, Digest, Incarnation), BTreeSet<(ParticipantId, u8)>>,
     /// The digests of the data about which the participants of a member were asked, with the term: of
     /// the whole configuration if the question was sent, and of the view if they were called.
     pub(super) asked: BTreeSet<(Term, Digest, Incarnation)>,
@@ -96,7 +98,7 @@ impl History {
             rules,
             incarnations: founders.clone(),
             founders: Rc::new(Electorate { voters: founders, before: BTreeSet::new() }),
-            vetoes: BTreeSet::new(),
+            vetoes: BTreeMap::new(),
             asked: BTreeSet::new(),
             asked_in_views: BTreeSet::new(),
             reach: BTreeMap::new(),
@@ -393,7 +395,7 @@ impl History {
             (old != new).then_some((position.term, new, member.incarnation))
         });
         let changed: Vec<_> = changed.collect();
-        let vetoed = changed.iter().any(|it| self.vetoes.contains(it));
+        let vetoed = changed.iter().filter_map(|it| self.vetoes.get(it)).any(|by| !by.is_empty());
         ensure("S2", !vetoed || before.policy != Policy::FullySynchronous, || {
             format!("entry {} was rejected by a participant", position.index)
         })?;

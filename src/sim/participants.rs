@@ -179,9 +179,9 @@ impl History {
 }
 
 impl World {
-    /// Decides whether the participant rejects the call. Within one term, it always gives the same
-    /// answer for the same change. If it rejects a change that needs the consent of all
-    /// participants, the change must fail (S2).
+    /// Decides whether the participant rejects the call. Within one term, it gives the same answer
+    /// for the same change, until the run ends all refusals. If it rejects a change that needs the
+    /// consent of all participants, the change must fail (S2).
     fn refuses(&mut self, n: usize, call: &HookCall) -> bool {
         let (stage, change) = match &call.call {
             Hook::Validate { change, .. } => (1, change),
@@ -204,8 +204,12 @@ impl World {
         let who = format!("{n} {} {stage} {term} {result}", call.participant.0);
         let mut chance = SplitMix64::new(u64::from(crc32fast::hash(who.as_bytes())));
         let refuses = chance.below(100) < self.habits.refusals;
+
+        let vetoes = self.oracle.history.vetoes.entry((term, result, member)).or_default();
         if refuses {
-            self.oracle.history.vetoes.insert((term, result, member));
+            vetoes.insert((call.participant, stage));
+        } else {
+            vetoes.remove(&(call.participant, stage));
         }
         refuses
     }

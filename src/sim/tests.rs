@@ -101,6 +101,11 @@ fn five_idle_members_repeat_a_lost_report() {
     }
 }
 
+#[test]
+fn a_participant_may_accept_data_that_it_has_rejected_before() {
+    check(3, 13499..13500);
+}
+
 /// These seeds found bugs in the past.
 #[test]
 fn seeds_that_once_found_a_bug_pass() {

@@ -47,3 +47,17 @@ fn settings_models_and_data_are_checked_beside_a_running_agent() {
     check(&agent, "").ok();
     check(&agent, "data-converter = 'absent'").fails_with("cannot start the data-converter");
 }
+
+#[test]
+fn a_budget_that_is_too_small_for_running_gives_a_warning() {
+    let mut agent =
+        Agent::stopped(Settings { modules: Some(vec!["m".to_owned()]), ..Settings::default() });
+    agent.add_arguments(&["--yang-dir", agent.path("").to_str().unwrap()]);
+    set_model(&agent, "string");
+    agent.run();
+    agent.session().edit("running", &format!("<a>{}</a>", "x".repeat(6 << 20))).ok();
+
+    check(&agent, "memory-mib = 128").ok();
+    let small = check(&agent, "memory-mib = 64");
+    assert!(small.status == 0 && small.errors.contains("raise memory-mib"), "{small:?}");
+}

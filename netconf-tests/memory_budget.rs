@@ -1,6 +1,7 @@
 //! The setting `memory-mib` (PROTOCOL M10).
 
 use crate::shell::{quorate, script};
+use crate::support::access::nacm;
 use crate::support::agent::{Agent, Settings};
 use crate::support::alarms::{alarm_texts, await_alarm, await_no_alarm};
 use crate::support::cluster::Cluster;
@@ -146,6 +147,97 @@ fn a_startup_beyond_a_lowered_budget_is_loaded_with_an_alarm() {
 
     agent.session().ok(EMPTY_RUNNING);
     await_no_alarm(&agent, "memory-full");
+}
+
+/// Makes twelve revisions. Running then exceeds its share of `SMALL`.
+fn fill_running(agent: &Agent) {
+    let mut session = agent.session();
+    for server in 0..12 {
+        push(&mut session, "running", server, server).ok();
+    }
+}
+
+fn lower_budget(agent: &mut Agent) {
+    agent.terminate();
+    agent.settings().file = SMALL.to_owned();
+    agent.run();
+}
+
+fn overfull_agent() -> Agent {
+    let mut agent = Agent::start();
+    fill_running(&agent);
+    lower_budget(&mut agent);
+    agent
+}
+
+#[test]
+fn a_control_group_alone_refuses_nothing_that_fits() {
+    if !rustix::process::geteuid().is_root() {
+        return eprintln!("OMITTED: only root can show the agent another control group");
+    }
+
+    // Only the agent sees these files, which state a limit of 128 MiB.
+    let limit = r#"mount -t tmpfs tmpfs $0; mkdir $0/memory
+        echo 134217728 | tee $0/memory.max >$0/memory/memory.limit_in_bytes; exec "$@""#;
+    let runner = ["unshare", "--mount", "sh", "-ec", limit, "/sys/fs/cgroup"].map(str::to_owned);
+    let agent = Agent::start_with(Settings { runner: runner.into(), ..Settings::default() });
+
+    let mut session = agent.session();
+    let padded = |mib: usize| format!("<tag>a</tag>{}", " ".repeat(mib << 20));
+    session.edit("running", &padded(12)).ok();
+    session.edit("running", &padded(40)).fails_with("too-big");
+    for server in 0..20 {
+        push(&mut session, "running", server, 0).ok();
+    }
+}
+
+#[test]
+fn a_full_agent_takes_small_changes_of_access_until_their_reserve_ends() {
+    let agent = overfull_agent();
+    let mut session = agent.session();
+    let rule = nacm("deny * module-name=quorate-test");
+    session.edit("running", &format!("{rule}<tag>more</tag>")).fails_with("resource-denied");
+    session.edit("running", &rule).ok();
+
+    let group = |number: usize, kib: usize| {
+        nacm(&format!("groups{{group{{name=g{number} user-name={}}}}}", "x".repeat(kib << 10)))
+    };
+    session.edit("running", &group(0, 70)).fails_with("resource-denied");
+    let refused = (0..40).find(|number| !session.edit("running", &group(*number, 30)).is_ok());
+    assert!(refused > Some(10), "{refused:?}");
+}
+
+#[test]
+fn a_full_agent_undoes_a_deletion() {
+    let mut agent = overfull_agent();
+    agent.session().ok(EMPTY_RUNNING);
+    script(&agent, "configure; rollback revision 12; commit").ok();
+
+    // The next commit moves the deleted data to the disk.
+    agent.session().ok(EMPTY_RUNNING);
+    agent.session().edit("running", "<tag>later</tag>").ok();
+    agent.crash();
+    quorate(&agent, "cluster rollback 12").ok();
+
+    assert!(agent.session().read("running").contains("push-11-"));
+    agent.session().edit("running", "<tag>more</tag>").fails_with("resource-denied");
+}
+
+#[test]
+fn a_node_with_too_little_memory_joins_only_a_member_that_has_no_more() {
+    let mut cluster = Cluster::start(1);
+    fill_running(&cluster.nodes[0].agent);
+
+    cluster.file = SMALL.to_owned();
+    let small = cluster.spawn_join(0);
+    let log = cluster.nodes[small].agent.await_end();
+    assert!(log.contains("raise its memory-mib"), "{log}");
+    assert_eq!(cluster.nodes[0].status()["member"].as_array().unwrap().len(), 1);
+
+    // The part of the program in a budget can differ by one step between two starts.
+    cluster.file = "memory-mib = 100\n".to_owned();
+    lower_budget(&mut cluster.nodes[0].agent);
+    cluster.join(0);
 }
 
 #[test]

@@ -19,6 +19,16 @@ use smol_str::SmolStr;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+/// The modules whose data decide who may log in, and with which rights.
+pub(super) const ACCESS_MODULES: [&str; 6] = [
+    "ietf-keystore",
+    "ietf-netconf-acm",
+    "ietf-netconf-server",
+    "ietf-system",
+    "ietf-truststore",
+    "openconfig-system",
+];
+
 /// A user whose change must be checked.
 #[derive(Debug, Clone)]
 pub(super) struct Requester {

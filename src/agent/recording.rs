@@ -30,7 +30,7 @@ use std::borrow::Cow;
 
 /// The first bytes of each recording. The number rises when the format of the records changes.
 const BEGINNING: &[u8] =
-    concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 4\n").as_bytes();
+    concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 5\n").as_bytes();
 
 /// The number of bytes before each record that contain its length.
 const LENGTH_BYTES: usize = 8;

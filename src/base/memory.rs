@@ -16,20 +16,26 @@ const MIB: usize = 1 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemoryShares {
     usable: u64,
-    /// The bytes that the process can take for a moment. This is more if nothing limits it.
-    reachable: u64,
+    /// Without `memory-mib`: the bytes that the control group or the machine leaves over. Nobody has
+    /// asked for a bound then, so a request is refused only if it could not fit even alone.
+    available: Option<u64>,
 }
 
 impl MemoryShares {
-    /// Divides `usable` bytes.
-    pub(crate) const fn of(usable: u64, reachable: u64) -> Self {
-        Self { usable, reachable }
+    /// Divides the `usable` bytes of a budget that an operator has set.
+    pub(crate) const fn of_setting(usable: u64) -> Self {
+        Self { usable, available: None }
+    }
+
+    /// Divides `usable` bytes among history and queues. Requests can take the `available` bytes.
+    pub(crate) const fn of_machine(usable: u64, available: u64) -> Self {
+        Self { usable, available: Some(available) }
     }
 
     /// Returns the bytes for running. A rollback, a switch of models, and the start after them have
-    /// up to six times as much in memory.
+    /// up to six times as much in memory. Only a budget that is set keeps room for that.
     pub(crate) fn configuration(self) -> usize {
-        usize::try_from(self.reachable / 8).unwrap_or(usize::MAX)
+        self.limit(8)
     }
 
     /// Returns the bytes for earlier revisions. Older ones go to the disk.
@@ -50,6 +56,11 @@ impl MemoryShares {
     /// Returns the bytes for messages that are received. A message grows to about five times its
     /// size while it is parsed and applied.
     pub(crate) fn received(self) -> usize {
+        if let Some(available) = self.available {
+            // Even long texts are in memory as message, as data and as log entry.
+            return usize::try_from(available / 3).unwrap_or(usize::MAX);
+        }
+
         // The other shares stop growing in a large budget.
         self.part(12).max(self.part(6).saturating_sub(64 * MIB))
     }
@@ -72,12 +83,12 @@ impl MemoryShares {
 
     /// Returns the bytes for all pushed state, and for one answer of a provider.
     pub(crate) fn state(self) -> usize {
-        self.part(8).min(PUSHED_STATE_BYTES_MAX)
+        self.limit(8).min(PUSHED_STATE_BYTES_MAX)
     }
 
     /// Returns the bytes for the data that subscriptions do not share with running.
     pub(crate) fn selections(self) -> usize {
-        self.part(8).min(SELECTED_BYTES_MAX)
+        self.limit(8).min(SELECTED_BYTES_MAX)
     }
 
     /// Returns the bytes for encoded updates that equal subscriptions share.
@@ -87,7 +98,7 @@ impl MemoryShares {
 
     /// Returns the bytes for the data that users with limited rights may read.
     pub(crate) fn readable(self) -> usize {
-        self.part(8).min(READABLE_BYTES_MAX)
+        self.limit(8).min(READABLE_BYTES_MAX)
     }
 
     /// Returns the bytes for compiled access rules.
@@ -97,12 +108,20 @@ impl MemoryShares {
 
     /// Returns the number of sessions.
     pub(crate) fn sessions(self) -> usize {
-        self.part(4) / MEMORY_OF_SESSION
+        self.limit(4) / MEMORY_OF_SESSION
     }
 
     /// Returns the number of subscriptions.
     pub(crate) fn subscriptions(self) -> usize {
-        self.part(8) / MEMORY_OF_SUBSCRIPTION
+        self.limit(8) / MEMORY_OF_SUBSCRIPTION
+    }
+
+    /// Returns a share beyond which requests are refused.
+    fn limit(self, divisor: u64) -> usize {
+        match self.available {
+            Some(available) => usize::try_from(available / 4 * 3).unwrap_or(usize::MAX),
+            None => self.part(divisor),
+        }
     }
 
     fn part(self, divisor: u64) -> usize {
@@ -113,6 +132,30 @@ impl MemoryShares {
 /// Limits nothing beyond the fixed limits.
 impl Default for MemoryShares {
     fn default() -> Self {
-        Self::of(u64::MAX, u64::MAX)
+        Self::of_setting(u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_setting_refuses_what_would_fit() {
+        let mib = |shares: MemoryShares| {
+            let limits = [
+                shares.configuration(),
+                shares.received(),
+                shares.state(),
+                shares.selections(),
+                shares.readable(),
+                shares.sessions() * MEMORY_OF_SESSION,
+                shares.subscriptions() * MEMORY_OF_SUBSCRIPTION,
+            ];
+            limits.map(|bytes| bytes / MIB)
+        };
+
+        assert_eq!(mib(MemoryShares::of_setting(48 << 20)), [6, 4, 6, 6, 6, 12, 6]);
+        assert_eq!(mib(MemoryShares::of_machine(48 << 20, 48 << 20)), [36, 16, 36, 36, 36, 36, 36]);
     }
 }

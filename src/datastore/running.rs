@@ -302,6 +302,18 @@ impl Running {
         Digest(hash.finalize().into())
     }
 
+    /// Returns the digests of the parts that have data, and differ in `other`. The shared data are one
+    /// part, and so are the node-local data of each member.
+    pub(crate) fn digests_beside(&self, other: &Self, schema: &Schema) -> Vec<Digest> {
+        let local = self.owners().map(|name| [self.local(name), other.local(name)]);
+        local
+            .chain([[self.shared.clone(), other.shared.clone()]])
+            .filter(|[own, other]| !own.root.is_empty() && !own.root.same(&other.root))
+            .map(|parts| parts.map(|part| part.digest(schema)))
+            .filter_map(|[own, other]| (own != other).then_some(own))
+            .collect()
+    }
+
     /// Returns about how many bytes of memory this holds that `other` does not hold, or any number
     /// above `limit`.
     pub(crate) fn bytes_beside(&self, other: &Self, limit: usize) -> usize {

@@ -9,6 +9,7 @@
 //! one connection, so a node between the two cannot use them.
 
 use super::authority::{AuthorityError, Credentials, MemberKey, key_digest, sign};
+use super::capacity::Capacity;
 use super::connect::set_options;
 use super::frame::{self, FrameError};
 use super::greeting::{LocalMember, brief, one_line};
@@ -109,7 +110,8 @@ pub(crate) enum JoinError {
 }
 
 /// The request of a node that wants to join, encoded with postcard. The byte `ANSWERS` follows if the
-/// node answers at its address: nodes of earlier versions do not. Its `[datastores]` follow that byte.
+/// node answers at its address: nodes of earlier versions do not. Its `[datastores]` and its
+/// `Capacity` follow that byte.
 #[derive(Serialize, Deserialize)]
 struct JoinRequestFrame {
     masked_secret: Secret,
@@ -233,8 +235,8 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     let lost = |reason: String| JoinError::Lost { member: member(), reason };
     // Postcard only fails for sequences of unknown length, and the request contains none.
     let answers = if listener.is_some() { ANSWERS } else { 0 };
-    let request =
-        postcard::to_stdvec(&(request, answers, &applicant.datastores)).unwrap_or_default();
+    let request = postcard::to_stdvec(&(request, answers, &applicant.datastores, Capacity::own()))
+        .unwrap_or_default();
     let exchange = async {
         frame::write(&mut stream, &request, ANSWER_TIMEOUT).await?;
         frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT).await
@@ -504,8 +506,10 @@ async fn grant(
     let find = |view: &View| session.unmask(&view.cluster.tokens, masked_secret);
     let secret = agent.seen(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
     // Only a node with a token may learn anything about this cluster.
-    let datastores = rest.get(1..).and_then(|it| postcard::from_bytes(it).ok());
+    let stated = rest.get(1..).and_then(|it| postcard::from_bytes::<(&str, Capacity)>(it).ok());
+    let (datastores, capacity) = stated.unzip();
     context.check_fit(datastores)?;
+    capacity.unwrap_or_default().check(agent).await?;
     if rest.first() == Some(&ANSWERS) {
         check_address(&address, session.greeting(&secret)).await?;
     }

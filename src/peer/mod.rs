@@ -8,6 +8,7 @@
 
 mod addresses;
 pub(crate) mod authority;
+pub(crate) mod capacity;
 mod connect;
 mod copies;
 mod credentials;

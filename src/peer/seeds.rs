@@ -1,6 +1,7 @@
 //! One question to a seed, and its answer. Both begin with a proof of the secret that holds only on their TLS
 //! connection, so a node between the two cannot pass it on. A seed proves nothing to a node without the secret.
 
+use super::capacity::Capacity;
 use super::greeting::{brief, one_line};
 use super::join::{ANSWER_TIMEOUT, ExportedSecret, JoinContext, STEP_TIMEOUT, connect};
 use super::server::PeerContext;
@@ -40,6 +41,7 @@ pub(crate) struct TokenWish {
     pub(crate) version: String,
     pub(crate) schema_id: Digest,
     pub(crate) datastores: String,
+    pub(crate) capacity: Capacity,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -209,6 +211,7 @@ async fn invite(
     agent: &AgentHandle,
 ) -> Result<String, String> {
     context.check_fit(Some(&wish.datastores))?;
+    wish.capacity.check(agent).await?;
     let event =
         SessionEvent::Invite(random::bytes().map_err(|error| error.to_string())?, wish.node);
     match timeout(ANSWER_TIMEOUT, agent.ask(event)).await {

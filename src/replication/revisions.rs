@@ -5,7 +5,7 @@
 
 use super::limits::{HISTORY_MAX, KEPT_BYTES_MAX};
 use super::window::Window;
-use crate::base::ids::Revision;
+use crate::base::ids::{Digest, Revision};
 use crate::base::shelf::{ShelvedBytes, Shelving};
 use crate::base::steps::{Steps, Stopped};
 use crate::datastore::running::{LocalDifference, Running};
@@ -62,6 +62,8 @@ struct PastRevision {
 struct ShelvedRevision {
     facts: RevisionFacts,
     way_back: WayBack,
+    /// The digests of the parts that the next revision has replaced.
+    replaced: Arc<[Digest]>,
 }
 
 /// The difference from a revision to the one before it.
@@ -146,6 +148,23 @@ impl EarlierRevisions {
         })
     }
 
+    /// Returns whether the change from `running` to `changed` only brings back data of these revisions.
+    /// It compares each part alone, because a rollback leaves the data of other members as they are.
+    pub(crate) fn is_restored_by(
+        &self,
+        running: &Running,
+        changed: &Running,
+        schema: &Schema,
+    ) -> bool {
+        let is_kept = |part: &Digest| {
+            let mut recent = self.recent_pairs(running);
+            self.shelved.iter().any(|shelved| shelved.replaced.contains(part))
+                || recent
+                    .any(|(newer, past)| past.running.digests_beside(newer, schema).contains(part))
+        };
+        changed.digests_beside(running, schema).iter().all(is_kept)
+    }
+
     /// Returns the differences that lead from `running` to each revision in turn, newest first.
     pub(crate) fn ways_back<'a>(
         &'a self,
@@ -207,11 +226,12 @@ impl EarlierRevisions {
             && let Some((oldest, newer)) = self.recent.front().zip(self.recent.get(1))
         {
             let facts = oldest.facts;
+            let replaced = oldest.running.digests_beside(&newer.running, schema).into();
             let way_back = WayBack::between(&newer.running, &oldest.running, schema);
             match way_back.moved_to(&shelving) {
                 Some(way_back) => {
                     self.pop_recent();
-                    self.push_shelved(ShelvedRevision { facts, way_back });
+                    self.push_shelved(ShelvedRevision { facts, way_back, replaced });
                 }
                 None => self.keep_newest(self.recent.len() - 1),
             }
@@ -244,7 +264,7 @@ impl EarlierRevisions {
     }
 
     fn forget_oldest(&mut self) {
-        let Some(ShelvedRevision { facts, way_back }) = self.shelved.pop_front() else {
+        let Some(ShelvedRevision { facts, way_back, .. }) = self.shelved.pop_front() else {
             return self.pop_recent();
         };
 
@@ -383,14 +403,17 @@ impl RevisionsBuilder {
     ) -> Result<(), String> {
         let running = way_back.apply(&self.newer, schema)?;
         let facts = RevisionFacts::new(revision, cost, &running, &self.newer);
-        self.newer = running.clone();
+        let newer = std::mem::replace(&mut self.newer, running.clone());
         self.recent_memory = self.recent_memory.saturating_add(facts.memory);
 
         let is_full = |shelving: &&Shelving| self.recent_memory > shelving.memory_max;
         match self.shelving.as_deref().filter(is_full) {
             _ if self.has_gap => {}
             Some(shelving) if !self.recent.is_empty() => match way_back.moved_to(shelving) {
-                Some(way_back) => self.shelved.push(ShelvedRevision { facts, way_back }),
+                Some(way_back) => {
+                    let replaced = running.digests_beside(&newer, schema).into();
+                    self.shelved.push(ShelvedRevision { facts, way_back, replaced });
+                }
                 None => self.has_gap = true,
             },
             Some(_) | None => self.recent.push(PastRevision { facts, running }),

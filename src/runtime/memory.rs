@@ -27,6 +27,8 @@ struct ProcessBudget {
     bytes: u64,
     /// The size that the process must not reach. It is above the budget if nothing limits the process.
     ceiling: u64,
+    /// Memory is short if fewer bytes than these are left below the ceiling.
+    margin: u64,
     shares: MemoryShares,
     /// The earliest time at which the allocator is asked for unused memory again.
     give_back_at: AtomicU64,
@@ -68,9 +70,13 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
         allocator::become_frugal();
     }
 
-    let shares = MemoryShares::of(bytes - fixed, ceiling - fixed);
+    let shares = match setting_mib {
+        Some(_) => MemoryShares::of_setting(bytes - fixed),
+        None => MemoryShares::of_machine(bytes - fixed, ceiling - fixed),
+    };
+    let margin = ceiling / if setting_mib.is_some() { 8 } else { 16 };
     let give_back_at = AtomicU64::new(0);
-    BUDGET.get_or_init(|| ProcessBudget { bytes, ceiling, shares, give_back_at, statm });
+    BUDGET.get_or_init(|| ProcessBudget { bytes, ceiling, margin, shares, give_back_at, statm });
 
     let needed_mib = least >> 20;
     if setting_mib.is_some_and(|set| set < needed_mib) {
@@ -96,12 +102,12 @@ pub(crate) fn shares() -> MemoryShares {
 
 /// Returns whether so much memory is in use that slow clients must give theirs back.
 pub(crate) fn is_tight() -> bool {
-    exceeds_eighths(6)
+    has_less_left_than(2)
 }
 
 /// Returns whether so much memory is in use that no large work may begin.
 pub(crate) fn is_short() -> bool {
-    exceeds_eighths(7)
+    has_less_left_than(1)
 }
 
 /// Waits for a write to a client. Returns `None` after `limit`, or earlier while memory is tight.
@@ -123,13 +129,13 @@ pub(crate) async fn unless_stalled<T>(
     }
 }
 
-fn exceeds_eighths(eighths: u64) -> bool {
+fn has_less_left_than(margins: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
-    let exceeds = |eighths| {
+    let exceeds = |bytes| {
         let used = budget.statm.as_ref().and_then(anonymous_bytes);
-        used.is_some_and(|used| used > budget.ceiling / 8 * eighths)
+        used.is_some_and(|used| used > bytes)
     };
-    if !exceeds(5) {
+    if !exceeds(budget.ceiling / 8 * 5) {
         return false;
     }
 
@@ -138,7 +144,7 @@ fn exceeds_eighths(eighths: u64) -> bool {
     if budget.give_back_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
         allocator::give_back();
     }
-    exceeds(eighths)
+    exceeds(budget.ceiling - margins * budget.margin)
 }
 
 /// Returns the resident memory without the pages of files, which the kernel can take back.

@@ -10,6 +10,7 @@ mod layout;
 mod learners;
 mod locks;
 mod membership;
+mod memory;
 mod named;
 pub(super) mod pair;
 mod partial;

@@ -1,6 +1,7 @@
 //! Proposes log entries, and moves the head on (PROTOCOL L7, F8).
 
 use crate::agent::head::{InFlight, NotProposed};
+use crate::agent::leader::memory::check_memory;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::{LogIndex, Term};
 use crate::base::limits::LOG_ENTRY_BYTES_MAX;
@@ -107,28 +108,6 @@ fn propose_with(
 
     around.head.push(InFlight { position: expected, entry, state: after, applied });
     Ok(index)
-}
-
-/// Refuses a change that lets running outgrow the memory of a member (PROTOCOL M10).
-fn check_memory(
-    around: &Surroundings,
-    before: &State,
-    after: &mut State,
-) -> Result<(), NotProposed> {
-    let own = (around.parameters.memory.configuration(), around.parameters.incarnation);
-    let others = before.members.iter().map(|member| member.incarnation).filter(|it| *it != own.1);
-    let others = others.filter_map(|it| Some((around.peers.settings.capacity_of(it)?, it)));
-    let (bytes_max, member) = others.fold(own, Ord::min);
-    if after.memory_bound <= bytes_max {
-        return Ok(());
-    }
-
-    // A configuration that is too large already must stay editable, so that it can shrink.
-    after.memory_bound = after.measure_memory();
-    if after.memory_bound <= bytes_max || after.memory_bound <= before.measure_memory() {
-        return Ok(());
-    }
-    Err(NotProposed::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
 }
 
 /// Proposes an entry without which this node cannot start.

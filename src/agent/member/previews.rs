@@ -4,6 +4,7 @@
 //! the data that it states. Otherwise a leader with damaged memory could answer ok for a change that
 //! has no effect on the others. The result is kept, so each entry is still applied only once.
 
+use crate::agent::access::ACCESS_MODULES;
 use crate::agent::head::InFlight;
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::Surroundings;
@@ -16,16 +17,6 @@ use crate::replication::entry::{Body, Entry};
 use crate::yang::schema::Schema;
 use crate::yang::tree::{ChildRef, Container, NodeNames};
 use std::collections::VecDeque;
-
-/// The modules whose data decide who may log in, and with which rights.
-const ACCESS_MODULES: [&str; 6] = [
-    "ietf-keystore",
-    "ietf-netconf-acm",
-    "ietf-netconf-server",
-    "ietf-system",
-    "ietf-truststore",
-    "openconfig-system",
-];
 
 /// The results of the entries after the last applied one, without a gap. Nobody sees them.
 #[derive(Default)]

@@ -12,6 +12,12 @@ pub(crate) const MEMORY_AFTER_MODELS: u64 = 8 << 20;
 /// The least bytes that are divided, however large the models are.
 pub(crate) const MEMORY_USABLE_MIN: u64 = 16 << 20;
 
+/// Bytes by which changes of access may let running exceed its share.
+pub(crate) const ACCESS_RESERVE_BYTES: usize = 1 << 20;
+
+/// Bytes that one change may take of this reserve.
+pub(crate) const ACCESS_CHANGE_BYTES_MAX: usize = 64 << 10;
+
 /// The largest budget in which the allocator saves memory instead of time.
 pub(crate) const FRUGAL_BUDGET_MAX: u64 = 256 << 20;
 

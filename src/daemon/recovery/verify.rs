@@ -57,6 +57,9 @@ pub(crate) struct VerificationReport {
     pub(crate) log: Option<LogReport>,
     /// The revision of running.
     pub(crate) revision: Option<u64>,
+    /// The bytes of memory that running takes.
+    #[serde(skip)]
+    pub(crate) running_bytes: usize,
     pub(crate) datastores: Vec<DatastoreReport>,
     /// Remarkable facts that are no problems.
     pub(crate) notes: Vec<String>,
@@ -406,6 +409,7 @@ impl Verification<'_> {
     /// Checks the state that results from the snapshot and the log against the models.
     fn state(&mut self, state: &State) {
         self.report.revision = Some(state.revision.0);
+        self.report.running_bytes = state.measure_memory();
         if let (Some(member), Some(cluster_identity)) =
             (&mut self.report.member, &state.cluster_identity)
         {

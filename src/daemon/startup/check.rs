@@ -44,6 +44,7 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
             problems.push(error);
             VerificationReport::default()
         });
+    warn_of_memory("running", report.running_bytes);
     match check_initial(settings, &schema) {
         Err(error) if report.revision > Some(0) => {
             tracing::warn!("not using the initial configuration: {error:#}")
@@ -64,6 +65,19 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
         }
     }
     Ok(problems)
+}
+
+/// Warns if a configuration leaves less than an eighth of its share. The agent starts all the same.
+fn warn_of_memory(name: &str, bytes: usize) {
+    let share = memory::shares().configuration();
+    if bytes > share / 8 * 7 {
+        tracing::warn!(
+            "{name} takes {} KiB of memory, and this node has {} KiB for it. Changes that enlarge it \
+             beyond that are refused: delete configuration, or raise memory-mib",
+            bytes >> 10,
+            share >> 10
+        );
+    }
 }
 
 /// Checks a data directory, which may be in use, or a backup.
@@ -105,8 +119,14 @@ fn read_once(
 fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()> {
     let Some(edit) = super::initial::read_initial(settings, schema)? else { return Ok(()) };
     let paths: Vec<_> = settings.initial_config.iter().map(|it| it.to_string_lossy()).collect();
-    let faults = apply_edit(schema, &Tree::default(), &edit)
-        .map_or_else(|error| vec![error.message], |edited| misfits(schema, &edited.tree));
+    let faults = match apply_edit(schema, &Tree::default(), &edit) {
+        Ok(edited) => {
+            let bytes = edited.tree.bytes_beside(&Tree::default(), usize::MAX);
+            warn_of_memory("the initial configuration", bytes);
+            misfits(schema, &edited.tree)
+        }
+        Err(error) => vec![error.message],
+    };
     ensure!(
         faults.is_empty(),
         "the initial configuration {} is not valid: {}",

@@ -15,6 +15,7 @@ use crate::daemon::engine::RunningEngine;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::next_start;
 use crate::peer::authority::{self, Credentials, Proof};
+use crate::peer::capacity::Capacity;
 use crate::peer::join::Joined;
 use crate::peer::search::{Found, NO_OWN_SEED, Search};
 use crate::peer::seeds::{ClusterSecret, TokenWish, remind_seeds};
@@ -269,6 +270,7 @@ fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         schema_id: setup.own_models,
         datastores: setup.settings.datastores.to_string(),
+        capacity: Capacity::own(),
     }
 }
 

@@ -47,6 +47,8 @@ pub(crate) struct PrivateCandidate<'a> {
     bytes: usize,
     /// The limit of `bytes`.
     pub(crate) bytes_max: usize,
+    /// The size of the last rollback. The memory budget lets it pass, so that a deletion can be undone.
+    rollback_bytes: usize,
     /// True after a `<lock>`, which keeps nobody out.
     is_locked: bool,
     /// The view of running that it follows.
@@ -68,6 +70,7 @@ impl ClientSession {
             candidate: Candidate::default(),
             bytes: 0,
             bytes_max,
+            rollback_bytes: 0,
             is_locked: false,
             scope: ViewScope::default(),
             unconfirmed: None,
@@ -303,6 +306,7 @@ impl PrivateCandidate<'_> {
             .await
             .map_err(|error| without_hidden_data(error, &access))?;
 
+        self.rollback_bytes = edit.bytes();
         let before = SizedCandidate { candidate: newest, bytes: 0 };
         self.apply(access, before, edit, Candidate::restore).await?;
         Ok(revision)
@@ -409,7 +413,8 @@ impl PrivateCandidate<'_> {
         let result =
             task.await.map_err(|error| without_hidden_data(session.noted(&access, error), &access));
 
-        let bytes_max = self.bytes_max.min(memory::shares().candidate());
+        let share = memory::shares().candidate().max(self.rollback_bytes);
+        let bytes_max = self.bytes_max.min(share);
         if let Ok(after) = &result
             && after.bytes > bytes_max
         {

@@ -39,6 +39,11 @@ impl Ledger {
         self.refused.len() + self.unknown.len()
     }
 
+    /// Returns the number of ok answers after a time.
+    pub(super) fn oks_since(&self, since: Instant) -> usize {
+        self.answered.iter().filter(|at| **at > since).count()
+    }
+
     fn note(&mut self, id: u32, reply: Option<&Reply>) {
         match reply {
             Some(reply) if reply.is_ok() => {

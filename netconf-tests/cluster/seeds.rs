@@ -3,7 +3,7 @@
 mod pods;
 mod splits;
 
-use super::load::{check_ledgers, under_load};
+use super::load::{check_ledgers, common_gap, under_load};
 use crate::support::agent::{program, root};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, Node, free_address};
@@ -258,6 +258,21 @@ fn a_member_with_another_secret_is_an_alarm() {
     await_alarm(&cluster.nodes[0].agent, "settings-differ", "major node-1: *secret-file*\n*");
 }
 
+#[test]
+fn a_node_with_too_little_memory_waits_and_says_why() {
+    let mut cluster = formed(300);
+    let long = format!("<description>{}</description></route>", "x".repeat(3 << 20));
+    cluster.session(0).edit("running", &routes([1]).replace("</route>", &long)).ok();
+    cluster.await_same_data();
+
+    cluster.file.insert_str(0, "memory-mib = 32\n");
+    let small = add(&mut cluster, free_address(), SECRET);
+    cluster.nodes[small].agent.spawn();
+
+    await_log(&cluster.nodes[small], "raise its memory-mib");
+    await_members(&cluster, 3);
+}
+
 fn scale_to(members: usize) {
     let (mut cluster, began) = (formed(5), Instant::now());
     let ledgers = under_load(&mut cluster, |cluster| {
@@ -281,11 +296,51 @@ fn learners_come_and_go_without_a_failed_write() {
     scale_to(8);
 }
 
+/// Doubles a cluster under writes, and prints what that has cost.
+fn double_from(members: usize) {
+    let mut cluster = formed(300);
+    let term = |cluster: &Cluster| {
+        eventually("a status", || cluster.nodes[0].try_status())["term"].clone()
+    };
+    let mut began = Instant::now();
+
+    let ledgers = under_load(&mut cluster, |cluster| {
+        start_learners(cluster, members - 3);
+        await_members(cluster, members);
+        eprintln!("{members} members after {:.1?}: term {}", began.elapsed(), term(cluster));
+
+        began = Instant::now();
+        start_learners(cluster, members);
+        await_members(cluster, 2 * members);
+    });
+
+    let logs = String::from_iter(cluster.nodes.iter().map(|node| node.agent.log()));
+    let dropped = logs.matches("no data received for").count();
+    eprintln!(
+        "{} members after {:.1?} more: {} writes, longest gap {:.1?}, term {}, {} handovers, \
+         {dropped} links dropped for silence",
+        2 * members,
+        began.elapsed(),
+        ledgers.iter().map(|it| it.oks_since(began)).sum::<usize>(),
+        common_gap(&ledgers, began, Instant::now()),
+        term(&cluster),
+        logs.matches("leadership is handed over").count(),
+    );
+    assert!(dropped < members, "{dropped} links were dropped");
+    check_ledgers(&cluster, &ledgers);
+}
+
 mod long {
     #[test]
     #[ignore = "starts 32 agents"]
     fn from_3_to_32_members_and_back() {
         super::scale_to(32);
+    }
+
+    #[test]
+    #[ignore = "starts 32 agents"]
+    fn from_16_to_32_members_under_writes() {
+        super::double_from(16);
     }
 }
 

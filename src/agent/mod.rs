@@ -187,6 +187,11 @@ impl Agent {
         self.around.peers.is_calm
     }
 
+    /// Returns whether this member is the leader.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.around.node.is_leader()
+    }
+
     /// Returns whether this is an idle leader whose next `tick` is not due yet.
     pub(crate) fn awaits_beat(&self, now: Now) -> bool {
         let is_early = || self.wake_at(now).is_some_and(|due| now.monotonic < due);

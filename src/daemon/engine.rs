@@ -291,6 +291,7 @@ impl Engine {
         let sleeper = Sleeper::new();
         loop {
             self.peers.work().rests();
+            self.peers.work().set_leading(self.agent.is_leader());
             self.pulse.rests();
             let batch = self.next_batch(&sleeper, &mut inbox);
             let is_idle = self.agent.is_calm() && !batch.has_work();

@@ -7,8 +7,8 @@ use self::reader::LaneReader;
 use super::copies::Copies;
 use super::frame::{self, FrameError};
 use super::outlet::{COPY_BYTES_MAX, LaneSender, OpenOutlet};
-use super::queue::{Parcel, SendQueue};
-use super::rest::RestingLinks;
+use super::queue::Parcel;
+use super::rest::{Pings, RestingLinks};
 use super::roster::Roster;
 use super::work::Work;
 use super::{PeerEvent, PeerEventSender};
@@ -77,6 +77,7 @@ pub(super) struct Link {
     was_ended: AtomicBool,
     /// Notified of each frame from the member.
     frame_received: Arc<Notify>,
+    pings: Pings,
 }
 
 /// The reason why a new link to a member is not accepted.
@@ -114,6 +115,7 @@ impl Link {
             stage: watch::Sender::new(LinkStage::Half),
             was_ended: AtomicBool::new(false),
             frame_received: Arc::default(),
+            pings: Pings::default(),
         }
     }
 
@@ -397,7 +399,7 @@ impl Links {
         let (from, lane) = (link.identity.peer, input.lane);
         link.reached(LinkStage::Announced).await;
         loop {
-            let (message, room) = match input.next(&self.resting, from).await {
+            let (message, room) = match input.next(&self.resting, from, &link.pings).await {
                 Ok(next) => next,
                 Err(error) => return error,
             };
@@ -413,7 +415,7 @@ impl Links {
         let stall = Duration::from_millis(PEER_WRITE_STALL_MS);
         let LaneSender { queue, outlet } = link.sender(lane);
         loop {
-            let sign = self.wait(queue, lane, link.identity.peer).await;
+            let sign = self.wait(link, lane).await;
             // Lock before taking the messages, so that no later message is sent before them.
             let mut open = outlet.lock().await;
             let Some(OpenOutlet { writer, rest }) = open.as_mut() else {
@@ -429,16 +431,22 @@ impl Links {
 
     /// Waits until there are messages to send. If there are none for a while, returns a sign of
     /// life, or the message that the agent is busy.
-    async fn wait(&self, queue: &SendQueue, lane: Lane, peer: Incarnation) -> Option<Parcel> {
+    async fn wait(&self, link: &Link, lane: Lane) -> Option<Parcel> {
+        let peer = link.identity.peer;
+        let queue = &link.sender(lane).queue;
         if self.resting.contains(peer) {
             return tokio::select! {
                 () = queue.ready() => None,
                 () = self.resting.woken(peer) => Some(Parcel::default()),
+                // An empty frame would be answered in turn, and the link would never rest again.
+                () = link.pings.arrival(lane) => PeerMessage::Working.encode().ok().map(Parcel::from),
             };
         }
 
+        // A learner waits only for its leader. On a busy machine, all would otherwise wake all.
+        let is_awaited = self.work.is_leading() || !self.roster.is_learner(peer);
         let working = async {
-            if lane == Lane::Prompt {
+            if lane == Lane::Prompt && is_awaited {
                 self.work.lasting().await;
             } else {
                 std::future::pending().await
@@ -495,3 +503,6 @@ async fn transmit_all<W: AsyncWrite + Unpin>(
     buffer.clear();
     frame::flush(writer, stall).await
 }
+
+#[cfg(test)]
+mod tests;

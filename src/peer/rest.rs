@@ -1,9 +1,10 @@
 //! Links without signs of life (PROTOCOL G4). They cost no timers and no messages while they are idle.
 
 use crate::base::ids::Incarnation;
+use crate::replication::message::Lane;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 /// The members whose links rest.
@@ -30,6 +31,30 @@ impl RestingLinks {
         let mut resting = self.0.subscribe();
         while timeout(time, resting.wait_for(|it| it.contains(&member))).await.is_ok() {
             self.woken(member).await;
+        }
+    }
+}
+
+/// The signs of life that arrive on a link. Each end decides alone whether the link rests, and one that
+/// is behind decides otherwise. It still expects signs of life, so the resting end answers.
+#[derive(Debug, Default)]
+pub(super) struct Pings {
+    prompt: Notify,
+    bulk: Notify,
+}
+
+impl Pings {
+    /// Asks for an answer on both connections, because a busy one carries no signs of life.
+    pub(super) fn arrived(&self) {
+        self.prompt.notify_one();
+        self.bulk.notify_one();
+    }
+
+    /// Waits until this connection owes an answer.
+    pub(super) async fn arrival(&self, lane: Lane) {
+        match lane {
+            Lane::Prompt => self.prompt.notified().await,
+            Lane::Bulk => self.bulk.notified().await,
         }
     }
 }

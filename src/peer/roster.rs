@@ -151,6 +151,11 @@ impl Roster {
         self.0.borrow().standing(incarnation)
     }
 
+    /// Returns whether another member has no vote, according to the log of this node.
+    pub(super) fn is_learner(&self, member: Incarnation) -> bool {
+        self.0.borrow().log.learners.contains(&member)
+    }
+
     /// Subscribes to changes.
     pub(super) fn subscribe(&self) -> watch::Receiver<KnownMembers> {
         self.0.subscribe()

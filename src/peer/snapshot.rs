@@ -74,6 +74,27 @@ pub(super) enum SnapshotTransferError {
     AgentGone,
 }
 
+/// Pieces that pass between two threads together. Each earlier revision has short pieces of its own,
+/// and on a busy machine each change of the thread waits for the scheduler.
+#[derive(Default)]
+struct PieceBatch {
+    pieces: Vec<Vec<u8>>,
+    bytes: usize,
+}
+
+impl PieceBatch {
+    const BYTES: usize = 64 << 10;
+
+    /// Adds a piece, and returns the batch if it is complete. An empty piece ends the snapshot.
+    fn push(&mut self, piece: Vec<u8>) -> Option<Vec<Vec<u8>>> {
+        let is_last = piece.is_empty();
+        self.bytes += piece.len();
+        self.pieces.push(piece);
+
+        (is_last || self.bytes >= Self::BYTES).then(|| std::mem::take(self).pieces)
+    }
+}
+
 /// Sends the snapshot with this index. Returns when it is durable at the receiver.
 pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
@@ -81,18 +102,19 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     index: LogIndex,
     frame: Vec<u8>,
 ) -> Result<(), SnapshotTransferError> {
-    let (sender, mut pieces) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
+    let (sender, mut batches) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
     // The task ends after the last piece, or when the connection is lost.
     let reading = spawn_blocking(move || read_pieces(disk, index, frame, &sender));
-    while let Some(piece) = pieces.recv().await {
-        frame::write(stream, &piece, STALL_TIMEOUT).await?;
+    while let Some(batch) = batches.recv().await {
+        for piece in batch {
+            frame::write(stream, &piece, STALL_TIMEOUT).await?;
+        }
     }
-    drop(pieces);
+    drop(batches);
     reading
         .await
         .map_err(|error| SnapshotTransferError::Disk(error.to_string()))?
         .map_err(SnapshotTransferError::Disk)?;
-    frame::write(stream, &[], STALL_TIMEOUT).await?;
     let answer = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
     match postcard::from_bytes(&answer)? {
         TransferOutcome::Durable => Ok(()),
@@ -102,25 +124,27 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// Reads the snapshot from the disk, and passes the header and the pieces to `sender`.
+/// Reads the snapshot from the disk, and passes the header, the pieces and the end to `sender`.
 fn read_pieces(
     disk: Arc<dyn Disk>,
     index: LogIndex,
     frame: Vec<u8>,
-    sender: &mpsc::Sender<Vec<u8>>,
+    sender: &mpsc::Sender<Vec<Vec<u8>>>,
 ) -> Result<(), String> {
     let mut reader = SnapshotReader::open(disk, index).map_err(|error| error.to_string())?;
     let header = SnapshotHeader { meta: reader.meta().clone(), bytes: reader.file_bytes(), frame };
     let header = postcard::to_stdvec(&header).map_err(|error| error.to_string())?;
-    let mut piece = Some(header);
-    while let Some(bytes) = piece {
-        if sender.blocking_send(bytes).is_err() {
-            // The connection was lost.
+
+    let mut batch = PieceBatch::default();
+    let mut piece = header;
+    loop {
+        let is_last = piece.is_empty();
+        let is_lost = batch.push(piece).is_some_and(|full| sender.blocking_send(full).is_err());
+        if is_last || is_lost {
             return Ok(());
         }
-        piece = reader.read().map_err(|error| error.to_string())?;
+        piece = reader.read().map_err(|error| error.to_string())?.unwrap_or_default();
     }
-    Ok(())
 }
 
 /// Receives a snapshot, passes it to the agent, and reports the result to the sender.
@@ -157,19 +181,23 @@ async fn receive_all<S: AsyncRead + AsyncWrite + Unpin>(
     let header = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
     let SnapshotHeader { meta, bytes, frame } = postcard::from_bytes(&header)?;
     tracing::info!(index = meta.position.index.0, bytes, "receiving a snapshot");
-    let (sender, pieces) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
+    let (sender, mut batches) = mpsc::channel::<Vec<Vec<u8>>>(PEER_SNAPSHOT_PIECES_MAX);
+    let pieces = std::iter::from_fn(move || batches.blocking_recv()).flatten();
     let written = meta.clone();
     let writing = spawn_blocking(move || match Reserve::make_room(&*disk, bytes) {
         Ok(true) => write_pieces(disk, written, &schema, pieces),
         Ok(false) => write_without_revisions(&disk, written, &schema, pieces),
         Err(error) => Err(error.to_string()),
     });
+    let mut batch = PieceBatch::default();
     let (mut arrived, mut reported, mut logged) = (0_u64, 0_u64, Instant::now());
     loop {
         let piece = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
         arrived = arrived.saturating_add(u64::try_from(piece.len()).unwrap_or(u64::MAX));
         let done = piece.is_empty();
-        if sender.send(Some(piece).filter(|_| !done)).await.is_err() || done {
+        if let Some(full) = batch.push(piece)
+            && (sender.send(full).await.is_err() || done)
+        {
             // If the pieces are no longer written, the result contains the reason.
             break;
         }
@@ -199,41 +227,55 @@ fn write_without_revisions(
     disk: &Arc<dyn Disk>,
     meta: SnapshotMeta,
     schema: &Schema,
-    mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
+    pieces: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
     let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
-    while let Some(piece) = pieces.blocking_recv() {
-        let Some(piece) = piece else {
+    for piece in pieces {
+        if piece.is_empty() {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
             state.kept.keep_newest(0);
             make_room(&**disk, &state, schema)
                 .and_then(|()| write_snapshot(disk, meta, &state, schema))
                 .map_err(|error| format!("{error:#}"))?;
             return Ok(state);
-        };
+        }
         decoder.push(&piece).map_err(|error| error.to_string())?;
     }
     Err(UNFINISHED.to_owned())
 }
 
-/// Writes and decodes the pieces. `None` marks the end of the snapshot.
+/// Writes and decodes the pieces. An empty one marks the end of the snapshot.
 fn write_pieces(
     disk: Arc<dyn Disk>,
     meta: SnapshotMeta,
     schema: &Schema,
-    mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
+    pieces: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
     let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
     let mut writer = SnapshotWriter::begin(disk, meta).map_err(|error| text(&error))?;
-    while let Some(piece) = pieces.blocking_recv() {
-        let Some(piece) = piece else {
+    for piece in pieces {
+        if piece.is_empty() {
             let state = decoder.finish().map_err(|error| text(&error))?;
             writer.finish().map_err(|error| text(&error))?;
             return Ok(state);
-        };
+        }
         decoder.push(&piece).map_err(|error| text(&error))?;
         writer.write(&piece).map_err(|error| text(&error))?;
     }
     Err(UNFINISHED.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PieceBatch;
+
+    #[test]
+    fn short_pieces_wait_for_a_full_batch_or_the_end() {
+        let mut batch = PieceBatch::default();
+        let lengths = [10, 10, PieceBatch::BYTES, 10, 0];
+        let passed = lengths.map(|length| batch.push(vec![1; length]).map(|full| full.len()));
+
+        assert_eq!(passed, [None, None, Some(3), None, Some(2)]);
+    }
 }

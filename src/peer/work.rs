@@ -8,7 +8,7 @@
 
 use crate::base::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS};
 use crate::runtime::clock;
-use portable_atomic::{AtomicU64, Ordering};
+use portable_atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -25,9 +25,19 @@ pub(crate) struct Work {
     stirred: AtomicU64,
     /// Notified when that time begins.
     stirring: Notify,
+    is_leading: AtomicBool,
 }
 
 impl Work {
+    /// Records whether the agent is the leader.
+    pub(crate) fn set_leading(&self, is_leading: bool) {
+        self.is_leading.store(is_leading, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_leading(&self) -> bool {
+        self.is_leading.load(Ordering::Relaxed)
+    }
+
     /// Records that the agent begins a computation.
     pub(crate) fn computes(&self) {
         lasts(&self.thread, AGENT_WORK_MS_MAX);

@@ -182,10 +182,12 @@ impl Surroundings {
         }
 
         if ok.valid_for_ms == 0 {
-            // The leader does not have answers from a majority yet. The next keepalive of this
-            // member helps, so send it early.
-            self.peers.keepalive_at =
-                self.peers.keepalive_at.min(self.now.monotonic.plus_ms(TICK_MS));
+            // The leader may not have answers from a majority yet. The next keepalive of a voter
+            // helps, so send it early. Those of learners would only burden a leader that is late.
+            if !self.state.role_of(self.parameters.incarnation).stays_learner {
+                self.peers.keepalive_at =
+                    self.peers.keepalive_at.min(self.now.monotonic.plus_ms(TICK_MS));
+            }
             return;
         }
 

@@ -98,7 +98,7 @@ impl KnownLinks {
     /// ends of such links, if they have changed.
     fn rest(&mut self, own: Incarnation, state: &State) -> Option<BTreeSet<Incarnation>> {
         let is_learner = |it: &Incarnation| state.role_of(*it).stays_learner;
-        // A node that waits for its first snapshot does not know its role.
+        // A node that has not started does not know its role.
         let has_started =
             |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
         let may_rest = state.level >= level::SEEDS && is_learner(&own) && has_started(&own);

@@ -8,7 +8,7 @@ use crate::base::limits::{
 };
 use crate::peer::LargeEntryPermit;
 use crate::peer::frame::{self, FrameError, FrameHeader};
-use crate::peer::rest::RestingLinks;
+use crate::peer::rest::{Pings, RestingLinks};
 use crate::raft::EntryPayload;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::runtime::admission::MemoryAccount;
@@ -69,6 +69,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         &mut self,
         resting: &RestingLinks,
         from: Incarnation,
+        pings: &Pings,
     ) -> Result<(PeerMessage, Option<LargeEntryPermit>), LaneError> {
         let silence = Duration::from_millis(PEER_SILENCE_MS);
         loop {
@@ -79,7 +80,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
             };
             self.frame_received.notify_waiters();
             match announced {
-                FrameHeader::Message(0) => {}
+                FrameHeader::Message(0) => pings.arrived(),
                 FrameHeader::Message(length) => {
                     self.memory
                         .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);

@@ -1,0 +1,82 @@
+//! Runs both ends of a link over pipes, with a simulated clock.
+
+use super::{Lane, Link, LinkIdentity, LinkStage, Links, MemberList, PeerEventSender, Roster};
+use crate::admission::memory::Owner;
+use crate::base::ids::{Boot, Digest, Incarnation};
+use crate::peer::PeerEvent;
+use crate::runtime::admission::AdmissionControl;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+/// Each end knows the other one as this learner.
+const PEER: Incarnation = Incarnation(5);
+
+struct LinkEnd {
+    links: Arc<Links>,
+    link: Arc<Link>,
+    events: mpsc::Receiver<PeerEvent>,
+}
+
+fn start(streams: [DuplexStream; 2]) -> LinkEnd {
+    let (sender, events) = mpsc::channel(100_000);
+    let sender = PeerEventSender { prompt: sender.clone(), bulk: sender };
+    let roster = Roster::new(MemberList { learners: vec![PEER], ..MemberList::default() });
+    let links = Arc::new(Links::new(sender, Arc::new(roster)));
+
+    let boot = Boot { counter: 1, nonce: 1 };
+    let identity =
+        LinkIdentity { peer: PEER, key: Digest::default(), boot, dialler: PEER, pair: 1 };
+    let link = Arc::new(Link::new(identity, MemberList::default()));
+    link.advance(LinkStage::Announced);
+
+    for (lane, stream) in [Lane::Prompt, Lane::Bulk].into_iter().zip(streams) {
+        let links = Arc::clone(&links);
+        let link = Arc::clone(&link);
+        let memory = AdmissionControl::default().account(Owner::Member);
+        tokio::spawn(async move { links.run(&link, lane, stream, memory).await });
+    }
+    LinkEnd { links, link, events }
+}
+
+fn connected() -> [LinkEnd; 2] {
+    let [prompt, bulk] = [1024; 2].map(duplex);
+    [[prompt.0, bulk.0], [prompt.1, bulk.1]].map(start)
+}
+
+/// Checks that the link stays open, and returns how many messages this end gets after a while.
+async fn check(end: &LinkEnd) -> usize {
+    sleep(Duration::from_secs(1)).await;
+    let before = end.events.len();
+    sleep(Duration::from_secs(3)).await;
+
+    assert!(end.link.is_announced());
+    end.events.len() - before
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_link_stays_open_while_one_end_rests_and_is_silent_when_both_do() {
+    let [resting, behind] = connected();
+    resting.links.resting.set([PEER].into());
+    assert_ne!(check(&behind).await, 0);
+
+    behind.links.resting.set([PEER].into());
+    assert_eq!(check(&behind).await, 0);
+    assert_eq!(check(&resting).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_leader_tells_a_learner_that_it_is_busy() {
+    let [busy, learner] = connected();
+    busy.links.work.writes(1 << 40);
+    assert_eq!(check(&learner).await, 0);
+
+    // The times of the signs of life follow the real clock, and one can come before each message.
+    busy.links.work.set_leading(true);
+    let mut rounds = 0..10_000;
+    while check(&learner).await == 0 {
+        assert!(rounds.next().is_some());
+    }
+}

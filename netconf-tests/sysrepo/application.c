@@ -140,6 +140,8 @@ int main(int count, char **arguments)
         sr_set_item_str(state, "/plant:plant/pump[name='found']/speed", "7", "ietf-origin:learned", 0) ||
         sr_apply_changes(state, 0))
         return 1;
+    if (is_told("watches-paint") && sr_module_change_subscribe(session, "plant-paint", NULL, changed, NULL, 0, 0, &changes))
+        return 1;
 
     puts("ready");
     for (;;)

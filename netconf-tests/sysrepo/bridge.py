@@ -6,7 +6,10 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from devices import await_equal, devices, plant, start_all, until
+from devices import await_equal, devices, plant, start_agent, start_all, until
+
+EMPTY = "<copy-config><target><running/></target><source><config/></source></copy-config>"
+LOG = '<log xmlns="urn:plant-log"><last>{}</last></log>'
 
 
 def pump(name, content=""):
@@ -240,12 +243,8 @@ def a_device_moves_with_its_data():
         assert await_equal([adopted]) == data
 
         # Later, an empty configuration is meant.
-        adopted.session().request(
-            "<copy-config><target><running/></target><source><config/></source></copy-config>"
-        )
-        bridge = adopted.processes.pop("bridge")
-        bridge.terminate()
-        assert bridge.wait(10) == 0
+        until("it is emptied", lambda: "<ok/>" in adopted.session().request(EMPTY))
+        adopted.stop("bridge")
         adopted.write(pump("unseen"))
         adopted.start("bridge")
         data = await_equal([adopted])
@@ -272,7 +271,151 @@ def a_refused_commit_raises_an_alarm_until_sysrepo_catches_up():
         assert device.try_write(pump("x")).returncode and device.log("application") == seen
 
 
+def follow_advice(device):
+    """Runs the last command that the bridge has named in its log."""
+    device.quorate(*re.findall(r"run: quorate (.*)", device.log("bridge"))[-1].split())
+
+
+def a_fresh_sysrepo_brings_no_deleted_data_back():
+    with devices(3) as made:
+        founder, joined, asking = made
+        for device in made:
+            device.write(pump("factory"))
+            device.export(is_required=False, is_member=True)
+
+        # No bridge sees the deletion, so none can have left a mark in the cluster.
+        start_agent(founder, made)
+        until("it is emptied", lambda: "<ok/>" in founder.session().request(EMPTY))
+        assert joined.try_edit(LOG.format("factory")).returncode == 0
+        start_agent(joined, made)
+        joined.start("bridge")
+        founder.start("bridge")
+        assert await_equal([founder, joined]) == []
+
+        start_agent(asking, made)
+        assert asking.attempt("quorate-sysrepo", "--import", "plan").returncode == 1
+        asking.start("bridge", "--import", "plant")
+        assert str(await_equal(made)).count("factory") == 1
+        follow_advice(joined)
+        assert str(await_equal(made)).count("factory") == 2
+
+
+def the_founder_imports_a_module_that_never_had_data():
+    with devices(1) as (device,):
+        device.export(is_required=False)
+        device.start("agent")
+        for name in "abc":
+            device.session().ok(pump(name))
+
+        assert device.try_edit(LOG.format("imported") + plant(pump("replaced"))).returncode == 0
+        device.start("bridge")
+        data = str(await_equal([device]))
+        assert "imported" in data and "replaced" not in data, data
+
+
+def only_one_of_three_first_starts_imports():
+    with devices(3) as made, ThreadPoolExecutor() as pool:
+        for device in made:
+            device.export(is_member=True)
+            device.write(pump(device.number))
+            start_agent(device, made)
+        list(pool.map(lambda it: it.start("bridge"), made))
+        assert str(await_equal(made)).count("pump") == 1
+
+
+def startup_takes_only_what_running_has():
+    with devices(1) as (device,):
+        start_all([device])
+        content = pump("a", "<speed>1</speed>") + "<order>1</order><order>2</order>"
+        device.write(content)
+        device.write(content, "startup")
+        device.write(pump("b") + '<mode>dry</mode><order yang:insert="first">3</order>')
+        device.run("sysrepocfg", "--copy-from", "running", "--datastore", "startup")
+
+        importing = ("sysrepocfg", "--import", "--format", "xml", "--datastore", "startup")
+        for refused in (
+            device.attempt(*importing, text=plant(pump("c"))),
+            device.try_write(pump("a", "<speed>2</speed>"), "startup"),
+            device.try_write('<mode nc:operation="remove"/>', "startup"),
+            device.try_write('<order yang:insert="first">2</order>', "startup"),
+        ):
+            assert refused.returncode and "Write to running" in refused.stderr, refused
+
+        # Without the bridge, nobody can refuse it.
+        device.stop("bridge")
+        device.write(pump("unseen"), "startup")
+        device.start("bridge")
+        follow_advice(device)
+        assert "unseen" in str(await_equal([device]))
+
+        reset = '<factory-reset xmlns="urn:ietf:params:xml:ns:yang:ietf-factory-default"/>'
+        (device.directory / "reset.xml").write_text(reset)
+        device.run("sysrepocfg", "--rpc=reset.xml")
+        assert await_equal([device]) == []
+
+
+def data_that_are_not_bridged_stay():
+    with devices(1) as (device,), ThreadPoolExecutor() as pool:
+        device.export(is_required=False)
+        device.install("plant-paint")
+        device.start("agent")
+        device.start("bridge")
+        for name in ("red", "blue"):
+            device.write(pump(name, f'<colour xmlns="urn:plant-paint">{name}</colour>'))
+        device.stop("bridge")
+        removal = '<pump nc:operation="remove"><name>blue</name></pump>'
+        until("a change", lambda: "<ok/>" in device.session().edit(removal))
+
+        # The bridge reads running while this write holds its lock, and replaces running after it.
+        with device.told("watches-paint"):
+            device.start("application")
+        with device.told("pause-change"):
+            writing = pool.submit(device.try_edit, '<tin xmlns="urn:plant-paint">green</tin>')
+            until("the write waits", lambda: "change" in device.log("application"))
+            starting = pool.submit(device.start, "bridge")
+            until("the bridge attaches", lambda: device.bridge_presence() != "absent")
+        starting.result()
+
+        assert writing.result().returncode == 0
+        data = device.run("sysrepocfg", "--export")
+        assert "red</colour>" in data and "green" in data and "blue" not in data, data
+
+
+def events_of_sessions_fit_the_modules_of_netopeer2():
+    with devices(1) as (device,), device.told("sessions"):
+        device.install("netopeer-notifications")
+        start_all([device])
+        device.session().request("<close-session/>")
+        for event in ("netconf-session-start", "netconf-session-end"):
+            until(event, lambda it=event: it in device.log("application"))
+
+
+def one_of_two_colliding_writes_succeeds():
+    with devices(2) as made, ThreadPoolExecutor() as pool:
+        start_all(made)
+        acknowledged = []
+        for number in range(10):
+            names = [f"c{number}-{it.number}" for it in made]
+            with made[0].told("pause-change"), made[1].told("pause-change"):
+                writes = [pool.submit(it.try_write, pump(name)) for it, name in zip(made, names)]
+                for device, name in zip(made, names):
+                    until("it holds the lock", lambda d=device, n=name: n in d.log("application"))
+
+            results = [it.result() for it in writes]
+            assert any(it.returncode == 0 for it in results), results
+            assert all(it.returncode == 0 or "try again" in it.stderr for it in results), results
+            acknowledged += [name for name, it in zip(names, results) if it.returncode == 0]
+            assert re.findall(r"c\d-\d", str(await_equal(made))) == acknowledged
+
+
 TESTS = [
+    a_fresh_sysrepo_brings_no_deleted_data_back,
+    the_founder_imports_a_module_that_never_had_data,
+    only_one_of_three_first_starts_imports,
+    startup_takes_only_what_running_has,
+    data_that_are_not_bridged_stay,
+    events_of_sessions_fit_the_modules_of_netopeer2,
+    one_of_two_colliding_writes_succeeds,
     state_operations_and_notifications_pass,
     a_device_moves_with_its_data,
     random_edits_give_the_same_events,

@@ -120,10 +120,13 @@ class Device:
             "QUORATE_UNIX": str(directory / "netconf.sock"),
         }
         directory.mkdir()
-        for module, more in (("plant", ["--enable-feature", "heating"]), ("plant-log", [])):
-            file = directory / f"{module}.yang"
-            file.write_bytes((HERE / file.name).read_bytes())
-            self.run("sysrepoctl", "--install", file, *more)
+        self.install("plant", "--enable-feature", "heating")
+        self.install("plant-log")
+
+    def install(self, module, *more):
+        file = self.directory / f"{module}.yang"
+        file.write_bytes((HERE / file.name).read_bytes())
+        self.run("sysrepoctl", "--install", file, *more)
 
     def inside(self, *command):
         return ["chroot", ROOT, "env", "--chdir", self.directory, *command]
@@ -137,15 +140,18 @@ class Device:
         assert done.returncode == 0, done
         return done.stdout
 
-    def try_write(self, content):
-        """Edits running as an application of sysrepo does."""
+    def try_edit(self, xml, datastore="running"):
+        """Edits a datastore as an application of sysrepo does."""
         with tempfile.NamedTemporaryFile("w", suffix=".xml", dir=self.directory) as file:
-            file.write(plant(content))
+            file.write(xml)
             file.flush()
-            return self.attempt("sysrepocfg", f"--edit={file.name}")
+            return self.attempt("sysrepocfg", f"--edit={file.name}", "--datastore", datastore)
 
-    def write(self, content):
-        done = self.try_write(content)
+    def try_write(self, content, datastore="running"):
+        return self.try_edit(plant(content), datastore)
+
+    def write(self, content, datastore="running"):
+        done = self.try_write(content, datastore)
         assert done.returncode == 0, done
 
     def copy(self, datastore="running"):
@@ -173,12 +179,12 @@ class Device:
         if name == "bridge":
             self.await_bridge()
 
-    def await_bridge(self):
-        def is_voting():
-            listed = json.loads(self.quorate("applications", "--json"))
-            return any((it["name"], it["presence"]) == ("sysrepo", "present") for it in listed)
+    def bridge_presence(self):
+        listed = json.loads(self.quorate("applications", "--json"))
+        return next((it["presence"] for it in listed if it["name"] == "sysrepo"), "absent")
 
-        until("the bridge votes", is_voting)
+    def await_bridge(self):
+        until("the bridge votes", lambda: self.bridge_presence() == "present")
 
     def export(self, is_required=True, is_member=False):
         output = self.run("quorate-sysrepo", "export", "moved")
@@ -189,6 +195,10 @@ class Device:
         )
         file.write_text(text + cluster * is_member)
         return output
+
+    def stop(self, name):
+        self.processes[name].terminate()
+        assert self.processes[name].wait(PATIENCE_S) == 0
 
     def kill(self, name):
         process = self.processes.pop(name)
@@ -232,19 +242,23 @@ def devices(count):
             raise
 
 
+def start_agent(device, made):
+    """Starts the agent of one device. Several devices become one cluster."""
+    if len(made) == 1:
+        device.start("agent")
+    elif device is made[0]:
+        device.start("agent", sign="belongs to no cluster")
+        until("the socket opens", (device.directory / "netconf.sock").exists)
+        device.quorate("cluster", "init", "--name", "plant")
+    else:
+        token = re.search(r"Q1-\S+", made[0].quorate("cluster", "token"))[0]
+        device.start("agent", "--join", "127.0.0.1:8831", "--token", token)
+
+
 def start_all(made, is_required=True):
-    """Starts everything. Several devices become one cluster."""
     for device in made:
         device.export(is_required, is_member=len(made) > 1)
-        if len(made) == 1:
-            device.start("agent")
-        elif device is made[0]:
-            device.start("agent", sign="belongs to no cluster")
-            until("the socket opens", (device.directory / "netconf.sock").exists)
-            device.quorate("cluster", "init", "--name", "plant")
-        else:
-            token = re.search(r"Q1-\S+", made[0].quorate("cluster", "token"))[0]
-            device.start("agent", "--join", "127.0.0.1:8831", "--token", token)
+        start_agent(device, made)
         device.start("bridge")
         device.start("application")
 

@@ -1,4 +1,4 @@
-/* Work for which no client waits: saving running to startup, and sending what update callbacks have added. */
+/* Work for which no client waits: saving running to startup, and sending data that only sysrepo has. */
 #include "bridge.h"
 
 #include <poll.h>
@@ -9,6 +9,8 @@ enum { SAVE_AFTER_MS = 1000, ADDITIONS_MAX = 1000, SEND_ATTEMPTS = 10, SEND_PAUS
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static long long save_at_ms;
 static text_list additions;
+static char *import_edits;
+static long long import_revision;
 static int has_diverged, has_unseen_writes, wake_fd;
 
 void save_soon(void)
@@ -41,61 +43,42 @@ int have_additions_diverged(void)
     return result;
 }
 
-void save_now(void)
+void send_unseen_writes(const char *edits)
 {
-    sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
-    sr_data_t *running = NULL;
-    int result = sr_get_data(session, "/*", 0, 0, 0, &running);
-    if (!result && running) {
-        sr_session_switch_ds(session, SR_DS_STARTUP);
-        set_originator(session, NULL);
-        result = replace_bridged(session, &running->tree);
-    }
-    if (result)
-        say("cannot save running to the startup of sysrepo: %s", session_error(session, result));
-
-    sr_release_data(running);
-    sr_session_stop(session);
+    pthread_mutex_lock(&lock);
+    has_unseen_writes = 1;
+    pthread_mutex_unlock(&lock);
+    send_additions(edits);
 }
 
-/* Returns whether a diff changes a gate. */
-static int has_gate(const struct lyd_node *diff)
+void import_soon(const char *edits, long long revision)
 {
-    while (diff && gate_of(lyd_owner_module(diff)) < 0)
-        diff = diff->next;
-    return diff != NULL;
+    pthread_mutex_lock(&lock);
+    free(import_edits);
+    import_edits = formatted("%s", edits);
+    import_revision = revision;
+    eventfd_write(wake_fd, 1);
+    pthread_mutex_unlock(&lock);
 }
 
-int send_unseen_writes(void)
+/* After a failure, the main thread attaches again, and decides anew. */
+static void send_waiting_import(void)
 {
-    sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
-    sr_data_t *running = NULL, *startup = NULL;
-    struct lyd_node *diff = NULL;
-    sr_get_data(session, "/*", 0, 0, 0, &running);
-    sr_session_switch_ds(session, SR_DS_STARTUP);
-    sr_get_data(session, "/*", 0, 0, 0, &startup);
-    if (running && startup)
-        lyd_diff_siblings(startup->tree, running->tree, 0, &diff);
+    pthread_mutex_lock(&lock);
+    char *edits = import_edits;
+    long long revision = import_revision;
+    import_edits = NULL;
+    pthread_mutex_unlock(&lock);
 
-    /* Each change that the bridge sees changes a gate. If all of those were saved, it has seen none of the rest. */
-    char *edits = edits_of_diff(diff, NULL, NULL);
-    int has_any = *edits && !has_gate(diff);
-    if (has_any) {
-        say("applications have written to sysrepo without the bridge: the agent gets that now");
+    failure why = {0};
+    if (edits && send_import(edits, revision, &why)) {
+        say("the agent does not take the first import: %s", why.message);
         pthread_mutex_lock(&lock);
-        has_unseen_writes = 1;
+        has_diverged = 1;
         pthread_mutex_unlock(&lock);
-        send_additions(edits);
-    } else if (*edits) {
-        say("the bridge has not ended in order: what applications have written since then is taken back");
+        wake_main_thread();
     }
-
     free(edits);
-    lyd_free_all(diff);
-    sr_release_data(running);
-    sr_release_data(startup);
-    sr_session_stop(session);
-    return has_any;
 }
 
 /* This connection is an ordinary user, so that all members apply the additions in the same order. */
@@ -126,6 +109,7 @@ static void *work(void *unused)
         eventfd_t count;
         eventfd_read(wake_fd, &count);
         is_last = is_stopping();
+        send_waiting_import();
 
         pthread_mutex_lock(&lock);
         text_list waiting = additions;

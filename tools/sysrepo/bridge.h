@@ -11,7 +11,15 @@
 #define EACH(child, parent) \
     for (const quorate_value *child = quorate_first(parent); child; child = quorate_next(child))
 
+/* The bridges of other members, also of other releases, recognize a collision by this text. */
+#define BUSY_MESSAGE "an application of sysrepo is changing the configuration: try again"
+
 enum {
+    /* It is unusual, because sysrepo refuses two update callbacks of a module with the same priority. */
+    FIRST_PRIORITY = 830830830,
+    /* The options of each subscription to changes. Without the diff of all modules, sysrepo reuses the diff
+     * in its shared memory for SR_EV_DONE, although the next writer may have overwritten it. */
+    WATCHING = SR_SUBSCR_PASSIVE | SR_SUBSCR_CHANGE_ALL_MODULES,
     PATHS_MAX = 256, /* The agent's limit for one connection. */
     MESSAGE_BYTES = 1024
 };
@@ -54,6 +62,7 @@ extern struct bridge {
     const char *socket; /* NULL for the default. */
     int timeout_ms;     /* The time that the applications have for a change. */
     text_list skipped;  /* The modules that the user has taken out. */
+    text_list imported; /* The modules that the user wants imported at the first start. */
     text_list modules;  /* The modules that are bridged. */
     char *node;         /* The name of this member. */
     int stop_fd;        /* It becomes readable when the program is to end. */
@@ -81,6 +90,8 @@ sr_data_t *read_library(sr_session_ctx_t *operational, const struct lyd_node **f
 const char *child_text(const struct lyd_node *parent, const char *name);
 /* Returns the paths of the top-level nodes with bridged configuration. */
 text_list configuration_paths(void);
+/* Returns the modules of those nodes. */
+text_list configuration_modules(void);
 
 /* ---- trees.c: from the agent's data to libyang's ---- */
 
@@ -168,6 +179,8 @@ extern struct handover {
     int wake_fd;
 } handover;
 
+/* The time for each callback. The gate needs more than the applications, because it waits for other members. */
+uint32_t callback_ms(void);
 void open_handover(void);
 void wake_main_thread(void);
 /* Waits for wake_main_thread, for the agent if it is not NULL, or for the time. */
@@ -182,8 +195,45 @@ void decide_job(int may_pass);
 int is_job_abandoned(void);
 /* Returns 0 if the last job has succeeded, or fills `why`. */
 int result_of_job(failure *why);
+
+/* ---- datastores.c ---- */
+
+typedef int module_filter(const struct lys_module *module);
+
+int read_datastore(sr_datastore_t datastore, sr_data_t **data);
+/* Returns whether a module is bridged, or a gate. */
+int is_replaced(const struct lys_module *module);
+/* These take the top-level nodes of some modules, or of all if the filter is NULL. */
+char *xml_of(const sr_data_t *data, module_filter *is_wanted);
+unsigned long long checksum(const sr_data_t *data, module_filter *is_wanted);
+/* Returns the node of `tree` that has the path of `node`, or NULL. */
+const struct lyd_node *counterpart(const struct lyd_node *tree, const struct lyd_node *node);
 /* Replaces the bridged part of a datastore, and takes `*top` over. */
 int replace_bridged(sr_session_ctx_t *session, struct lyd_node **top);
+/* Fails the change of replace_bridged if it would undo a write that came before it had the locks. */
+int check_replacement(sr_session_ctx_t *event);
+
+/* ---- startup.c ---- */
+
+void guard_startup(void);
+void release_startup(void);
+void save_now(void);
+/* Returns 0 if somebody has changed the bridged part of startup since the bridge saved it. */
+int is_as_saved(const sr_data_t *startup);
+
+/* ---- unseen.c ---- */
+
+/* Keeps the data that the bridge has not seen in files, unless the agent has them in its `items`. Sends
+ * the agent what applications have written, and returns whether there is any. */
+int rescue_unseen_writes(const quorate_value *items);
+
+/* ---- adoption.c ---- */
+
+int has_items_of(const quorate_value *items, const char *module);
+/* Starts the first import, if the agent's whole content at a revision allows it. Returns its modules. */
+text_list adopt_data(const quorate_value *items, long long revision);
+/* Sends edits only if running still has that revision. Returns 0, or fills `why`. */
+int send_import(const char *edits, long long revision, failure *why);
 
 /* ---- writes.c: the writes of applications ---- */
 
@@ -193,8 +243,12 @@ void end_writes(void);
 void note_connection(int is_connected);
 /* Returns whether an application holds a lock of sysrepo, and waits for the agent. */
 int is_write_open(void);
+/* During a commit, the bridge answers no vote, so a repeated write would only block the other members. */
+typedef enum { SEND_ONCE, REPEAT_COLLISIONS } persistence;
 /* Passes the waiting writes to the agent. */
-void serve_writes(quorate *agent);
+void serve_writes(quorate *agent, persistence manner);
+/* Notes that the bridge has refused a change that was made on this node. */
+void note_refusal(const char *node);
 /* Notes the items of a commit that the agent has made for a write. */
 void count_own_commit(const quorate_value *items);
 /* Returns 1 once if the writes have left sysrepo with other data than the agent. */
@@ -211,9 +265,9 @@ int follow_changes(void);
 
 void start_background(void);
 void save_soon(void);
-void save_now(void);
-/* Sends the agent what applications have written while the bridge did not run. Returns whether there is any. */
-int send_unseen_writes(void);
+void import_soon(const char *edits, long long revision);
+/* Sends the agent what applications have written while the bridge did not run. */
+void send_unseen_writes(const char *edits);
 /* Sends edits to the agent as a change like any other. */
 void send_additions(const char *edits);
 /* Returns 1 once if sysrepo may have other data than the agent after such a change. */

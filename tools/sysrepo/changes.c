@@ -35,7 +35,7 @@ static int await_job(long long until_ms, failure *why)
             break;
         if (is_write_open()) {
             strcpy(why->tag, "in-use");
-            return fail(why, "an application of sysrepo is changing the configuration: try again");
+            return fail(why, BUSY_MESSAGE);
         }
         if (left_ms <= 0)
             return fail(why, "an application of sysrepo has not answered in %d s", bridge.timeout_ms / 1000);
@@ -106,7 +106,7 @@ static int finish_job(quorate_call *call, const quorate_value *items, failure *w
     decide_job(1);
 
     while (stage_of_job() != JOB_NONE) {
-        serve_writes(quorate_agent(call));
+        serve_writes(quorate_agent(call), SEND_ONCE);
         sleep_main_thread(NULL, CHECK_MS);
     }
     int has_failed = result_of_job(why);
@@ -132,17 +132,6 @@ static int abort_change(quorate_call *call, const quorate_value *items)
     return 0;
 }
 
-static int has_items_of(const quorate_value *items, const char *module)
-{
-    size_t length = strlen(module);
-    EACH(item, items) {
-        const char *name = quorate_text(item, "path") + 1;
-        if (!strncmp(name, module, length) && name[length] == ':' && strcmp(quorate_text(item, "op"), "default"))
-            return 1;
-    }
-    return 0;
-}
-
 static int prepare(quorate_call *call, const quorate_value *items)
 {
     for (size_t i = 0; i < unadopted.count; i++)
@@ -153,38 +142,9 @@ static int prepare(quorate_call *call, const quorate_value *items)
     failure why = {0};
     decide_job(0);
     is_prepared = !bring_to_gate(call, items, &why);
+    if (!is_prepared)
+        note_refusal(quorate_text(quorate_parameters(call), "node"));
     return is_prepared ? 0 : refuse_with(call, &why);
-}
-
-/* Sends the agent the data of the modules for which only sysrepo has any. */
-static void adopt_data(const quorate_value *items)
-{
-    sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
-    growing_text edits;
-    begin_text(&edits);
-    for (size_t i = 0; i < bridge.modules.count; i++) {
-        const char *module = bridge.modules.texts[i];
-        char *path = formatted("/%s:*", module);
-        sr_data_t *data = NULL;
-        int result = has_items_of(items, module) ? 0 : sr_get_data(session, path, 0, 0, 0, &data);
-        if (result && result != SR_ERR_NOT_FOUND)
-            die("cannot read the data of %s: %s", module, session_error(session, result));
-
-        char *of_module = data ? edits_of_data(data->tree) : NULL;
-        if (of_module && *of_module) {
-            say("the agent has no data of %s, so it gets those of sysrepo", module);
-            fprintf(edits.out, "%s%s", unadopted.count ? "," : "", of_module);
-            append(&unadopted, strdup(module));
-        }
-        free(of_module);
-        sr_release_data(data);
-        free(path);
-    }
-    sr_session_stop(session);
-
-    if (*end_text(&edits))
-        send_additions(edits.bytes);
-    free(edits.bytes);
 }
 
 /* Applies a change on which the applications have not voted. */
@@ -212,12 +172,12 @@ static int commit(quorate_call *call, const quorate_value *items)
         decide_job(0);
     is_behind |= is_first;
 
+    int has_unseen_writes = !has_had_content && rescue_unseen_writes(items);
+    has_had_content = 1;
     if (is_first)
         free_list(&unadopted);
-    if (is_first && !has_run_before())
-        adopt_data(items);
-    int has_unseen_writes = !has_had_content && !unadopted.count && has_run_before() && send_unseen_writes();
-    has_had_content = 1;
+    if (is_first && !is_ready && !has_run_before())
+        unadopted = adopt_data(items, quorate_number(parameters, "revision"));
     if (is_first && (unadopted.count || has_unseen_writes))
         return 0;
 
@@ -266,7 +226,7 @@ int follow_changes(void)
     int status = 0;
     while (!is_stopping() && !(status = quorate_dispatch(agent) < 0)) {
         note_connection(quorate_fd(agent) >= 0);
-        serve_writes(agent);
+        serve_writes(agent, REPEAT_COLLISIONS);
         if (have_writes_diverged() | have_additions_diverged())
             fall_behind();
 

@@ -30,6 +30,15 @@ static void at_notification(sr_session_ctx_t *event, uint32_t id, const sr_ev_no
     free(json.bytes);
 }
 
+/* netopeer2 adds a mandatory leaf to these events. Those of the agent do not tell a call home. */
+static void add_session_type(struct lyd_node *notification)
+{
+    const struct lys_module *module = ly_ctx_get_module_implemented(LYD_CTX(notification), "netopeer-notifications");
+    for (const struct lysc_node *leaf = lysc_node_child(notification->schema); leaf; leaf = leaf->next)
+        if (leaf->module == module && !strcmp(leaf->name, "session-type"))
+            lyd_new_term(notification, module, leaf->name, "standard", 0, NULL);
+}
+
 /* sysrepo reports changes of the configuration itself. */
 static int at_agent_event(quorate_call *call)
 {
@@ -44,6 +53,7 @@ static int at_agent_event(quorate_call *call)
     failure why = {0};
     if (!lyd_new_path(NULL, context, path, NULL, 0, &notification) &&
         !add_members(context, notification, &notification, event, &why)) {
+        add_session_type(notification);
         int result = sr_notif_send_tree(session, notification, 0, 0);
         if (result)
             fail_as_session(&why, session, result);

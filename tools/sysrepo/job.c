@@ -18,8 +18,7 @@ static struct {
     failure why;
 } job;
 
-/* The time for each callback. The gate needs more than the applications, because it waits for other members. */
-static uint32_t callback_ms(void) { return 3 * (uint32_t)bridge.timeout_ms; }
+uint32_t callback_ms(void) { return 3 * (uint32_t)bridge.timeout_ms; }
 
 void open_handover(void)
 {
@@ -55,6 +54,8 @@ static int at_own_gate(sr_session_ctx_t *event, uint32_t id, const char *module,
     /* It gives up before sysrepo does, so that a job that passes is stored. */
     long long until_ms = now_ms() + callback_ms() - bridge.timeout_ms / 2;
     struct timespec until = {.tv_sec = until_ms / 1000, .tv_nsec = until_ms % 1000 * 1000000};
+    if (job.whole && check_replacement(event))
+        return SR_ERR_OPERATION_FAILED;
 
     pthread_mutex_lock(&handover.lock);
     job.stage = JOB_AT_GATE;
@@ -76,47 +77,10 @@ sr_subscription_ctx_t *subscribe_own_gate(void)
     sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
     sr_subscription_ctx_t *subscription = NULL;
     int result = sr_module_change_subscribe(session, gate_module(OWN_GATE), NULL, at_own_gate, NULL, 0,
-                                            SR_SUBSCR_PASSIVE | SR_SUBSCR_CHANGE_ALL_MODULES, &subscription);
+                                            WATCHING, &subscription);
     if (result)
         die("cannot subscribe to %s: %s", gate_module(OWN_GATE), session_error(session, result));
     return subscription;
-}
-
-static int is_replaced(const struct lyd_node *top)
-{
-    const struct lys_module *module = lyd_owner_module(top);
-    return is_bridged(module) || gate_of(module) >= 0;
-}
-
-/* Moves the top-level nodes that are replaced, or the others, from one tree to another. */
-static void move_nodes(struct lyd_node **from, struct lyd_node **to, int are_replaced)
-{
-    for (struct lyd_node *node = *from, *next; node; node = next) {
-        next = node->next;
-        if (is_replaced(node) != are_replaced)
-            continue;
-        if (node == *from)
-            *from = next;
-        lyd_unlink_tree(node);
-        lyd_insert_sibling(*to, node, to);
-    }
-}
-
-int replace_bridged(sr_session_ctx_t *session, struct lyd_node **top)
-{
-    sr_data_t *present = NULL;
-    int result = sr_get_data(session, "/*", 0, 0, 0, &present);
-    if (result)
-        return result;
-
-    /* Only a replacement of all modules is one transaction, so the others get what they have. */
-    struct lyd_node *content = NULL;
-    move_nodes(top, &content, 1);
-    if (present)
-        move_nodes(&present->tree, &content, 0);
-    result = sr_replace_config(session, NULL, content, callback_ms());
-    sr_release_data(present);
-    return result;
 }
 
 static void *run_job(void *unused)

@@ -12,7 +12,7 @@
 enum { WORKERS_MAX = 64, TIMEOUT_DEFAULT_S = 10, TIMEOUT_MAX_S = 55 };
 
 static const char usage[] =
-    "usage: quorate-sysrepo [--socket PATH] [--skip MODULE]... [--timeout SECONDS]\n"
+    "usage: quorate-sysrepo [--socket PATH] [--skip MODULE]... [--import MODULE]... [--timeout SECONDS]\n"
     "       quorate-sysrepo export DIRECTORY\n"
     "\n"
     "Connects the applications of sysrepo to a Quorate agent, in place of netopeer2.\n"
@@ -22,6 +22,8 @@ static const char usage[] =
     "  --socket PATH      the agent's socket for applications; the default is $QUORATE_SOCKET,\n"
     "                     or /run/quorate/applications.sock\n"
     "  --skip MODULE      leave this module to applications of the agent\n"
+    "  --import MODULE    at the first start with this sysrepo, give the agent the data of this\n"
+    "                     module if it has none, even if its cluster is not new\n"
     "  --timeout SECONDS  the time that the applications have for a change or a read: 1 to 55; the\n"
     "                     default is 10. An operation has three times as long\n"
     "  --help             print this text\n";
@@ -102,6 +104,7 @@ static void read_options(int count, char **arguments)
 {
     static const struct option options[] = {{"socket", required_argument, NULL, 's'},
                                             {"skip", required_argument, NULL, 'k'},
+                                            {"import", required_argument, NULL, 'i'},
                                             {"timeout", required_argument, NULL, 't'},
                                             {"help", no_argument, NULL, 'h'},
                                             {NULL, 0, NULL, 0}};
@@ -112,6 +115,8 @@ static void read_options(int count, char **arguments)
             bridge.socket = optarg;
         } else if (option == 'k') {
             append(&bridge.skipped, strdup(optarg));
+        } else if (option == 'i') {
+            append(&bridge.imported, strdup(optarg));
         } else if (seconds >= 1 && seconds <= TIMEOUT_MAX_S && !*rest) {
             bridge.timeout_ms = (int)seconds * 1000;
         } else if (option == 'h') {
@@ -133,6 +138,7 @@ static int run(void)
     sr_subscription_ctx_t *own_gate = subscribe_own_gate();
     subscribe_to_writes();
     start_background();
+    guard_startup();
     offer_state_and_operations();
     pass_notifications();
 
@@ -143,6 +149,7 @@ static int run(void)
     end_notifications();
     while (worker_count)
         pthread_join(workers[--worker_count], NULL);
+    release_startup();
     sr_unsubscribe(own_gate);
     return status;
 }

@@ -157,6 +157,9 @@ static int welcomed(quorate_call *call)
     for (size_t i = 0; i < bridge.skipped.count; i++)
         if (!contains(&installed, bridge.skipped.texts[i]))
             say("--skip %s has no effect: sysrepo has no such module", bridge.skipped.texts[i]);
+    for (size_t i = 0; i < bridge.imported.count; i++)
+        if (!contains(&bridge.modules, bridge.imported.texts[i]))
+            die("--import %s: no such module is bridged", bridge.imported.texts[i]);
     bridge.node = formatted("%s", quorate_text(welcome, "node"));
 
     free_list(&installed);
@@ -197,4 +200,18 @@ text_list configuration_paths(void)
     }
     sr_release_context(bridge.sysrepo);
     return paths;
+}
+
+text_list configuration_modules(void)
+{
+    text_list paths = configuration_paths();
+    text_list modules = {0};
+    for (size_t i = 0; i < paths.count; i++) {
+        char *module = paths.texts[i] + 1;
+        *strchr(module, ':') = 0;
+        if (!contains(&modules, module))
+            append(&modules, strdup(module));
+    }
+    free_list(&paths);
+    return modules;
 }

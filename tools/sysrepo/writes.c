@@ -8,8 +8,9 @@
 #include <string.h>
 
 enum {
-    /* sysrepo refuses two update callbacks of a module with the same priority. */
-    UPDATE_PRIORITY = 830830830,
+    /* By default, a writer waits 5 s for a callback. */
+    REPEAT_MS = 2000,
+    REPEAT_PAUSE_MS = 10,
     /* After this time without a write, the agent has sent the commits of all earlier ones. */
     QUIET_MS = 300
 };
@@ -30,6 +31,8 @@ static tally difference;
 static long long last_write_ms;
 static int is_unchecked, has_diverged, has_ended;
 static atomic_int is_alone;
+/* True if the write that is being sent has blocked a change of a member that goes first. */
+static int must_give_way;
 
 void note_connection(int is_connected) { is_alone = !is_connected; }
 
@@ -127,26 +130,20 @@ void subscribe_to_writes(void)
     sr_session_ctx_t *session = start_session(SR_DS_RUNNING);
     for (int gate = OWN_GATE + 1; gate < GATES; gate++) {
         int result = sr_module_change_subscribe(session, gate_module(gate), NULL, at_gate, &gates[gate], 0,
-                                                SR_SUBSCR_PASSIVE | SR_SUBSCR_CHANGE_ALL_MODULES, &subscriptions[gate]);
+                                                WATCHING, &subscriptions[gate]);
         if (result)
             die("cannot subscribe to %s: %s", gate_module(gate), session_error(session, result));
     }
 
-    text_list paths = configuration_paths(), done = {0};
-    for (size_t i = 0; i < paths.count; i++) {
-        char *module = paths.texts[i] + 1;
-        *strchr(module, ':') = 0;
-        if (contains(&done, module))
-            continue;
-
-        append(&done, strdup(module));
-        int result = sr_module_change_subscribe(session, module, NULL, at_update, NULL, UPDATE_PRIORITY,
-                                                SR_SUBSCR_PASSIVE | SR_SUBSCR_UPDATE, &subscriptions[OWN_GATE]);
+    text_list modules = configuration_modules();
+    for (size_t i = 0; i < modules.count; i++) {
+        const char *module = modules.texts[i];
+        int result = sr_module_change_subscribe(session, module, NULL, at_update, NULL, FIRST_PRIORITY,
+                                                WATCHING | SR_SUBSCR_UPDATE, &subscriptions[OWN_GATE]);
         if (result)
             die("cannot subscribe to %s. Is another quorate-sysrepo running? %s", module, session_error(session, result));
     }
-    free_list(&paths);
-    free_list(&done);
+    free_list(&modules);
 }
 
 void end_writes(void)
@@ -170,7 +167,31 @@ int is_write_open(void)
     return is_open;
 }
 
-void serve_writes(quorate *agent)
+void note_refusal(const char *node) { must_give_way |= strcmp(node, bridge.node) < 0; }
+
+/* Returns whether a write was refused only because another change was under way. */
+static int is_collision(const failure *why)
+{
+    return strstr(why->message, BUSY_MESSAGE) || strstr(why->message, "before you change running") ||
+           strstr(why->message, "it is making a change of its own");
+}
+
+/* Two writes at their gates each hold the lock that the other needs for a vote. One has to fail, but not both. */
+static int send_write(quorate *agent, const char *edits, persistence manner, failure *why)
+{
+    long long until_ms = now_ms() + REPEAT_MS;
+    must_give_way = 0;
+    while (send_edits(agent, edits, why)) {
+        if (manner == SEND_ONCE || !is_collision(why) || must_give_way || now_ms() >= until_ms)
+            return 1;
+
+        *why = (failure){0};
+        usleep(REPEAT_PAUSE_MS * 1000);
+    }
+    return 0;
+}
+
+void serve_writes(quorate *agent, persistence manner)
 {
     pthread_mutex_lock(&handover.lock);
     for (gate_state *gate = gates; gate < gates + GATES; gate++) {
@@ -180,7 +201,7 @@ void serve_writes(quorate *agent)
         gate->stage = IS_SENT;
         pthread_mutex_unlock(&handover.lock);
         failure why = {0};
-        int has_failed = send_edits(agent, gate->edits, &why);
+        int has_failed = send_write(agent, gate->edits, manner, &why);
         pthread_mutex_lock(&handover.lock);
 
         if (!has_failed) {

@@ -10,7 +10,9 @@ touch /run/systemd/system/systemd-resolved.service /run/systemd/system/systemd-t
 for name in systemctl timedatectl systemd-run; do
     printf '#!/bin/sh\necho %s "$@" >>/run/calls\n' $name | install /dev/stdin /run/bin/$name
 done
-PATH=/run/bin:$PATH"#;
+# The application must need no other program, because small systems have few.
+ln -s "$(command -v setpriv)" /run/bin
+PATH=/run/bin"#;
 
 const RESOLVER: &str = "systemd/resolved.conf.d/quorate.conf";
 const SET_CLOCK: &str = "request set-current-datetime current-datetime 2030-01-01T01:00:00+01:00";
@@ -73,5 +75,28 @@ fn without_its_flag_the_application_leaves_the_machine_alone() {
     {
         let error = try_commit(&agent, &format!("set system {command}")).unwrap_err();
         assert!(error.contains("without --systemd"), "{error}");
+    }
+}
+
+/// Checks the error of an rpc whose command runs this script.
+#[track_caller]
+fn check_failure(script: &str, expected: &str) {
+    let mocks = format!("{MOCKS}\necho '{script}' >>/run/bin/timedatectl");
+    let Some((_bridge, agent, _device)) = start(Some(mocks)) else { return };
+
+    let error = cli(&agent, SET_CLOCK).unwrap_err();
+    assert!(error.contains(expected), "{error}");
+}
+
+#[test]
+fn a_failed_command_gives_its_reason() {
+    check_failure("echo no bus >&2; exit 3", "(exit status: 3): no bus");
+}
+
+mod long {
+    #[test]
+    #[ignore = "it waits for 20 seconds: `tools/check --long` runs it"]
+    fn a_command_that_hangs_is_ended() {
+        super::check_failure("exec /bin/sleep 100", "has not ended within 20 seconds");
     }
 }

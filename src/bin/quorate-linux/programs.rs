@@ -1,11 +1,16 @@
 //! Finds and runs the programs of the system.
 
+use crate::clock;
 use anyhow::{Context, Result, bail};
+use std::io::Read;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
 
 /// The time for one command. It is less than the deadline of a commit.
-const TIMEOUT_S: &str = "20";
+const TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_PAUSE: Duration = Duration::from_millis(5);
+const COMPLAINT_BYTES_MAX: u64 = 4096;
 
 /// Returns the place of a program. The `PATH` of a user often lacks the programs for root.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
@@ -14,19 +19,48 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
     directories.map(|directory| directory.join(name)).find(|file| file.is_file())
 }
 
-/// Runs a command, and returns its output.
+/// Runs a command.
 ///
 /// # Errors
 /// It has failed, or taken too long.
-pub(crate) fn run(words: &[&str]) -> Result<String> {
+pub(crate) fn run(words: &[&str]) -> Result<()> {
     let name = words.join(" ");
-    let mut command = Command::new("timeout");
-    command.arg(TIMEOUT_S).args(words).stdin(Stdio::null());
-    let output = command.output().with_context(|| format!("cannot run `{name}`"))?;
+    let (program, arguments) = words.split_first().context("the command is empty")?;
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut process = command.spawn().with_context(|| format!("cannot run `{name}`"))?;
 
-    if !output.status.success() {
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        bail!("`{name}` has failed ({}): {}", output.status, complaint.trim());
+    match wait_or_kill(&mut process)? {
+        Some(status) if status.success() => Ok(()),
+        Some(status) => bail!("`{name}` has failed ({status}): {}", complaint_of(&mut process)?),
+        None => bail!("`{name}` has not ended within {} seconds", TIMEOUT.as_secs()),
     }
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// Returns `None` if the process took too long. BusyBox often lacks the program `timeout`.
+fn wait_or_kill(process: &mut Child) -> Result<Option<ExitStatus>> {
+    let deadline = clock::uptime() + TIMEOUT;
+    while clock::uptime() < deadline {
+        if let Some(status) = process.try_wait()? {
+            return Ok(Some(status));
+        }
+
+        #[expect(clippy::disallowed_methods, reason = "`Child::wait` has no deadline")]
+        std::thread::sleep(POLL_PAUSE);
+    }
+
+    process.kill()?;
+    process.wait()?;
+    Ok(None)
+}
+
+/// Returns the standard error of a process that has ended.
+fn complaint_of(process: &mut Child) -> Result<String> {
+    let pipe = process.stderr.take().context("the pipe is missing")?;
+    rustix::io::ioctl_fionbio(&pipe, true)?;
+
+    // If a child of the process keeps the pipe open, this fails after it has read all bytes.
+    let mut bytes = Vec::new();
+    drop(pipe.take(COMPLAINT_BYTES_MAX).read_to_end(&mut bytes));
+    Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
 }

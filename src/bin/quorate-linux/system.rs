@@ -130,7 +130,7 @@ impl SystemKeeper {
                 .map_err(|error| Failure::new(error.to_string()).with_tag("invalid-value"))?;
             run(&["timedatectl", "set-time", &format!("@{}", time.unix_timestamp())])
         };
-        result.map(drop).map_err(|error| Failure::new(format!("{error:#}")))
+        result.map_err(|error| Failure::new(format!("{error:#}")))
     }
 }
 

@@ -229,7 +229,7 @@ fn set_ntp(text: Option<&str>, is_enabled: bool) -> Result<()> {
     if is_enabled || text.is_none() && is_usual() {
         restart("systemd-timesyncd")
     } else {
-        run(&["systemctl", "stop", "systemd-timesyncd"]).map(drop)
+        run(&["systemctl", "stop", "systemd-timesyncd"])
     }
 }
 
@@ -237,11 +237,11 @@ fn restart(daemon: &str) -> Result<()> {
     // Without this, systemd would refuse the sixth start within ten seconds. It fails for a unit that
     // is not loaded, which has no such count.
     drop(run(&["systemctl", "reset-failed", daemon]));
-    run(&["systemctl", "restart", daemon]).map(drop)
+    run(&["systemctl", "restart", daemon])
 }
 
 fn set_zone(zone: Option<&str>) -> Result<()> {
-    run(&["timedatectl", "set-timezone", zone.unwrap_or("UTC")]).map(drop)
+    run(&["timedatectl", "set-timezone", zone.unwrap_or("UTC")])
 }
 
 fn write_drop_in(daemon: &str, text: Option<&str>) -> Result<()> {

@@ -5,8 +5,9 @@ use crate::support::agent::root;
 use crate::support::eventually;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -23,6 +24,9 @@ const FENCE_AGENT: &str = r#"echo "agent with $# arguments" >>calls; cat >>calls
 echo "Ignoring unknown option 'pasword=secret'" >&2; exit ${STATUS:-0}"#;
 
 const PULSE: &str = "set --mode=time --sec=0 --usec=100000 gpiochip0 17=1\nset gpiochip0 17=0\n";
+
+/// The only other programs that a fence finds. The default BusyBox of Buildroot has them.
+const APPLETS: [&str; 8] = ["cat", "echo", "find", "grep", "id", "sed", "setsid", "tr"];
 
 /// An example, and a directory with the mocks. They note their calls in a file.
 struct Example {
@@ -41,6 +45,15 @@ impl Example {
         ] {
             write_script(&directory.path().join(program), text);
         }
+
+        // The programs of BusyBox have fewer options, so they are the better test.
+        let has_busybox = Path::new("/usr/bin/busybox").exists();
+        for applet in APPLETS {
+            let program = if has_busybox { "busybox" } else { applet };
+            symlink(Path::new("/usr/bin").join(program), directory.path().join(applet)).unwrap();
+        }
+        symlink("/bin/sh", directory.path().join("sh")).unwrap();
+
         Self { name, directory }
     }
 
@@ -48,7 +61,7 @@ impl Example {
         let mocks = self.directory.path();
         let mut command = Command::new(root().join("conf").join(self.name));
         command.arg("slot/b").env_clear();
-        command.env("PATH", format!("{}:/usr/bin:/bin", mocks.display()));
+        command.env("PATH", mocks);
         command.env("FENCE_RESET_LINE", "17");
         command.env("FENCE_AGENT", "fence_mock").env("FENCE_OPTIONS_DIR", mocks);
         command.envs(variables.split(' ').filter_map(|variable| variable.split_once('=')));

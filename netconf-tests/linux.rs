@@ -1,5 +1,6 @@
 //! `quorate-linux` with the real kernel, in network namespaces.
 
+mod adopt;
 mod cluster;
 mod device;
 mod links;

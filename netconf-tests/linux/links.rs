@@ -152,6 +152,19 @@ fn dnsmasq_gives_a_lease_that_outlasts_a_crash() {
 }
 
 #[test]
+fn a_lease_does_not_replace_the_default_route_of_another_program() {
+    let Some((bridge, agent, device)) = start(None) else { return };
+    let mut server = Device::new(&bridge, bridge.outside);
+    server.serve_dhcp("10.77.0.53");
+    device.sh("index=$(ip -oneline link show eth0 | cut -d : -f 1)
+               ip route add default via 10.77.0.9 metric $((1000 + index))");
+
+    commit(&agent, &format!("set {ETH0} ipv4 dhcp true"));
+    device.until("ip route show proto 114 | grep default");
+    device.sh("ip route | grep 'default via 10.77.0.9'");
+}
+
+#[test]
 fn adopted_addresses_and_routes_come_back_without_their_first_owner() {
     let Some((_bridge, agent, device)) = start(None) else { return };
     commit(&agent, "delete interfaces");

@@ -31,7 +31,8 @@ impl Address {
         kernel.dump(&RouteNetlinkMessage::GetAddress(message), Self::parse)
     }
 
-    fn parse(payload: &[u8]) -> Option<Self> {
+    /// Decodes a message.
+    pub(crate) fn parse(payload: &[u8]) -> Option<Self> {
         let AddressMessage { header, attributes, .. } = AddressMessage::parse(payload).ok()?;
         let (mut ip, mut flags, mut protocol) = (None, AddressFlags::empty(), None);
         for attribute in attributes {
@@ -140,14 +141,20 @@ pub(crate) fn addition(
         message.attributes.push(AddressAttribute::CacheInfo(lifetimes));
     }
     message.attributes.push(AddressAttribute::Protocol(OWN));
-    match prefix.ip {
-        ip if ip.is_loopback() => message.header.scope = AddressScope::Host,
-        IpAddr::V4(ip) if prefix.len < 31 => message
-            .attributes
-            .push(AddressAttribute::Broadcast(ip | Ipv4Addr::from(u32::MAX >> prefix.len))),
-        _ => {}
+    if prefix.ip.is_loopback() {
+        message.header.scope = AddressScope::Host;
+    } else {
+        message.attributes.extend(broadcast_of(prefix).map(AddressAttribute::Broadcast));
     }
     (RouteNetlinkMessage::NewAddress(message), NLM_F_CREATE | flag)
+}
+
+/// Returns the usual broadcast address of a subnet, if it has one.
+pub(crate) fn broadcast_of(prefix: Prefix) -> Option<Ipv4Addr> {
+    match prefix.ip {
+        IpAddr::V4(ip) if prefix.len < 31 => Some(ip | Ipv4Addr::from(u32::MAX >> prefix.len)),
+        _ => None,
+    }
 }
 
 fn message(link: u32, Prefix { ip, len }: Prefix) -> AddressMessage {

@@ -1,15 +1,17 @@
 //! `quorate-linux adopt`: adds the addresses and routes that the kernel has to the configuration.
+//! The kernel must forward as before, so it leaves out whatever it cannot describe exactly.
 
 use crate::addresses::{self, Address};
+use crate::adoptable::{FoundAddress, FoundRoute, Subnets};
 use crate::configuration::Prefix;
 use crate::links::{Link, Links, name_of};
-use crate::netlink::{Netlink, Request, family_of};
-use crate::routes::{Hop, OWN, Route};
+use crate::netlink::{Netlink, Request};
+use crate::routes::{Hop, OWN, Route, default_metric};
 use crate::virtual_links::BOND_MODES;
 use anyhow::{Context, Result};
 use netlink_packet_core::NLM_F_REPLACE;
-use netlink_packet_route::AddressFamily;
-use netlink_packet_route::address::AddressFlags;
+use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::address::{AddressAttribute, AddressFlags};
 use netlink_packet_route::route::RouteProtocol;
 use quorate_client::Edit;
 use quorate_client::protocol::{Attach, Connection};
@@ -21,13 +23,17 @@ use std::path::Path;
 
 const INTERFACES: &str = "/ietf-interfaces:interfaces";
 const PROTOCOLS: &str = "/ietf-routing:routing/control-plane-protocols";
+const IPV4_ROUTES: &str = "ietf-ipv4-unicast-routing:ipv4";
+const IPV6_ROUTES: &str = "ietf-ipv6-unicast-routing:ipv6";
 
-/// The kernel gives this metric to an IPv6 route that has none.
-const IPV6_NO_METRIC: u32 = 1024;
+const ROLLBACK_WARNING: &str = "\
+Warning: adopted addresses and routes follow the configuration. A rollback to a revision without
+them removes them from the kernel, and can cut you off. Use `commit confirmed` for it.";
 
 /// The data to add.
-struct Adoption {
+struct Adoption<'a> {
     links: Links,
+    subnets: Subnets<'a>,
     /// The present configuration. Nothing in it is changed.
     running: Value,
     /// The entries of the list `interface`, by their names.
@@ -50,7 +56,9 @@ pub(crate) fn run(socket: &Path, is_dry_run: bool) -> Result<()> {
     let reply: Value = serde_json::from_str(reply.get())?;
 
     let mut kernel = Netlink::open(&[])?;
+    let routes = FoundRoute::all(&mut kernel)?;
     let mut adoption = Adoption {
+        subnets: Subnets::among(&routes),
         links: Link::all(&mut kernel)?,
         running: member(&reply, "data").clone(),
         interfaces: BTreeMap::new(),
@@ -59,12 +67,10 @@ pub(crate) fn run(socket: &Path, is_dry_run: bool) -> Result<()> {
         left: Vec::new(),
         takeovers: Vec::new(),
     };
-    for address in Address::all(&mut kernel, 0)? {
+    for address in FoundAddress::all(&mut kernel)? {
         adoption.address(&address);
     }
-    for family in [AddressFamily::Inet, AddressFamily::Inet6] {
-        adoption.routes(Route::all(&mut kernel, family, RouteProtocol::Unspec)?, family);
-    }
+    adoption.routes(&routes);
 
     if !is_dry_run && !adoption.added.is_empty() {
         agent.request("edit", &json!({ "datastore": "running", "edits": adoption.edits() }))?;
@@ -86,16 +92,19 @@ pub(crate) fn run(socket: &Path, is_dry_run: bool) -> Result<()> {
     }
     if adoption.added.is_empty() {
         writeln!(out, "There is nothing to add.")?;
+    } else {
+        writeln!(out, "{ROLLBACK_WARNING}")?;
     }
     Ok(())
 }
 
-impl Adoption {
-    fn address(&mut self, Address { link, prefix, flags, .. }: &Address) {
+impl Adoption<'_> {
+    fn address(&mut self, found: &FoundAddress) {
+        let Address { link, prefix, flags, .. } = &found.address;
         let Some(name) = name_of(&self.links, *link).map(str::to_owned) else { return };
         let configured = self.configured_interface(&name);
         let version = member(configured, version_of(*prefix));
-        let is_known = entry(member(version, "address"), "ip", &prefix.ip.to_string()).is_object();
+        let is_known = member(address_in(configured, *prefix), "prefix-length") == prefix.len;
         if is_known || prefix.ip.is_loopback() || is_link_local(prefix.ip) {
             return;
         }
@@ -110,14 +119,47 @@ impl Adoption {
             return;
         }
 
+        if let Some(reason) = self.obstacle_of(found, &name) {
+            self.left.push(format!("address {prefix} of {name}: {reason}"));
+            return;
+        }
+
         self.interface(&name);
         if let Some(interface) = self.interfaces.get_mut(&name) {
             push(interface, version_of(*prefix), "address", json!(prefix));
         }
+
+        let mut takeover = addresses::addition((*link, *prefix), None, NLM_F_REPLACE);
+        if let (RouteNetlinkMessage::NewAddress(message), _) = &mut takeover {
+            message.attributes.push(AddressAttribute::Flags(*flags & AddressFlags::Nodad));
+        }
         let name = format!("address {prefix} of {name}");
-        self.takeovers
-            .push((name.clone(), addresses::addition((*link, *prefix), None, NLM_F_REPLACE)));
+        self.takeovers.push((name.clone(), takeover));
         self.added.push(name);
+    }
+
+    /// Returns the reason why a permanent address of the link `name` must stay as it is.
+    fn obstacle_of(
+        &self,
+        FoundAddress { address, extra }: &FoundAddress,
+        name: &str,
+    ) -> Option<String> {
+        let prefix = address.prefix;
+        let configured = self.configured_interface(name);
+        let mut interfaces = self.interfaces.get(name).into_iter().chain([configured]);
+        let is_up = self.links.get(name).is_some_and(Link::is_enabled);
+
+        if let Some(extra) = extra {
+            Some(format!("the model cannot express its {extra}"))
+        } else if interfaces.any(|interface| address_in(interface, prefix).is_object()) {
+            Some("an address has one prefix length".to_owned())
+        } else if member(member(configured, version_of(prefix)), "enabled") == false {
+            Some("the configuration disables IPv6 there".to_owned())
+        } else if prefix.ip.is_ipv6() && is_up && !self.subnets.have_route_of(address) {
+            Some("the deleted route to its subnet would come back".to_owned())
+        } else {
+            None
+        }
     }
 
     /// Adds an interface with the links below it, so that it can be created after a reboot.
@@ -157,54 +199,73 @@ impl Adoption {
             self.interface(other);
         }
         for port in &ports {
-            if let Some(Value::Object(members)) = self.interfaces.get_mut(port) {
+            if member(self.configured_interface(port), "quorate-linux:master").is_null()
+                && let Some(Value::Object(members)) = self.interfaces.get_mut(port)
+            {
                 members.insert("quorate-linux:master".to_owned(), name.into());
             }
         }
     }
 
-    fn routes(&mut self, routes: Vec<Route>, family: AddressFamily) {
-        let version = match family {
-            AddressFamily::Inet => "ietf-ipv4-unicast-routing:ipv4",
-            _ => "ietf-ipv6-unicast-routing:ipv6",
-        };
-        let configured = member(member(member(self.instance(), "static-routes"), version), "route");
-        let mut known: BTreeSet<String> = (configured.as_array().into_iter().flatten())
-            .filter_map(|route| Some(member(route, "destination-prefix").as_str()?.to_owned()))
-            .collect();
-
-        // The kernel lists the routes of a prefix by their metric, so the best one comes first.
-        let mut adopted = BTreeSet::new();
-        for route in routes.iter().filter(|route| family_of(route.prefix.ip) == family) {
-            let prefix = route.prefix;
-            if ![RouteProtocol::Boot, RouteProtocol::Static, OWN].contains(&route.protocol) {
-                continue;
-            }
-            if !known.insert(prefix.to_string()) {
-                if adopted.contains(&prefix) {
-                    let metric = route.metric;
-                    self.left.push(format!(
-                        "route {prefix} with the metric {metric}: a prefix has one route"
-                    ));
-                }
-                continue;
-            }
-
-            let mut members = vec![
-                ("destination-prefix", json!(prefix.to_string())),
-                ("next-hop", self.next_hop(route)),
-            ];
-            let has_metric = route.metric != if prefix.ip.is_ipv4() { 0 } else { IPV6_NO_METRIC };
-            members.extend(has_metric.then(|| ("quorate-linux:metric", json!(route.metric))));
-            push(&mut self.routes, version, "route", members.into_iter().collect());
-            adopted.insert(prefix);
-            let gateways = route.hops.iter().filter_map(|hop| hop.gateway);
-            let name =
-                gateways.fold(format!("route {prefix}"), |name, ip| format!("{name} via {ip}"));
-            let own = Route { protocol: OWN, hops: route.hops.clone(), ..*route };
-            self.takeovers.push((name.clone(), own.addition(NLM_F_REPLACE)));
-            self.added.push(name);
+    fn routes(&mut self, routes: &[FoundRoute]) {
+        // A takeover replaces the first route with its prefix and metric, whoever owns that.
+        let mut counts: BTreeMap<(Prefix, u32), usize> = BTreeMap::new();
+        for FoundRoute { route, .. } in routes.iter().filter(|found| found.is_in_main_table) {
+            *counts.entry((route.prefix, route.metric)).or_default() += 1;
         }
+
+        let mut known = self.configured_prefixes();
+        for found in routes {
+            let Route { prefix, metric, protocol, .. } = found.route;
+            let is_known = known.contains(&prefix.to_string());
+            let is_static = [RouteProtocol::Boot, RouteProtocol::Static, OWN].contains(&protocol);
+            if !is_static || is_known && protocol == OWN {
+                continue;
+            }
+
+            let reason = if let Some(extra) = found.extra(&self.subnets) {
+                format!("the model cannot express its {extra}")
+            } else if is_known {
+                "a prefix has one route".to_owned()
+            } else if counts.get(&(prefix, metric)) != Some(&1) {
+                "another route has the same prefix and metric".to_owned()
+            } else {
+                known.insert(prefix.to_string());
+                self.route(&found.route);
+                continue;
+            };
+            self.left.push(format!("route {prefix} with the metric {metric}: {reason}"));
+        }
+    }
+
+    fn route(&mut self, route: &Route) {
+        let prefix = route.prefix;
+        let mut members = vec![
+            ("destination-prefix", json!(prefix.to_string())),
+            ("next-hop", self.next_hop(route)),
+        ];
+        if route.metric != default_metric(prefix) {
+            members.push(("quorate-linux:metric", json!(route.metric)));
+        }
+        let version = if prefix.ip.is_ipv4() { IPV4_ROUTES } else { IPV6_ROUTES };
+        push(&mut self.routes, version, "route", members.into_iter().collect());
+
+        let gateways = route.hops.iter().filter_map(|hop| hop.gateway);
+        let name = gateways.fold(format!("route {prefix}"), |name, ip| format!("{name} via {ip}"));
+        let own = Route { protocol: OWN, hops: route.hops.clone(), ..*route };
+        self.takeovers.push((name.clone(), own.addition(NLM_F_REPLACE)));
+        self.added.push(name);
+    }
+
+    fn configured_prefixes(&self) -> BTreeSet<String> {
+        let mut prefixes = BTreeSet::new();
+        for version in [IPV4_ROUTES, IPV6_ROUTES] {
+            let list = member(member(member(self.instance(), "static-routes"), version), "route");
+            for route in list.as_array().into_iter().flatten() {
+                prefixes.extend(member(route, "destination-prefix").as_str().map(str::to_owned));
+            }
+        }
+        prefixes
     }
 
     fn next_hop(&mut self, route: &Route) -> Value {
@@ -226,9 +287,8 @@ impl Adoption {
         let mut members = Vec::from_iter(hop.gateway.map(|ip| ("next-hop-address", json!(ip))));
 
         // Without the name of a link, the route also fits the other members of a cluster.
-        if hop.gateway.is_none_or(is_link_local)
-            && let Some(name) = name_of(&self.links, hop.link).map(str::to_owned)
-        {
+        let needs_link = hop.gateway.is_none_or(is_link_local) || !self.subnets.imply_link_of(hop);
+        if needs_link && let Some(name) = name_of(&self.links, hop.link).map(str::to_owned) {
             self.interface(&name);
             members.push(("outgoing-interface", json!(name)));
         }
@@ -263,6 +323,12 @@ impl Adoption {
 
 fn version_of(prefix: Prefix) -> &'static str {
     if prefix.ip.is_ipv4() { "ietf-ip:ipv4" } else { "ietf-ip:ipv6" }
+}
+
+/// Returns the entry of an interface for this IP address, whatever its prefix length is.
+fn address_in(interface: &Value, prefix: Prefix) -> &Value {
+    let list = member(member(interface, version_of(prefix)), "address");
+    entry(list, "ip", &prefix.ip.to_string())
 }
 
 fn is_link_local(ip: IpAddr) -> bool {

@@ -11,6 +11,7 @@ use netlink_packet_route::route::{
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use nix::libc::{EEXIST, ENODEV};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The kernel and routing daemons restore their routes themselves.
@@ -37,14 +38,7 @@ impl DroppedRoutes {
     /// Remembers all routes of others, before a change that may drop some.
     pub(crate) fn remember(&mut self, kernel: &mut Netlink) -> Result<()> {
         let known = self.routes.len();
-        for address_family in [AddressFamily::Inet, AddressFamily::Inet6] {
-            for protocol in PROTOCOLS {
-                let mut wanted = RouteMessage::default();
-                wanted.header = RouteHeader { address_family, protocol, ..RouteHeader::default() };
-                let request = RouteNetlinkMessage::GetRoute(wanted);
-                self.routes.extend(kernel.dump(&request, as_request)?);
-            }
-        }
+        self.routes.extend(routes_of_others(kernel)?);
 
         self.routes.truncate(ROUTES_MAX);
         if self.routes.len() == known { Ok(()) } else { store(&self.file, &self.routes) }
@@ -53,8 +47,14 @@ impl DroppedRoutes {
     /// Creates those that are missing, and forgets all that the kernel has now. Returns whether it has
     /// created any.
     pub(crate) fn restore(&mut self, kernel: &mut Netlink) -> Result<bool> {
+        if self.routes.is_empty() {
+            return Ok(false);
+        }
+
+        // A request for a route that is still there could change it, or add a second one.
+        let present = BTreeSet::from_iter(routes_of_others(kernel)?);
         let mut routes = Vec::new();
-        for payload in &self.routes {
+        for payload in self.routes.iter().filter(|payload| !present.contains(*payload)) {
             routes.extend(RouteMessage::parse(payload).ok().map(|route| (payload, route)));
         }
         // A route without a gateway may lead to the gateway of another one.
@@ -78,10 +78,27 @@ impl DroppedRoutes {
     }
 }
 
+fn routes_of_others(kernel: &mut Netlink) -> Result<Vec<Vec<u8>>> {
+    let mut routes = Vec::new();
+    for address_family in [AddressFamily::Inet, AddressFamily::Inet6] {
+        for protocol in PROTOCOLS {
+            let mut wanted = RouteMessage::default();
+            wanted.header = RouteHeader { address_family, protocol, ..RouteHeader::default() };
+            routes.extend(kernel.dump(&RouteNetlinkMessage::GetRoute(wanted), as_request)?);
+        }
+    }
+    Ok(routes)
+}
+
 /// Converts a route as the kernel lists it to the form in which it takes one.
 fn as_request(payload: &[u8]) -> Option<Vec<u8>> {
     let mut route = RouteMessage::parse(payload).ok()?;
-    if !PROTOCOLS.contains(&route.header.protocol) {
+
+    // A route with a lifetime would come back for ever.
+    let expires = route.attributes.iter().any(
+        |attribute| matches!(attribute, RouteAttribute::CacheInfo(cache) if cache.expires != 0),
+    );
+    if expires || !PROTOCOLS.contains(&route.header.protocol) {
         return None;
     }
 

@@ -4,7 +4,7 @@ use crate::clock;
 use crate::configuration::Prefix;
 use crate::netlink::Netlink;
 use crate::routes::{Hop, Route};
-use netlink_packet_core::NLM_F_REPLACE;
+use netlink_packet_core::NLM_F_APPEND;
 use netlink_packet_route::route::{RouteFlags, RouteProtocol};
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use serde::{Deserialize, Serialize};
@@ -80,7 +80,8 @@ pub(crate) fn synchronize_routes(kernel: &mut Netlink, leases: &Leases) -> io::R
         }
     }
     for route in missing {
-        let mut request = route.addition(NLM_F_REPLACE);
+        // Another program may have a default route with this metric. That stays in front.
+        let mut request = route.addition(NLM_F_APPEND);
         if let (RouteNetlinkMessage::NewRoute(message), _) = &mut request {
             message.header.flags |= RouteFlags::Onlink;
         }

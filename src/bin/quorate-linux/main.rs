@@ -6,6 +6,7 @@
 
 mod addresses;
 mod adopt;
+mod adoptable;
 mod apply;
 mod arguments;
 mod checks;

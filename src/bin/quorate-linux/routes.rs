@@ -14,7 +14,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The protocol of our routes.
 pub(crate) const OWN: RouteProtocol = RouteProtocol::Other(OWN_PROTOCOL);
-const LOOPBACK: u32 = 1;
+/// The index of `lo`.
+pub(crate) const LOOPBACK: u32 = 1;
 const SPECIAL: [(SpecialNextHop, RouteType); 4] = [
     (SpecialNextHop::Blackhole, RouteType::BlackHole),
     (SpecialNextHop::Unreachable, RouteType::Unreachable),
@@ -59,15 +60,18 @@ impl Route {
 
     /// Decodes a message. Returns `None` unless it is about a route of the main table.
     pub(crate) fn parse(payload: &[u8]) -> Option<Self> {
-        let RouteMessage { header, attributes, .. } = RouteMessage::parse(payload).ok()?;
+        let message = RouteMessage::parse(payload).ok()?;
+        let route = Self::of(&message)?;
+
+        let has_known_type = route.special.is_some() || message.header.kind == RouteType::Unicast;
+        (message.header.table == RouteHeader::RT_TABLE_MAIN && has_known_type).then_some(route)
+    }
+
+    /// Returns the route of a message about IPv4 or IPv6, whatever its table and its type are.
+    pub(crate) fn of(RouteMessage { header, attributes, .. }: &RouteMessage) -> Option<Self> {
         let special =
             SPECIAL.iter().find(|(_, kind)| *kind == header.kind).map(|(special, _)| *special);
         let ip = match header.address_family {
-            _ if header.table != RouteHeader::RT_TABLE_MAIN
-                || special.is_none() && header.kind != RouteType::Unicast =>
-            {
-                return None;
-            }
             AddressFamily::Inet => Ipv4Addr::UNSPECIFIED.into(),
             AddressFamily::Inet6 => Ipv6Addr::UNSPECIFIED.into(),
             _ => return None,
@@ -75,12 +79,12 @@ impl Route {
         let prefix = Prefix { ip, len: header.destination_prefix_length };
         let mut route =
             Self { prefix, protocol: header.protocol, metric: 0, special, hops: Vec::new() };
-        for attribute in &attributes {
+        for attribute in attributes {
             match attribute {
                 RouteAttribute::Destination(address) => route.prefix.ip = ip_of(address)?,
                 RouteAttribute::Priority(metric) => route.metric = *metric,
                 RouteAttribute::Oif(link) if special.is_none() => {
-                    route.hops = vec![Hop::of(*link, &attributes)]
+                    route.hops = vec![Hop::of(*link, attributes)]
                 }
                 RouteAttribute::MultiPath(all) => {
                     route.hops =
@@ -145,18 +149,25 @@ impl Route {
         self.special.is_none() && self.hops.iter().all(|hop| hop.gateway.is_none())
     }
 
-    /// Returns the request that installs it, with `NLM_F_EXCL` or `NLM_F_REPLACE`.
+    /// Returns the scope with which we install it.
+    pub(crate) fn scope(&self) -> RouteScope {
+        match self.special {
+            Some(SpecialNextHop::Receive) => RouteScope::Host,
+            _ if self.is_on_link() => RouteScope::Link,
+            _ => RouteScope::Universe,
+        }
+    }
+
+    /// Returns the request that installs it, with `NLM_F_EXCL`, `NLM_F_REPLACE` or `NLM_F_APPEND`.
     pub(crate) fn addition(&self, flag: u16) -> Request {
         let mut message = message(self.prefix, self.metric, self.protocol);
         message.header.kind = SPECIAL
             .iter()
             .find(|(it, _)| Some(*it) == self.special)
             .map_or(RouteType::Unicast, |(_, kind)| *kind);
-        message.header.scope =
-            if self.is_on_link() { RouteScope::Link } else { RouteScope::Universe };
+        message.header.scope = self.scope();
         match &*self.hops {
             [] if self.special == Some(SpecialNextHop::Receive) => {
-                message.header.scope = RouteScope::Host;
                 message.attributes.push(RouteAttribute::Oif(LOOPBACK));
             }
             [] => {}
@@ -170,7 +181,8 @@ impl Route {
         (RouteNetlinkMessage::NewRoute(message), NLM_F_CREATE | flag)
     }
 
-    /// Returns the request that deletes the route of this protocol, and no other one.
+    /// Returns the request that deletes the route of this protocol, and no other one. For the kernel,
+    /// the metric 0 means the lowest one, so such a route must exist.
     pub(crate) fn deletion(prefix: Prefix, metric: u32, protocol: RouteProtocol) -> Request {
         (RouteNetlinkMessage::DelRoute(message(prefix, metric, protocol)), 0)
     }

@@ -22,6 +22,8 @@ pub(crate) struct StaticRoutes {
     configured: BTreeMap<Prefix, ConfiguredRoute>,
     /// The configured ones that the kernel lacks.
     pub(crate) missing: Arc<BTreeSet<Prefix>>,
+    /// The configured ones for which another program has an equal route, which we must not replace.
+    foreign: BTreeSet<Prefix>,
     /// The prefixes that the kernel has yet to hear of, each with the metric of our earlier route, if it has one.
     changed: BTreeMap<Prefix, Option<u32>>,
     /// The routes that lack some or all of their next hops, because those are out of reach.
@@ -60,7 +62,8 @@ impl StaticRoutes {
                 }
                 None => self.configured.remove(&prefix),
             };
-            let installed = old.filter(|_| !self.missing.contains(&prefix));
+            let is_foreign = self.foreign.remove(&prefix);
+            let installed = old.filter(|_| !is_foreign && !self.missing.contains(&prefix));
             self.changed.entry(prefix).or_insert(installed.map(|route| route.metric));
         }
         has_on_link
@@ -84,6 +87,7 @@ impl StaticRoutes {
         self.links = links.values().map(|it| (it.name.clone(), it.index)).collect();
         self.changed = self.configured.keys().map(|prefix| (*prefix, None)).collect();
         self.out_of_reach.clear();
+        self.foreign.clear();
         self.missing = Arc::default();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let (mut direct, mut known) =
@@ -154,6 +158,7 @@ impl StaticRoutes {
                 && rivals.get(&prefix).is_some_and(|rival| route.is_like(rival))
             {
                 // Ours takes its place when it goes.
+                self.foreign.insert(prefix);
                 continue;
             } else if error.errno == EEXIST && route.hops.len() <= 1 {
                 faults.push(format!(

@@ -9,7 +9,7 @@ use crate::base::limits::{VALIDATION_STEPS_MAX, XPATH_STEPS_MAX};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
-use crate::yang::schema::{CaseOf, ChoiceId, Must, NodeId, Type, TypeId};
+use crate::yang::schema::{CaseOf, ChoiceId, Must, NodeId, Schema, Type, TypeId};
 use crate::yang::tree::{ChildRef, Container, Key, Text};
 use crate::yang::xpath::{EvaluationError, Evaluator, XpathNode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +71,7 @@ impl<'a> Checker<'_, 'a> {
         let statement = schema.node(id).musts.get(number);
         let compiled = schema.expressions().musts(id).get(number);
         let (Some(must), Some(compiled)) = (statement, compiled) else { return Ok(()) };
-        if evaluator.holds_at(compiled, node)? {
+        if skips_musts(schema, id, evaluator.content(node)) || evaluator.holds_at(compiled, node)? {
             return Ok(());
         }
         let error = must_error(must);
@@ -386,4 +386,31 @@ pub(super) fn must_error(must: &Must) -> DataError {
     };
     let app_tag = must.error_app_tag.as_deref().unwrap_or("must-violation");
     DataError::new(DataErrorKind::OperationFailed, message).tagged(app_tag)
+}
+
+/// Returns whether an instance with this content is a container that does not exist for its own
+/// `must` statements. Only YANG 1.0 has such containers (RFC 6020, 7.5.3; compare RFC 7950, 6.4.1).
+pub(super) fn skips_musts(schema: &Schema, id: NodeId, content: &Container) -> bool {
+    schema.node(id).is_non_presence_container()
+        && content.is_empty()
+        && !schema.module_of(id).yang_1_1
+        && !has_defaults_if_empty(schema, id)
+}
+
+/// Returns whether defaults can be in use in a container without data. It ignores `when`, so that
+/// the result depends on no other data. The recursion is as deep as the schema.
+fn has_defaults_if_empty(schema: &Schema, container: NodeId) -> bool {
+    let parent = schema.node(container);
+    let is_default_case = |of: &CaseOf| schema.choice(of.choice).default_case == Some(of.case);
+
+    parent.children.iter().any(|id| {
+        let child = schema.node(*id);
+        if child.config != parent.config || !child.cases.iter().all(is_default_case) {
+            false
+        } else if child.is_non_presence_container() {
+            child.has_defaults && has_defaults_if_empty(schema, *id)
+        } else {
+            !child.defaults().is_empty()
+        }
+    })
 }

@@ -189,6 +189,10 @@ impl<'a> ParameterChecker<'a> {
         node: XpathNode,
         id: NodeId,
     ) -> Result<(), DataError> {
+        if super::constraints::skips_musts(self.schema, id, evaluator.content(node)) {
+            return Ok(());
+        }
+
         let compiled = self.schema.expressions().musts(id);
         let is_output = evaluator.output_of == Some(id);
         for (must, compiled) in self.schema.node(id).musts.iter().zip(compiled) {

@@ -244,6 +244,37 @@ fn a_default_is_checked_when_it_replaces_a_value() {
 }
 
 #[test]
+fn yang_1_0_skips_the_must_of_a_container_without_data_and_defaults() {
+    let default = "leaf d { type uint8; default 1; }";
+    for (version, more, may_be_absent) in [
+        ("1", String::new(), true),
+        ("1.1", String::new(), false),
+        ("1", default.to_owned(), false),
+        ("1", format!("container i {{ {default} }}"), false),
+        ("1", format!("container i {{ presence on; {default} }}"), true),
+        ("1", format!("container i {{ config false; {default} }}"), true),
+        ("1", format!("choice i {{ {default} }}"), true),
+        ("1", format!("choice i {{ default d; {default} }}"), false),
+    ] {
+        let model = format!(
+            "module w {{ yang-version {version}; namespace urn:w; prefix w;
+               list l {{ key k; leaf k {{ type string; }} container c {{ must a;
+                 leaf a {{ type empty; }} leaf b {{ type empty; }} {more} }} }} }}"
+        );
+        let schema = compile_for_test(&[("w", &model)]);
+        let entry = |content| tree(&schema, &format!("<l><k>1</k>{content}</l>"));
+        let accepts = |before: Tree, after: Tree| {
+            settle_indexed(&schema, &before, Before::Valid, &after).is_ok()
+        };
+
+        assert_eq!(accepts(tree(&schema, ""), entry("")), may_be_absent, "{model}");
+        assert_eq!(accepts(entry("<c><a/></c>"), entry("")), may_be_absent, "{model}");
+        // The expression does not read the leaf that makes the container exist.
+        assert!(!accepts(entry(""), entry("<c><b/></c>")), "{model}");
+    }
+}
+
+#[test]
 fn each_must_reports_its_own_error() {
     let kind = DataErrorKind::OperationFailed;
     let own = (kind.clone(), "off", "/w:both", "switch it on");

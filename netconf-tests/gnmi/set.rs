@@ -177,7 +177,7 @@ fn a_union_prefers_the_identity_with_a_name_to_a_string() {
 #[test]
 fn a_text_without_quotes_is_stored_as_it_was_sent() {
     let Some((_agent, mut client)) = start() else { return };
-    for text in ["4711e12", "1.50", "[core]uplink", "[1]", "{}", r#"{"a":1}"#, r#""a"b"#, "null"] {
+    for text in ["4711e12", "1.50", "[core]uplink", "[1]", "{}", r#"{"a":1}"#, r#""a"b"#] {
         client.check(&format!(
             "set update /box/text json:{text} update /box/either json_ietf:{text}
             get /box/text /box/either => /box/text={text} /box/either={text}"
@@ -186,6 +186,11 @@ fn a_text_without_quotes_is_stored_as_it_was_sent() {
     client.check(
         r#"set update /box/text json:{"text":"w"} update /box/small json:1e2 update @a/config/tag json:[x]y
         get /box/text /box/small @a/config/tag => /box/text=w /box/small=100 @a/config/tag=list:[x]y
+        set update /box/text json:null => INVALID_ARGUMENT ~null is not a value~
+        set replace /box/either json_ietf:null => INVALID_ARGUMENT ~null is not a value~
+        set update @a/config/tag json:null => INVALID_ARGUMENT ~null is not a value~
+        set update /box/text json:"null" update /box/either string:null
+        get /box/text /box/either => /box/text=null /box/either=null
         set update /box/text bytes:abc => INVALID_ARGUMENT ~string_val~
         set update /box/either string:007 => INVALID_ARGUMENT ~another text~
         set update / json:{"box":{"flag":{},"numbers":1},"ports":{"port":{"name":"c","config":{"name":"c"}}}}

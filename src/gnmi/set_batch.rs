@@ -98,8 +98,9 @@ impl BatchBuilder<'_> {
         // A delete is a replace with no data.
         let schema = self.schema;
         let mut root = Container::default();
-        if let Some(value) = value {
-            root = value.root().map_err(|error| status_of(schema, &[error.into()]))?;
+        if let Some(mut value) = value {
+            root =
+                value.root(tops.as_deref()).map_err(|error| status_of(schema, &[error.into()]))?;
             if operation == Operation::Update {
                 self.remove_emptied(&value, &InstancePath::default());
             }

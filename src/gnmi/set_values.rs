@@ -59,8 +59,15 @@ impl<'a> SetValue<'a> {
         paths.map(|path| InstancePath(parent.0.iter().cloned().chain(path.0).collect())).collect()
     }
 
-    /// Returns the value as top-level nodes.
-    pub(super) fn root(&self) -> Result<Container, DataError> {
+    /// Returns the value as top-level nodes. `tops` are the nodes of the origin, if that has only
+    /// some. As in a path, these come before their namesakes, and otherwise those of OpenConfig.
+    pub(super) fn root(&mut self, tops: Option<&[NodeId]>) -> Result<Container, DataError> {
+        let schema = self.schema;
+        self.parser.preferred_tops = match tops {
+            Some(tops) => tops.to_vec(),
+            None => schema.top.iter().copied().filter(|top| schema.is_preferred(*top)).collect(),
+        };
+
         self.check_syntax()?;
         self.parser.object(None, &self.json)
     }
@@ -133,7 +140,8 @@ impl<'a> SetValue<'a> {
         let canonical = canonical(schema, node, trimmed);
         let member = schema.value_type(node, canonical.as_deref().unwrap_or(trimmed));
         match member.map(|id| schema.type_facts(id)) {
-            Some(Type::String { .. }) => as_string(&self.json),
+            // Clients send `null` for a missing value. The parser refuses it with advice.
+            Some(Type::String { .. }) if trimmed != "null" => as_string(&self.json),
             Some(Type::Enumeration(_)) => as_string(trimmed),
             _ if is_json => self.json_value(node, trimmed),
             _ => as_string(trimmed),

@@ -17,6 +17,7 @@ use crate::base::steps::Steps;
 use crate::datastore::testing::{schema, show_path, tree};
 use crate::push::pieces::UpdatePrinter;
 use crate::push::selection::DataUpdate;
+use crate::yang::libyang::compile_for_test;
 use prost::Message;
 use std::sync::Arc;
 use tonic::{Code, Status};
@@ -120,6 +121,31 @@ fn an_operation_of_a_set_becomes_steps() {
             Err(status) => status.message().to_owned(),
         };
         assert_eq!(shown, expected, "{operation:?} {target} {json}");
+    }
+}
+
+#[test]
+fn the_origin_decides_between_namesakes_at_the_top_of_a_value() {
+    let module =
+        |name| format!("module {name} {{ namespace {name}; prefix p; leaf x {{ type int8; }} }}");
+    let schema =
+        compile_for_test(&[("openconfig-a", &module("openconfig-a")), ("b", &module("b"))]);
+
+    for (origin, json, expected) in [
+        ("", r#"{"x":1}"#, "openconfig-a"),
+        ("openconfig", r#"{"x":1}"#, "openconfig-a"),
+        ("rfc7951", r#"{"x":1}"#, "openconfig-a"),
+        ("b", r#"{"x":1}"#, "b"),
+        ("", r#"{"b:x":1}"#, "b"),
+    ] {
+        let root = Path { origin: origin.into(), ..Path::default() };
+        let root = ResolvedPath::new(&schema, None, Some(&root), &Steps::only(u64::MAX)).unwrap();
+        let value = TypedValue { value: Some(Value::JsonVal(json.into())) };
+        let mut builder = BatchBuilder { schema: &schema, steps: Vec::new() };
+        builder.add(Operation::Update, root, value).unwrap();
+
+        let [SetStep::Edit(edit)] = builder.steps.as_slice() else { panic!("not one edit") };
+        assert_eq!(&*schema.module_of(edit.target.node).name, expected, "{origin} {json}");
     }
 }
 

@@ -45,6 +45,8 @@ pub(crate) struct JsonParser<'s> {
     pub(crate) allows_null: bool,
     /// True if a member is skipped that only the offered models have.
     pub(crate) skips_later: bool,
+    /// The top-level nodes that come before their namesakes, if a name has no module.
+    pub(crate) preferred_tops: Vec<NodeId>,
     /// True if an identity needs no module, one entry needs no array, and `{}` may mean `[null]`.
     allows_short_values: bool,
     /// True if a union takes the name of an identity for that identity rather than for a string.
@@ -86,6 +88,7 @@ impl<'s> JsonParser<'s> {
             content,
             allows_null,
             skips_later: content == ParsedContent::State,
+            preferred_tops: Vec::new(),
             fault: Cell::new(None),
             is_file: false,
             allows_short_values: false,
@@ -421,6 +424,13 @@ impl Object<'_, '_> {
 
     fn look_up(&self, member: &str) -> Result<NodeId, DataError> {
         let JsonParser { schema, content, .. } = *self.parser;
+        if self.node.is_none() {
+            let mut preferred = schema.children_named(None, member).to_vec();
+            preferred.retain(|node| self.parser.preferred_tops.contains(node));
+            if let [only] = *preferred {
+                return check_content(schema, content, only).map(|()| only);
+            }
+        }
         if self.parser.is_file
             && let [only] = *schema.meant_by(self.node, member)
         {

@@ -105,7 +105,13 @@ pub(crate) fn object_text(schema: &Schema, owner: Option<NodeId>, data: &Contain
 
 /// Appends a canonical value of a leaf or leaf-list in the form of its type (RFC 7951, 6).
 pub(crate) fn push_value(out: &mut Vec<u8>, schema: &Schema, node: NodeId, value: &str) {
-    match schema.value_type(node, value).map(|id| schema.type_facts(id)) {
+    push_as(out, schema.value_type(node, value).map(|id| schema.type_facts(id)), value);
+}
+
+/// Appends a canonical value of a type that is no union and no leafref.
+#[inline]
+pub(super) fn push_as(out: &mut Vec<u8>, facts: Option<&Type>, value: &str) {
+    match facts {
         Some(Type::Boolean | Type::Int { bits: ..64, .. } | Type::Uint { bits: ..64, .. }) => {
             out.extend_from_slice(value.as_bytes());
         }

@@ -3,7 +3,7 @@
 //! Such a value belongs to the leafref only if its target exists. Otherwise it belongs to a later member
 //! (RFC 7950, 9.12), which can have another JSON type (RFC 7951, 6.10).
 
-use super::print::{push_string, push_value};
+use super::print::{push_as, push_value};
 use crate::yang::schema::{NodeId, Schema, Type, TypeId};
 use crate::yang::tree::{ChildRef, Container, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,27 +23,47 @@ impl ReferredValues {
 
     /// Appends a canonical value of a leaf or leaf-list in the form of its type.
     pub(crate) fn push(&mut self, out: &mut Vec<u8>, schema: &Schema, node: NodeId, value: &str) {
-        if self.is_string_without_target(schema, node, value) {
-            push_string(out, value);
-        } else {
-            push_value(out, schema, node, value);
+        match schema.type_of(node).and_then(|id| self.value_type(schema, node, id, value)) {
+            Some(id) => push_as(out, Some(schema.type_facts(id)), value),
+            None => push_value(out, schema, node, value),
         }
     }
 
-    fn is_string_without_target(&mut self, schema: &Schema, node: NodeId, value: &str) -> bool {
-        let facts = schema.type_of(node).map(|id| schema.type_facts(id));
-        let (Some(root), Some(Type::Union(members))) = (&self.root, facts) else { return false };
-        let accepts = |id: &&TypeId| schema.is_value(node, **id, value);
-        let mut accepting = members.iter().filter(accepts).map(|id| schema.type_facts(*id));
+    /// Returns the type within `id` that has the value. A member that would change the text does not
+    /// count, because an export must load as the same data. The schema has no circular types.
+    fn value_type(
+        &mut self,
+        schema: &Schema,
+        node: NodeId,
+        id: TypeId,
+        value: &str,
+    ) -> Option<TypeId> {
+        match schema.type_facts(id) {
+            Type::Union(members) => {
+                let member = members.iter().copied().find(|member| {
+                    schema.is_exact_value(node, *member, value)
+                        && !self.lacks_target(schema, node, *member, value)
+                })?;
+                self.value_type(schema, node, member, value)
+            }
+            Type::Leafref { target_type, .. } => {
+                // The paths in a union begin at the leaf that has it.
+                let owner = match schema.type_facts(*target_type) {
+                    Type::Union(_) => target_of(schema, node, id)?,
+                    _ => node,
+                };
+                self.value_type(schema, owner, *target_type, value)
+            }
+            _ => Some(id),
+        }
+    }
 
-        let Some(Type::Leafref { path, require_instance: true, .. }) = accepting.next() else {
+    fn lacks_target(&mut self, schema: &Schema, node: NodeId, member: TypeId, value: &str) -> bool {
+        let Type::Leafref { require_instance: true, .. } = schema.type_facts(member) else {
             return false;
         };
-        let (Some(Type::String { .. } | Type::Enumeration(_)), Some(target)) =
-            (accepting.next(), target_of(schema, node, path))
-        else {
-            return false;
-        };
+        let Some(root) = &self.root else { return false };
+        let Some(target) = target_of(schema, node, member) else { return false };
 
         let values = self.by_target.entry(target).or_insert_with(|| {
             let mut values = BTreeSet::new();
@@ -55,7 +75,10 @@ impl ReferredValues {
 }
 
 /// Returns the node that the path of a leafref in `leaf` names. Its predicates are ignored.
-fn target_of(schema: &Schema, leaf: NodeId, path: &str) -> Option<NodeId> {
+fn target_of(schema: &Schema, leaf: NodeId, leafref: TypeId) -> Option<NodeId> {
+    let Type::Leafref { path, module, prefixes, .. } = schema.type_facts(leafref) else {
+        return None;
+    };
     let outside_predicates: String = path.split(['[', ']']).step_by(2).collect();
     let mut at = (!path.trim_start().starts_with('/')).then_some(leaf);
     for step in outside_predicates.split('/').map(str::trim).filter(|step| !step.is_empty()) {
@@ -63,7 +86,15 @@ fn target_of(schema: &Schema, leaf: NodeId, path: &str) -> Option<NodeId> {
             ".." => schema.node(at?).parent,
             name => match schema.children_named(at, name) {
                 [only] => Some(*only),
-                _ => return None,
+                namesakes => {
+                    let module = match step.split_once(':') {
+                        Some((prefix, _)) => {
+                            prefixes.iter().find(|(known, _)| **known == *prefix)?.1
+                        }
+                        None => *module,
+                    };
+                    Some(*namesakes.iter().find(|id| schema.node(**id).module == module)?)
+                }
             },
         };
     }
@@ -83,5 +114,49 @@ fn collect(data: &Container, path: &[NodeId], values: &mut BTreeSet<Text>) {
             list.iter().for_each(|(_, entry)| collect(entry, rest, values))
         }
         Some(ChildRef::Any(_)) | None => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ReferredValues;
+    use crate::yang::json::parse::JsonParser;
+    use crate::yang::libyang::compile_for_test;
+
+    /// Checks a union that begins with a leafref to `name`, and a leafref to that union.
+    #[track_caller]
+    fn check(later_members: &str, value: &str, expected: &str) {
+        let module = format!(
+            "module m {{ yang-version 1.1; namespace m; prefix m;
+               leaf name {{ type string; }} leaf number {{ type int8; }}
+               leaf own {{ type union {{ type leafref {{ path /m:name; }} {later_members} }} }}
+               leaf copy {{ type leafref {{ path /own; }} }} }}"
+        );
+        let namesake = "module a { namespace a; prefix a; leaf name { type string; } }";
+        let schema = compile_for_test(&[("m", &module), ("a", namesake)]);
+        let root = JsonParser::file(&schema, r#"{"m:name":"1","m:number":2}"#, None).unwrap();
+
+        for leaf in ["own", "copy"] {
+            let node = schema.children_named(None, leaf)[0];
+            let mut out = Vec::new();
+            ReferredValues::of(&root).push(&mut out, &schema, node, value);
+            assert_eq!(String::from_utf8(out).unwrap(), expected, "{leaf}");
+        }
+    }
+
+    #[test]
+    fn a_value_without_a_target_has_the_form_of_a_later_member() {
+        check("type int8;", "1", r#""1""#);
+        check("type int8;", "-3", "-3");
+        check("type int64;", "-3", r#""-3""#);
+        check("type int8; type boolean;", "true", "true");
+        check("type empty;", "", "[null]");
+        check("type leafref { path /number; } type string;", "2", "2");
+        check("type leafref { path /number; } type string;", "3", r#""3""#);
+    }
+
+    #[test]
+    fn a_text_that_is_no_number_of_json_keeps_its_quotes() {
+        check("type int8;", "+03", r#""+03""#);
     }
 }

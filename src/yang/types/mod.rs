@@ -216,11 +216,14 @@ impl Schema {
         members: &[TypeId],
         value: &str,
     ) -> Option<TypeId> {
-        let is_exact = |id: &&TypeId| {
-            self.read_as(node, **id, value, Strictness::Written).is_ok_and(|it| it == value)
-        };
+        let is_exact = |id: &&TypeId| self.is_exact_value(node, **id, value);
         let accepting = || members.iter().find(|id| self.is_value(node, **id, value));
         members.iter().find(is_exact).or_else(accepting).copied()
+    }
+
+    /// Returns whether the type accepts `value` as a new value, and would store the same text.
+    pub(crate) fn is_exact_value(&self, node: NodeId, type_id: TypeId, value: &str) -> bool {
+        self.read_as(node, type_id, value, Strictness::Written).is_ok_and(|it| it == value)
     }
 
     /// Returns whether `value` is a canonical value of the type in an instance of `node`.

@@ -130,6 +130,17 @@ fn a_text_revokes_keys_and_their_certificates() {
 }
 
 #[test]
+fn a_missing_line_end_hides_no_key() {
+    check(&[
+        (r"cat plain.pub b.pub a8-cert.pub | tr -d '\n' >list", "plain b7 a8", "spare"),
+        ("(printf '# lost'; cat spare.pub) >list", "spare", "plain"),
+        (r"(echo '# lost'; cat plain.pub b.pub) | tr '\n' '\r' >list", "plain b7", "spare"),
+        (r"(printf '#'; cat plain.pub spare.pub) | tr -d '\n' >list", "spare", "plain"),
+        ("(printf '# found: '; cat spare.pub plain.pub) >list", "plain", "spare"),
+    ]);
+}
+
+#[test]
 fn a_revocation_ends_the_sessions_of_its_key_and_no_others() {
     let ring = KeyRing::new();
     let agent = Agent::start_with(ring.settings());
@@ -161,6 +172,7 @@ fn an_unusable_list_refuses_keys_and_a_start_but_keeps_sessions_and_passwords() 
         (r"krl; printf '\011\0\0\0\0' >>list", "unknown type"),
         (r"krl; printf '\377\0\0\0\011\0\0\0\0\1\0\0\0\0' >>list", "critical extensions"),
         ("(cat plain.pub; echo serial: 7) >list", "line 2: not a public key"),
+        (r"cut -d ' ' -f 1,2 plain.pub b.pub | tr -d '\n' >list", "line 1: not a public key"),
         ("truncate -s 9M list", "longer than"),
         ("rm list", "No such file"),
         ("mkfifo list", "not a regular file"),

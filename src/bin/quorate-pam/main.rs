@@ -1,11 +1,14 @@
 //! `quorate-pam`: an application that checks passwords with PAM, and names the groups of their users.
 //!
-//! It uses nothing of the agent but the application protocol.
+//! It uses nothing of the agent but the application protocol, and the decoder for text files.
 
 mod arguments;
 mod connection;
 mod libpam;
 mod settings;
+#[expect(dead_code, reason = "this program only decodes its settings")]
+#[path = "../../base/text.rs"]
+mod text;
 mod worker;
 
 use arguments::PamArguments;

@@ -1,5 +1,6 @@
 //! The configuration file. `conf/pam.toml` explains its settings.
 
+use crate::text::decode;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -42,7 +43,8 @@ impl PamSettings {
     /// Reads and checks the file.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let context = || format!("cannot use {}", path.display());
-        let text = std::fs::read_to_string(path).with_context(context)?;
+        let bytes = std::fs::read(path).with_context(context)?;
+        let text = decode(&bytes).with_context(context)?;
         let mut settings: Self = toml::from_str(&text).with_context(context)?;
 
         settings.pam_dir = path.parent().unwrap_or(path).join(&settings.pam_dir);

@@ -181,8 +181,8 @@ impl LocalLogin {
     async fn account(&self) -> Option<Identity> {
         let client = self.client;
         let read = move || {
-            let user = name_in(&fs::read_to_string(PASSWD).ok()?, client.uid).unwrap_or_default();
-            let groups = groups_in(&fs::read_to_string(GROUP).ok()?, &user, client.gid);
+            let user = name_in(&read_accounts(PASSWD).ok()?, client.uid).unwrap_or_default();
+            let groups = groups_in(&read_accounts(GROUP).ok()?, &user, client.gid);
             Some(Identity { groups, ..Identity::of_user(user) })
         };
         self.files.get(Timestamp(0), read).await
@@ -263,8 +263,13 @@ pub(crate) fn identity_of(uid: u32, gid: u32, recovery: bool) -> Identity {
     Identity { user: user.into(), groups, recovery }
 }
 
+/// Reads a file of users or groups. One full name in Latin-1 must not hide all accounts.
+fn read_accounts(file: &str) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&fs::read(file)?).into_owned())
+}
+
 fn text_of(file: &str) -> String {
-    match fs::read_to_string(file) {
+    match read_accounts(file) {
         Ok(text) => text,
         // A container has no such file, and each health check would add a warning to its log.
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
@@ -325,6 +330,15 @@ mod tests {
         expected.extend([(false, PATIENCE); ACCOUNT_LOOKUPS_WAITING_MAX - ACCOUNT_LOOKUPS_MAX]);
         expected.extend([(true, 2 * PATIENCE); ACCOUNT_LOOKUPS_MAX]);
         assert_eq!(clients.join_all().await, expected);
+    }
+
+    #[test]
+    fn a_full_name_in_latin_1_hides_no_account() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"guest:x:7:7:G\xe4ste:/:/bin/sh\n").unwrap();
+
+        let text = super::text_of(file.path().to_str().unwrap());
+        assert_eq!(super::name_in(&text, 7).as_deref(), Some("guest"));
     }
 
     #[test]

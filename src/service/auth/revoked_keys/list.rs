@@ -10,6 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The empty key, which stands for every authority.
 const ANY_AUTHORITY: &[u8] = &[];
 
+/// The name of each type of key begins with one of these.
+const TYPE_PREFIXES: [&str; 3] = ["ssh-", "ecdsa-", "sk-"];
+
+/// The length of the shortest key in base64, which is one of Ed25519.
+const KEY_CHARACTERS_MIN: usize = 68;
+
 /// Revoked keys and certificates. A *blob* is a key in the encoding of RFC 4253, 6.6.
 #[derive(Default)]
 pub(super) struct KeyRevocations {
@@ -51,14 +57,13 @@ impl KeyRevocations {
         let text = text::decode(bytes)?;
         let mut list = Self::default();
         for (index, line) in text.lines().enumerate() {
-            // Files that were joined have byte order marks in the middle.
-            let line = line.trim_start_matches('\u{feff}').trim();
-            if line.is_empty() || line.starts_with('#') {
-                continue;
+            for part in line.split('\r') {
+                let blobs =
+                    blobs_in(part).ok_or(KeyRevocationsError::NotAKey { line: index + 1 })?;
+                for blob in blobs {
+                    list.add_key(&blob);
+                }
             }
-
-            let blob = blob_in(line).ok_or(KeyRevocationsError::NotAKey { line: index + 1 })?;
-            list.add_key(&blob);
         }
 
         Ok(list)
@@ -118,9 +123,44 @@ impl AuthorityRevocations {
     }
 }
 
-/// Returns the key of a line. As in sshd, a certificate stands for its key.
-fn blob_in(line: &str) -> Option<Vec<u8>> {
-    let text = line.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
+/// Returns the keys that a line revokes, or `None` if one is invalid. A line has several if a key
+/// was appended to a file without a last line end. That key then looks like a part of a comment.
+fn blobs_in(line: &str) -> Option<Vec<Vec<u8>>> {
+    // Files that were joined have byte order marks in the middle.
+    let line = line.trim_start_matches('\u{feff}').trim();
+    let mut pairs = line.split_whitespace().zip(line.split_whitespace().skip(1));
+    let is_comment = line.is_empty() || line.starts_with('#');
+
+    let mut blobs = Vec::new();
+    if !is_comment {
+        let (kind, base64) = pairs.next()?;
+        blobs.push(blob_in(kind, base64)?);
+    }
+
+    let later = pairs.filter(|(word, base64)| {
+        base64.starts_with("AAAA")
+            && base64.len() >= KEY_CHARACTERS_MIN
+            && types_in(word).next().is_some()
+    });
+    for (index, (word, base64)) in later.enumerate() {
+        // Unlike an appended key, one that is commented out does not begin within a word.
+        let is_whole_word = types_in(word).any(|kind| kind == word.trim_start_matches('#'));
+        if is_comment && index == 0 && is_whole_word {
+            continue;
+        }
+        blobs.push(types_in(word).find_map(|kind| blob_in(kind, base64))?);
+    }
+    Some(blobs)
+}
+
+/// Returns the ends of a word that may be the type of a key.
+fn types_in(word: &str) -> impl Iterator<Item = &str> {
+    TYPE_PREFIXES.into_iter().filter_map(move |prefix| word.get(word.rfind(prefix)?..))
+}
+
+/// Decodes a key. As in sshd, a certificate stands for its key.
+fn blob_in(kind: &str, base64: &str) -> Option<Vec<u8>> {
+    let text = format!("{kind} {base64}");
     if text.contains("-cert-") {
         blob_of(Certificate::from_openssh(&text).ok()?.public_key())
     } else {

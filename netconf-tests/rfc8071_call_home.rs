@@ -145,3 +145,28 @@ fn a_manager_that_does_not_authenticate_loses_the_connection() {
     }
     eventually("the reason", || agent.log().find("has not completed the handshake in time"));
 }
+
+/// Accepts three calls over TLS, and closes each session at once.
+const BRIEF_MANAGER: &str = r#"
+from netconf_client.connect import CallhomeManager
+from netconf_client.ncclient import Manager
+with CallhomeManager(bind_to="127.0.0.1", port=0) as calls:
+    print(calls.server_socket.getsockname()[1], flush=True)
+    for _ in range(3):
+        Manager(calls.accept_one_tls(certfile="boss.pem", ca_certs="ca.crt")).close_session()
+"#;
+
+#[test]
+fn the_pauses_do_not_grow_after_short_sessions() {
+    let Some(python) = program("python") else { return };
+    let files = Certificates::new();
+    let mut command = std::process::Command::new(python);
+    command.current_dir(files.path("")).args(["-c", BRIEF_MANAGER]);
+    let mut manager = Wire::command(&mut command).unwrap();
+    let port = String::from_utf8(manager.until(b"\n").expect("a port")).unwrap();
+    let agent = Agent::start_with(calling_with_tls(&files, &format!("127.0.0.1:{port}"), ""));
+
+    let calls = |pattern| crate::audit::count(&agent.log(), pattern);
+    eventually("three calls", || (calls("the call has ended") >= 3).then_some(()));
+    assert_eq!(calls("the call has ended | pause_s=1"), 3, "{}", agent.log());
+}

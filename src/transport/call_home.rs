@@ -16,9 +16,6 @@ use tokio::time::{sleep, timeout};
 /// The time between two looks at whether this node leads.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
-/// An established connection that has lasted so long counts as a success.
-const STEADY: Duration = Duration::from_secs(10);
-
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns whether this node is the one that calls. A manager must see a cluster as one device.
@@ -141,10 +138,10 @@ impl HomeCall {
                     ),
                     Err(error) => (Err(error), false),
                 };
-            let has_succeeded = is_established && (lasted() >= STEADY || plan.period.is_some());
-            let last_pause = if has_succeeded { Duration::ZERO } else { pause };
+            // A login makes a call a success, because a manager may need only a moment.
+            let last_pause = if is_established { Duration::ZERO } else { pause };
             (pause, attempts) = (next_pause(last_pause), attempts + 1);
-            if has_succeeded {
+            if is_established {
                 (at, attempts, due) = (plan.start(at), 0, plan.until_due(clock::wall(), false));
             } else if attempts >= plan.attempts_max && plan.endpoints.len() > 1 {
                 (at, attempts, pause) = (at + 1, 0, FIRST_PAUSE);
@@ -239,7 +236,7 @@ mod tests {
                 endpoints: Vec::new(),
                 period,
                 start_with: StartWith::First,
-                connect_timeout: STEADY,
+                connect_timeout: Duration::ZERO,
                 attempts_max: 1,
             };
             plan.until_due(WallTime(600_000), is_first).unwrap().as_secs()

@@ -103,3 +103,50 @@ fn a_missing_or_silent_application_keeps_out_only_its_own_users() {
     assert!(session(&agent, "boss", PASSWORD).is_some());
     assert_eq!(users.catch_up().iter().filter(|it| it["method"] == "login").count(), 16);
 }
+
+mod long {
+    use super::{Agent, Settings, Socket, json, scope, session, settings};
+    use crate::gnmi;
+    use crate::support::http;
+    use std::time::Duration;
+
+    #[test]
+    #[ignore = "the application takes 14 seconds"]
+    #[expect(clippy::disallowed_methods, reason = "the application must be slow")]
+    fn every_front_end_waits_for_a_slow_login() {
+        let file = settings().file + http::TABLE + "[applications]\nlogins = 'users'\n";
+        let agent = Agent::start_with(Settings { file, ..settings() });
+        let offer = json!({ "logins": true, "deadline-ms": 60_000 });
+        let mut users = Socket::attach(&agent, "users", offer);
+        let web = http::Client::at(&agent);
+        let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+        let get = |user: &str, version: &str| {
+            assert_eq!(web.user(user).with(&[version]).get("/restconf").status, 200);
+        };
+
+        scope(|threads| {
+            threads.spawn(|| assert!(session(&agent, "sam", "secret").is_some()));
+            threads.spawn(|| gnmi.check("user gina\nset delete /box:ports"));
+            threads.spawn(|| get("hans", "--http1.1"));
+            // Three checks of one user can be open, so the fourth request waits for them.
+            let parallel = [(); 4].map(|()| threads.spawn(|| get("olga", "--http2")));
+
+            let requests = [(); 6].map(|()| users.expect("login"));
+            std::thread::sleep(Duration::from_secs(14));
+            for request in requests {
+                users.answer(&request, json!({ "groups": ["admin"] }));
+            }
+
+            // The fourth one may get its turn just before the login is remembered.
+            crate::support::eventually("all replies", || {
+                for request in users.catch_up() {
+                    users.answer(&request, json!({ "groups": ["admin"] }));
+                }
+                parallel.iter().all(|thread| thread.is_finished()).then_some(())
+            });
+        });
+
+        // The application no longer answers, so this login must be remembered.
+        get("hans", "--http1.1");
+    }
+}

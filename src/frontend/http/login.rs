@@ -19,7 +19,7 @@ use crate::service::auth::tickets::LoginTicket;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::http::request::Parts;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use tokio::time::timeout;
 
@@ -92,12 +92,16 @@ impl WebClient {
         self.admit(head, Transport::Gnmi, proven).await
     }
 
-    /// Waits until this member knows the newest users. Meanwhile, the connection is not idle.
+    /// Waits until this member knows the newest users.
     async fn catch_up(&self) -> Result<(), RequestError> {
-        let mut catching_up = pin!(self.logins.accounts.catch_up());
+        Ok(self.keep_open_during(pin!(self.logins.accounts.catch_up())).await?)
+    }
+
+    /// Waits for a step of a login that has its own deadline. Meanwhile, the connection is not idle.
+    async fn keep_open_during<F: Future>(&self, mut step: Pin<&mut F>) -> F::Output {
         loop {
-            match timeout(READ_TIMEOUT / 4, &mut catching_up).await {
-                Ok(result) => return Ok(result?),
+            match timeout(READ_TIMEOUT / 4, &mut step).await {
+                Ok(result) => return result,
                 Err(_elapsed) => *lock(&self.last_request_at) = Some(clock::now()),
             }
         }
@@ -162,15 +166,17 @@ impl WebClient {
         let hash = attempt.hash.clone();
         let epoch = accounts.login_epoch(user);
 
-        // Wrong passwords delay further attempts. The reply must come before the connection counts
-        // as idle.
-        let Ok(turn) = timeout(READ_TIMEOUT / 2, attempt.turn()).await else {
+        // Wrong passwords delay further attempts, and so do checks that are still open.
+        let wait_max = READ_TIMEOUT / 2 + attempt.application_deadline();
+        let turn = self.keep_open_during(pin!(timeout(wait_max, attempt.turn()))).await;
+        let Ok(turn) = turn else {
             line.failed("too many logins have failed");
             let message = "too many logins have failed: try again later";
             return Err(unauthorized(message).with_status(429));
         };
 
-        let (defined_in, proof) = match remembered.check(attempt, turn, || line.succeeded()).await {
+        let check = pin!(remembered.check(attempt, turn, || line.succeeded()));
+        let (defined_in, proof) = match self.keep_open_during(check).await {
             Ok(login) => login,
             Err(refusal) => {
                 // Only the log has the reason, so that the reply does not reveal which users exist.

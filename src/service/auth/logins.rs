@@ -85,6 +85,11 @@ impl PasswordAttempt {
         }
     }
 
+    /// Returns the time that an application has for the check, or zero if none is asked.
+    pub(crate) fn application_deadline(&self) -> Duration {
+        self.device.as_ref().map_or(Duration::ZERO, |device| device.deadline())
+    }
+
     /// Waits until the attempt may be made.
     pub(crate) async fn turn(&self) -> PasswordTurn {
         loop {
@@ -240,8 +245,7 @@ impl RememberedLogins {
         attempt.may_confirm = true;
 
         let id = self.id_of(&attempt);
-        let now = clock::now();
-        if let Some(defined_in) = self.recall(&id, now)
+        if let Some(defined_in) = self.recall(&id, clock::now())
             && turn == PasswordTurn::Counted
         {
             attempt.succeeded(turn);
@@ -259,6 +263,8 @@ impl RememberedLogins {
             _ => false,
         };
 
+        // The lifetime begins only now, because a check can take longer than it.
+        let now = clock::now();
         let mut known = lock(&self.known);
         known.retain(|_, login| now < login.forgotten_at);
         if is_current && known.len() < REMEMBERED_LOGINS_MAX {

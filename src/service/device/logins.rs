@@ -65,6 +65,11 @@ impl DeviceLogins {
         Self { device, backoff: Arc::default(), failures: RareLine::default() }
     }
 
+    /// Returns the time that the application has for a check, or zero if it is not connected.
+    pub(crate) fn deadline(&self) -> Duration {
+        Duration::from_millis(self.device.login_checker().map_or(0, |checker| checker.deadline_ms))
+    }
+
     /// Returns the groups of the user, or the reason why the login is refused.
     pub(crate) async fn check(
         &self,

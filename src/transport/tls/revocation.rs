@@ -88,6 +88,24 @@ impl RevocationList {
         *reason != ReasonCode::RemoveFromCRL
     }
 
+    /// Returns whether this list takes the place of another one, and lasts longer.
+    pub(super) fn renews(&self, earlier: &Self) -> bool {
+        let has_other_key =
+            self.key_id.is_some() && earlier.key_id.is_some() && self.key_id != earlier.key_id;
+        // A delta list needs its full list, and an older full list lacks the changes in a delta.
+        let has_all_entries = match (self.is_delta, earlier.is_delta) {
+            (true, false) => false,
+            (false, true) => !earlier.follows(self),
+            _ => true,
+        };
+
+        self.issuer == earlier.issuer
+            && self.scope == earlier.scope
+            && !has_other_key
+            && has_all_entries
+            && self.end > earlier.end
+    }
+
     fn follows(&self, earlier: &Self) -> bool {
         self.scope == earlier.scope && (self.begin, &self.number) > (earlier.begin, &earlier.number)
     }

@@ -92,9 +92,7 @@ impl ClientTrust {
 
     /// Returns the end and the issuer of the revocation list that expires first. One that has been renewed does not count.
     pub(super) fn first_list_end(&self) -> Option<(WallTime, String)> {
-        let is_renewed = |list: &RevocationList| {
-            self.lists.iter().any(|other| other.issuer == list.issuer && other.end > list.end)
-        };
+        let is_renewed = |list: &RevocationList| self.lists.iter().any(|other| other.renews(list));
         self.lists
             .iter()
             .filter(|list| !is_renewed(list))

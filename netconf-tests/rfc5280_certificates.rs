@@ -2,7 +2,7 @@
 
 use crate::gnmi;
 use crate::support::agent::{Agent, Settings, root};
-use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::alarms::{alarm_texts, await_alarm, await_no_alarm};
 use crate::support::cluster::free_address;
 use crate::support::tls::{Certificates, own_state};
 use crate::support::wire::Wire;
@@ -119,6 +119,41 @@ fn an_expired_or_forged_list_has_an_alarm_until_it_is_replaced() {
 }
 
 #[test]
+fn only_a_list_that_replaces_an_expired_one_ends_its_alarm() {
+    let files = with_list();
+    files.root("namesake", "ca");
+    files.run(
+        "printf '%s\\n' '[full]' authorityKeyIdentifier=keyid:always \
+            '[part]' issuingDistributionPoint=critical,onlyCA:TRUE \
+            '[delta]' 2.5.29.27=critical,ASN1:INT:1 >> ca.cnf",
+    );
+    let agent = Agent::start_with(settings(&files, &free_address(), "ca.crl"));
+
+    // The expired list is of 2020. Each case changes the alarm, so none can pass too early.
+    for (day, expired, signer, valid, year, has_alarm) in [
+        (2, "full", "ca", "part", 2021, true),
+        (3, "full", "ca", "delta", 2021, true),
+        (4, "part", "ca", "part", 2021, false),
+        (5, "full", "namesake", "full", 2021, true),
+        (6, "delta", "ca", "full", 2019, true),
+        (7, "delta", "ca", "full", 2021, false),
+    ] {
+        files.run(&format!(
+            "openssl ca -config ca.cnf -gencrl -cert ca.crt -keyfile ca.key -crlexts {expired} \
+                -crl_lastupdate 20200101000000Z -crl_nextupdate 2020010{day}000000Z > new
+             openssl ca -config ca.cnf -gencrl -cert {signer}.crt -keyfile {signer}.key \
+                -crlexts {valid} -crl_lastupdate {year}0101000000Z >> new
+             mv new ca.crl"
+        ));
+        if has_alarm {
+            await_alarm(&agent, "revocation-list-expired", &format!("* at 2020-01-0{day}*\n*"));
+        } else {
+            await_no_alarm(&agent, "revocation-list-expired");
+        }
+    }
+}
+
+#[test]
 fn a_revocation_ends_the_sessions_and_streams_of_that_certificate_only() {
     let files = with_list();
     files.issue("spare", "ca", "", "-subj /CN=boss");
@@ -212,4 +247,29 @@ fn a_session_ends_when_its_certificate_expires_and_a_clock_at_1970_does_not_revi
          -cert newer.pem => user newer
          -cert brief.pem => is not set. The last known time is",
     );
+}
+
+#[test]
+fn a_clock_far_behind_the_stored_time_is_not_set_until_that_time_is_removed() {
+    let files = with_list();
+    let address = free_address();
+    let mut agent = start_with_clock(&files, &address);
+    let path = agent.path("data/last-time");
+    let stored = || std::fs::read_to_string(&path).ok();
+    let first = eventually("the stored time", stored);
+
+    agent.kill();
+    set_clock(&files, "-30d");
+    agent.run();
+    await_alarm(&agent, "clock-jumped", "minor last-time: * (*/last-time has *)\n* remove *");
+    files.check(&agent, &address, "-cert boss.pem => user boss");
+    assert_eq!(stored().unwrap(), first);
+
+    std::fs::remove_file(&path).unwrap();
+    assert!(eventually("the time of the clock", stored) < first);
+    files.check(&agent, &address, "-cert boss.pem => is not valid before");
+    eventually("the end of the alarm", || {
+        let alarms = alarm_texts(&agent, "clock-jumped")?;
+        (!alarms.concat().contains("last-time")).then_some(())
+    });
 }

@@ -5,8 +5,11 @@ use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::eventually;
 use crate::support::tls::Certificates;
+use crate::support::wire::PATIENCE;
+use rustix::net::sockopt;
 use std::fs;
-use std::net::TcpListener;
+use std::io::{BufRead, BufReader, Read};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Child, Command, Stdio};
 
@@ -154,7 +157,7 @@ fn a_receiver_that_hangs_stops_nobody_and_learns_what_it_has_lost() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("socket");
     let receiver = UnixDatagram::bind(&path).unwrap();
-    receiver.set_read_timeout(Some(crate::support::wire::PATIENCE)).unwrap();
+    receiver.set_read_timeout(Some(PATIENCE)).unwrap();
     let agent = start(&format!("syslog = [{path:?}]"));
 
     let mut session = agent.session();
@@ -174,4 +177,88 @@ fn a_receiver_that_hangs_stops_nobody_and_learns_what_it_has_lost() {
     });
     let received = lines.position(|line| line.ends_with(&format!("were lost count={lost}")));
     assert_eq!(received.unwrap() + lost, requests + 2, "with the login and the commit");
+}
+
+/// Starts an agent whose receiver over TCP has room for few lines.
+fn start_with_small_receiver() -> (Agent, TcpListener) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    sockopt::set_socket_recv_buffer_size(&listener, 1).unwrap();
+    sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(PATIENCE)).unwrap();
+    let agent = start(&format!("syslog = ['tcp://{}']", listener.local_addr().unwrap()));
+    (agent, listener)
+}
+
+/// Causes a line that is too long for that receiver, and then one with the word `last`.
+fn fill_receiver(agent: &Agent) {
+    let doors = ["x", "y"].map(|letter| format!("<door><id>{}</id></door>", letter.repeat(950)));
+    agent.session().edit("running", &vault(&doors.concat())).ok();
+    commit(agent, "last");
+}
+
+/// Returns the values of `sequenceId`, up to the line with the word `last`.
+fn read_numbers(stream: TcpStream) -> Vec<usize> {
+    let mut reader = BufReader::new(stream);
+    let mut numbers = Vec::new();
+    loop {
+        let mut length = Vec::new();
+        reader.read_until(b' ', &mut length).unwrap();
+        let mut line = vec![0; String::from_utf8(length).unwrap().trim().parse().unwrap()];
+        reader.read_exact(&mut line).unwrap();
+
+        let line = String::from_utf8(line).unwrap();
+        numbers.push(line.split('"').nth(1).unwrap().parse().unwrap());
+        if line.contains("'last'") {
+            return numbers;
+        }
+    }
+}
+
+/// Resets the next connection in the middle of the long line.
+fn hang_up_in_long_line(listener: &TcpListener) {
+    let (mut stream, _) = listener.accept().unwrap();
+    let mut received = Vec::new();
+    while !received.ends_with(b"change committed") {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        received.extend(byte);
+    }
+}
+
+#[test]
+fn unacknowledged_lines_of_a_broken_connection_are_sent_again() {
+    let (agent, listener) = start_with_small_receiver();
+    fill_receiver(&agent);
+    hang_up_in_long_line(&listener);
+
+    let numbers = read_numbers(listener.accept().unwrap().0);
+    assert!(numbers.contains(&2), "the long line follows the login: {numbers:?}");
+    assert_eq!(metric(&agent, "quorate_log_lines_lost_total{cause=syslog}"), 0);
+}
+
+#[test]
+fn lines_over_which_two_connections_break_are_counted_as_lost() {
+    let (agent, listener) = start_with_small_receiver();
+    fill_receiver(&agent);
+    hang_up_in_long_line(&listener);
+    hang_up_in_long_line(&listener);
+
+    let lost = || metric(&agent, "quorate_log_lines_lost_total{cause=syslog}");
+    eventually("the count", || (lost() > 0).then_some(()));
+}
+
+mod long {
+    use super::{await_alarm, await_no_alarm, fill_receiver, read_numbers};
+
+    #[test]
+    #[ignore = "it waits 10 seconds for the alarm"]
+    fn a_receiver_that_pauses_has_an_alarm_and_gets_each_line_once() {
+        let (agent, listener) = super::start_with_small_receiver();
+        fill_receiver(&agent);
+        await_alarm(&agent, "syslog-failed", "major tcp://* (the receiver takes no data)\n*");
+
+        let (stream, _) = listener.accept().unwrap();
+        let numbers = read_numbers(stream.try_clone().unwrap());
+        assert_eq!(numbers, Vec::from_iter(1..=numbers.len()));
+        await_no_alarm(&agent, "syslog-failed");
+    }
 }

@@ -1,15 +1,21 @@
 //! Connections to syslog receivers: a local socket, UDP (RFC 5426), TCP (RFC 6587) and TLS
 //! (RFC 5425). All functions block.
 
+mod send_queue;
+
+use self::send_queue::SendQueue;
+use super::tls::known_time::LastKnownTime;
 use super::tls::receiver::ReceiverVerifier;
 use super::tls::trust::ClientTrust;
 use crate::base::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
+use crate::runtime::clock;
 use crate::service::auth::certificates::{CredentialError, certificates, private_key};
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::fmt;
 use std::fs::File;
+use std::io::ErrorKind::{Interrupted, WouldBlock};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
 use std::os::unix::net::UnixDatagram;
@@ -21,12 +27,18 @@ use std::time::Duration;
 /// are sent before that would be lost unnoticed.
 const REFUSAL_WAIT: Duration = Duration::from_millis(300);
 
-/// An open connection to a receiver.
+/// The time before each look at the acknowledgements. A look can take some milliseconds.
+const ACKNOWLEDGEMENT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A receiver has vanished if it is late, and has not answered so many retransmissions.
+const RETRANSMISSIONS_MAX: u32 = 3;
+
+/// An open connection to a receiver. A stream has the bytes that `flush` must still write.
 pub(crate) enum SyslogConnection {
     Local(UnixDatagram),
     Udp(UdpSocket),
-    Tcp(TcpStream),
-    Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
+    Tcp(TcpStream, Vec<u8>),
+    Tls(Box<StreamOwned<ClientConnection, TcpStream>>, Vec<u8>),
 }
 
 /// The path of a receiver, or its `HOST:PORT`.
@@ -44,6 +56,8 @@ pub(crate) struct SyslogTlsFiles {
     pub(crate) authorities: PathBuf,
     pub(crate) certificate: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
+    /// The directory with the last known time.
+    pub(crate) data_dir: PathBuf,
 }
 
 impl SyslogConnection {
@@ -57,19 +71,78 @@ impl SyslogConnection {
                 Ok(Self::Local(socket))
             }
             SyslogAddress::Udp(name) => first_reached(name, open_udp).map(Self::Udp),
-            SyslogAddress::Tcp(name) => first_reached(name, open_tcp).map(Self::Tcp),
+            SyslogAddress::Tcp(name) => Ok(Self::Tcp(first_reached(name, open_tcp)?, Vec::new())),
             SyslogAddress::Tls(name, files) => open_tls(name, files).map_err(explained),
         }
     }
 
-    /// Sends a message. After an error, it is not sent, and the connection is useless.
-    pub(crate) fn send(&mut self, message: &str) -> io::Result<()> {
+    /// Sends a datagram, or takes frames for `flush`. After an error, nothing is sent, and the
+    /// connection is useless.
+    pub(crate) fn send(&mut self, text: &str) -> io::Result<()> {
         match self {
-            Self::Local(socket) => socket.send(message.as_bytes()).map(drop),
-            Self::Udp(socket) => socket.send(message.as_bytes()).map(drop),
-            Self::Tcp(stream) => send_framed(stream, |stream| stream, message),
-            Self::Tls(stream) => send_framed(&mut **stream, |stream| &stream.sock, message),
+            Self::Local(socket) => socket.send(text.as_bytes()).map(drop),
+            Self::Udp(socket) => socket.send(text.as_bytes()).map(drop),
+            Self::Tcp(stream, unwritten) => {
+                check_is_still_open(stream, |stream| stream)?;
+                unwritten.write_all(text.as_bytes())
+            }
+            Self::Tls(stream, unwritten) => {
+                check_is_still_open(&mut **stream, |stream| &stream.sock)?;
+                stream.conn.writer().write_all(text.as_bytes())?;
+                while stream.conn.wants_write() {
+                    stream.conn.write_tls(unwritten)?;
+                }
+                Ok(())
+            }
         }
+    }
+
+    /// Waits until the machine of the receiver has acknowledged all frames.
+    ///
+    /// # Errors
+    /// `WouldBlock` if the receiver pauses: call this again. After other errors, the connection is
+    /// useless, and any part of the frames may have arrived.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        match self {
+            Self::Local(_) | Self::Udp(_) => Ok(()),
+            Self::Tcp(stream, unwritten) => flush_stream(stream, unwritten),
+            Self::Tls(stream, unwritten) => flush_stream(&stream.sock, unwritten),
+        }
+    }
+}
+
+fn flush_stream(mut socket: &TcpStream, unwritten: &mut Vec<u8>) -> io::Result<()> {
+    let waited = clock::stopwatch();
+    loop {
+        if !unwritten.is_empty() {
+            match socket.write(unwritten) {
+                Ok(count) => *unwritten = unwritten.split_off(count),
+                Err(error) if matches!(error.kind(), WouldBlock | Interrupted) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
+        #[expect(clippy::disallowed_methods, reason = "no event tells of an acknowledgement")]
+        std::thread::sleep(ACKNOWLEDGEMENT_PAUSE);
+
+        // Without the table of sockets, written bytes count as acknowledged.
+        let queue = SendQueue::of(socket).unwrap_or_default();
+        if let Some(error) = socket.take_error()? {
+            return Err(error);
+        }
+        if unwritten.is_empty() && queue.unacknowledged_bytes == 0 {
+            return Ok(());
+        }
+        if waited() < patience() {
+            continue;
+        }
+        if queue.retransmissions < RETRANSMISSIONS_MAX {
+            return Err(io::Error::new(WouldBlock, "the receiver takes no data"));
+        }
+
+        // The next connection gets these bytes, so the kernel must not go on sending them.
+        sockopt::set_socket_linger(socket, Some(Duration::ZERO))?;
+        return Err(io::ErrorKind::TimedOut.into());
     }
 }
 
@@ -95,8 +168,7 @@ fn open_tcp(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, patience())?;
     stream.set_read_timeout(Some(patience()))?;
     stream.set_write_timeout(Some(patience()))?;
-    // Otherwise, the kernel would take lines for a vanished receiver for many minutes.
-    sockopt::set_tcp_user_timeout(&stream, SYSLOG_PATIENCE_MS)?;
+    // TCP_USER_TIMEOUT is not set, because it also ends the connection to a receiver that pauses.
     sockopt::set_socket_keepalive(&stream, true)?;
     sockopt::set_tcp_keepidle(&stream, patience())?;
     Ok(stream)
@@ -114,7 +186,10 @@ fn open_tls(name: &str, files: &SyslogTlsFiles) -> io::Result<SyslogConnection> 
 
     stream.sock.set_read_timeout(Some(REFUSAL_WAIT))?;
     check_is_open(&mut stream)?;
-    Ok(SyslogConnection::Tls(Box::new(stream)))
+
+    // The caller of `send` limits the size.
+    stream.conn.set_buffer_limit(None);
+    Ok(SyslogConnection::Tls(Box::new(stream), Vec::new()))
 }
 
 /// Returns the error of a handshake in plain words.
@@ -128,30 +203,28 @@ fn explained(error: io::Error) -> io::Error {
     }
 }
 
-fn send_framed<S: Read + Write>(
-    stream: &mut S,
-    socket: fn(&S) -> &TcpStream,
-    message: &str,
-) -> io::Result<()> {
-    // The first write to a connection that the receiver has closed would succeed.
+/// Checks without waiting. The first write to a connection that the receiver has closed would succeed.
+fn check_is_still_open<S: Read>(stream: &mut S, socket: fn(&S) -> &TcpStream) -> io::Result<()> {
     socket(stream).set_nonblocking(true)?;
     check_is_open(stream)?;
-    socket(stream).set_nonblocking(false)?;
-
-    stream.write_all(format!("{} {message}", message.len()).as_bytes())?;
-    stream.flush()
+    socket(stream).set_nonblocking(false)
 }
 
 fn check_is_open(stream: &mut impl Read) -> io::Result<()> {
     match stream.read(&mut [0]) {
         Ok(0) => Err(io::Error::other("the receiver has closed the connection")),
         Ok(_count) => Err(io::Error::other("the receiver speaks another protocol")),
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+        Err(error) if error.kind() == WouldBlock => Ok(()),
         Err(error) => Err(error),
     }
 }
 
 impl SyslogAddress {
+    /// Returns whether messages need frames, and can be sent together.
+    pub(crate) fn is_stream(&self) -> bool {
+        matches!(self, Self::Tcp(_) | Self::Tls(..))
+    }
+
     /// Checks that the files for TLS can be used.
     pub(crate) fn check(&self) -> io::Result<()> {
         if let Self::Tls(_, files) = self { files.read().map(drop) } else { Ok(()) }
@@ -175,6 +248,7 @@ impl SyslogTlsFiles {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier = ReceiverVerifier {
             trust: ClientTrust { authorities, ..ClientTrust::default() },
+            time: LastKnownTime::read(&self.data_dir).now(),
             algorithms: provider.signature_verification_algorithms,
         };
 

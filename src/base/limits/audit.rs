@@ -15,6 +15,12 @@ pub(crate) const SYSLOG_LINE_BYTES_MAX: usize = 7 << 10;
 /// Lines that wait for one syslog receiver.
 pub(crate) const SYSLOG_QUEUE_MAX: usize = 4096;
 
+/// Bytes after which no more lines join those that are sent together over TCP or TLS.
+pub(crate) const SYSLOG_BATCH_BYTES: usize = 1 << 20;
+
+/// Connections that may break over the same lines. A receiver may hang up because of one of them.
+pub(crate) const SYSLOG_SENDS_MAX: usize = 2;
+
 /// Milliseconds for which a syslog receiver may be silent while it is called or written to.
 pub(crate) const SYSLOG_PATIENCE_MS: u32 = 10_000;
 

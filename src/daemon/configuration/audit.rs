@@ -5,7 +5,7 @@ use crate::transport::syslog::{SyslogAddress, SyslogTlsFiles};
 use ipnet::IpNet;
 use serde::Deserialize;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The settings for the audit trail.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,11 @@ pub(super) struct AuditTable {
 }
 
 impl AuditSettings {
+    /// Returns whether a receiver is reached over TLS.
+    pub(crate) fn has_tls(&self) -> bool {
+        self.receivers.iter().any(|receiver| matches!(receiver, SyslogAddress::Tls(..)))
+    }
+
     /// Checks that the files for TLS can be used.
     pub(crate) fn check(&self) -> anyhow::Result<()> {
         Ok(self.receivers.iter().try_for_each(SyslogAddress::check)?)
@@ -44,11 +49,12 @@ impl AuditTable {
     }
 
     /// Returns the settings, or says which one is wrong.
-    pub(super) fn merge(self) -> Result<AuditSettings, String> {
+    pub(super) fn merge(self, data_dir: &Path) -> Result<AuditSettings, String> {
         if self.key.is_some() && self.certificate.is_none() {
             return Err("audit.key: certificate is required too".to_owned());
         }
-        let receivers: Result<_, _> = self.syslog.iter().map(|text| self.receiver(text)).collect();
+        let receivers: Result<_, _> =
+            self.syslog.iter().map(|text| self.receiver(text, data_dir)).collect();
         let proxies: Result<_, _> = self.trusted_proxies.iter().map(|text| network(text)).collect();
 
         Ok(AuditSettings {
@@ -59,7 +65,7 @@ impl AuditTable {
         })
     }
 
-    fn receiver(&self, text: &str) -> Result<SyslogAddress, String> {
+    fn receiver(&self, text: &str, data_dir: &Path) -> Result<SyslogAddress, String> {
         match text.split_once("://") {
             None if text.starts_with('/') => Ok(SyslogAddress::Local(text.into())),
             Some(("udp", name)) => with_port(name, 514).map(SyslogAddress::Udp),
@@ -69,6 +75,7 @@ impl AuditTable {
                     authorities: self.authorities.clone().ok_or("TLS needs authorities")?,
                     certificate: self.certificate.clone(),
                     key: self.key.clone(),
+                    data_dir: data_dir.to_owned(),
                 };
                 Ok(SyslogAddress::Tls(with_port(name, 6514)?, files))
             }

@@ -374,7 +374,7 @@ impl Settings {
             storage: StorageSettings::merge(&file.storage),
             storage_keys,
             monitor: file.monitor.listen.unwrap_or(ListenChoice::Off),
-            audit: file.audit.merge()?,
+            audit: file.audit.merge(&data_dir)?,
             log: LogSettings::merge(flags.log, flags.log_format, &file.log),
             data_dir,
             overrides,

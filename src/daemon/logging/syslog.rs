@@ -1,7 +1,8 @@
 //! Passes audit lines to syslog. Each receiver has a queue and a thread, so nobody waits for it.
 
 use crate::base::limits::{
-    SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX, SYSLOG_RETRY_MS,
+    SYSLOG_BATCH_BYTES, SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX, SYSLOG_RETRY_MS,
+    SYSLOG_SENDS_MAX,
 };
 use crate::daemon::configuration::audit::AuditSettings;
 use crate::management::audit::{AUDIT, beginning};
@@ -101,8 +102,7 @@ impl<S: Subscriber> Layer<S> for SyslogLayer {
             receiver.unsent.fetch_add(1, Ordering::SeqCst);
             if queue.try_send(Arc::clone(&line)).is_err() {
                 receiver.unsent.fetch_sub(1, Ordering::SeqCst);
-                receiver.lost.fetch_add(1, Ordering::SeqCst);
-                LOST_BY_SYSLOG.add(1);
+                receiver.count_lost(1);
             }
         }
     }
@@ -131,24 +131,63 @@ impl SyslogLine {
 impl SyslogReceiver {
     fn serve(&self, lines: Receiver<Arc<SyslogLine>>) {
         let mut connection = None;
-        for line in lines {
-            self.deliver(&mut connection, &line);
+        for first in &lines {
+            let (batch, line_count) = self.batch(&first, &lines);
+            let is_delivered = self.deliver(&mut connection, &batch);
+            if !is_delivered {
+                self.count_lost(line_count);
+            }
 
             // A report for each loss would take the place of further lines.
-            if self.unsent.fetch_sub(1, Ordering::SeqCst) == 1
+            let has_caught_up = self.unsent.fetch_sub(line_count, Ordering::SeqCst) == line_count;
+            if has_caught_up
+                && is_delivered
                 && let count @ 1.. = self.lost.swap(0, Ordering::SeqCst)
             {
                 self.log_loss(count);
                 let text = format!("audit lines were lost count={count}");
-                self.deliver(&mut connection, &SyslogLine::new(WARNING, text));
+                self.deliver(&mut connection, &self.message(&SyslogLine::new(WARNING, text)));
             }
         }
     }
 
-    /// Sends a line, however long that takes.
-    fn deliver(&self, connection: &mut Option<SyslogConnection>, line: &SyslogLine) {
-        let message = self.message(line);
-        match connection.as_mut().map(|open| open.send(&message)) {
+    /// Returns the messages that are sent together, and their number.
+    fn batch(&self, first: &SyslogLine, waiting: &Receiver<Arc<SyslogLine>>) -> (String, u64) {
+        let mut batch = self.message(first);
+        let mut count = 1;
+        while self.address.is_stream()
+            && batch.len() < SYSLOG_BATCH_BYTES
+            && let Ok(line) = waiting.try_recv()
+        {
+            batch.push_str(&self.message(&line));
+            count += 1;
+        }
+        (batch, count)
+    }
+
+    /// Sends messages, however long that takes. Returns false if too many connections break meanwhile.
+    fn deliver(&self, connection: &mut Option<SyslogConnection>, batch: &str) -> bool {
+        for _ in 0..SYSLOG_SENDS_MAX {
+            self.send(connection, batch);
+
+            while let Some(open) = connection {
+                let Err(error) = open.flush() else {
+                    self.clear_fault();
+                    return true;
+                };
+                // A receiver that pauses keeps its connection, which holds a part of the lines.
+                if error.kind() != io::ErrorKind::WouldBlock {
+                    *connection = None;
+                }
+                self.report_fault_and_pause(&error);
+            }
+        }
+        false
+    }
+
+    /// Passes messages to the connection, or to a new one as soon as that is possible.
+    fn send(&self, connection: &mut Option<SyslogConnection>, batch: &str) {
+        match connection.as_mut().map(|open| open.send(batch)) {
             Some(Ok(())) => return,
             // This is the answer to the datagram before.
             Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -159,14 +198,23 @@ impl SyslogReceiver {
 
         *connection = None;
         while let Err(error) = SyslogConnection::open(&self.address)
-            .and_then(|open| connection.insert(open).send(&message))
+            .and_then(|open| connection.insert(open).send(batch))
         {
-            let error = error.to_string();
-            if lock(&SYSLOG_FAULTS).insert(self.address.to_string(), error.clone()).is_none() {
-                tracing::warn!(receiver = %self.address, error, "could not send to syslog, trying again");
-            }
-            std::thread::park_timeout(Duration::from_millis(SYSLOG_RETRY_MS));
+            self.report_fault_and_pause(&error);
         }
+    }
+
+    fn report_fault_and_pause(&self, error: &io::Error) {
+        let error = error.to_string();
+        if lock(&SYSLOG_FAULTS).insert(self.address.to_string(), error.clone()).is_none() {
+            tracing::warn!(receiver = %self.address, error, "could not send to syslog, trying again");
+        }
+
+        #[expect(clippy::disallowed_methods, reason = "no event tells that a receiver is back")]
+        std::thread::sleep(Duration::from_millis(SYSLOG_RETRY_MS));
+    }
+
+    fn clear_fault(&self) {
         if lock(&SYSLOG_FAULTS).remove(&self.address.to_string()).is_some() {
             tracing::info!(receiver = %self.address, "sending to syslog again");
         }
@@ -187,7 +235,14 @@ impl SyslogReceiver {
             Some(number) => format!("[meta sequenceId=\"{number}\"]"),
             None => "-".to_owned(),
         };
-        format!("<{priority}>1 {time} {host} quorate {process} audit {data} {text}")
+        let message = format!("<{priority}>1 {time} {host} quorate {process} audit {data} {text}");
+        // A frame begins with its length (RFC 6587, 3.4.1).
+        if self.address.is_stream() { format!("{} {message}", message.len()) } else { message }
+    }
+
+    fn count_lost(&self, count: u64) {
+        self.lost.fetch_add(count, Ordering::SeqCst);
+        LOST_BY_SYSLOG.add(count);
     }
 
     fn log_loss(&self, count: u64) {

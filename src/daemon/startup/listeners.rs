@@ -192,7 +192,8 @@ pub(crate) fn open_remote(
         device: choices.devices.call_home.clone(),
     };
     let time = Arc::new(LastKnownTime::read(&settings.data_dir));
-    let has_tls = tls.is_some() || http.is_some() || settings.netconf_server;
+    let has_tls =
+        tls.is_some() || http.is_some() || settings.netconf_server || settings.audit.has_tls();
     let timekeeper = has_tls.then(|| Arc::clone(&time).keep(sessions.clone()));
     if ssh.is_some() || http.is_some() {
         include_users(settings, &sessions, &accounts);

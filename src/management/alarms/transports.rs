@@ -29,6 +29,8 @@ pub(crate) enum TransportSource {
     Configuration,
     /// The file of `[ssh] revoked-keys`.
     RevokedKeys,
+    /// The stored time for certificates. Its fault is that the clock is far behind it.
+    StoredTime,
 }
 
 impl TransportState {
@@ -62,6 +64,12 @@ impl TransportState {
                 "The file of revoked-keys in [ssh] cannot be used, so all new logins with keys are refused.".to_owned(),
                 "Correct the file. It is read again without a restart.",
             ),
+            TransportSource::StoredTime => (
+                "last-time",
+                "last-time".to_owned(),
+                "The clock is more than a day behind the stored time, so it does not count for TLS certificates.".to_owned(),
+                "Set the clock. If it is right, remove the file last-time from the data directory. No restart is needed.",
+            ),
             TransportSource::Configuration => (
                 "netconf-server",
                 "/netconf-server".to_owned(),
@@ -78,9 +86,13 @@ impl TransportState {
             let alarm = severity.alarm("certificate-expires", resource, cause, "Replace it. No restart is needed.");
             NodeAlarm { detail: Some(subject.clone()), ..alarm }
         });
+        let (severity, id) = match source {
+            TransportSource::StoredTime => (Minor, "clock-jumped"),
+            _ => (Major, "transport-failed"),
+        };
         let failed = (!self.faults.is_empty()).then(|| NodeAlarm {
             detail: Some(self.faults.join("; ")),
-            ..Major.alarm("transport-failed", resource, fault, remedy)
+            ..severity.alarm(id, resource, fault, remedy)
         });
         failed.into_iter().chain(expires).chain(self.list_alarms(resource, &place, now))
     }

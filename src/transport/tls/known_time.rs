@@ -1,18 +1,22 @@
-//! The time by which certificates are judged. A device without a battery starts in 1970.
+//! The time by which certificates are judged. A device without a battery starts in 1970, or at
+//! the date on which its system was built.
 
 use crate::base::time::WallTime;
-use crate::runtime::clock;
+use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
+use crate::runtime::{clock, lock};
 use crate::service::SessionService;
-use portable_atomic::{AtomicU64, Ordering};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// 2025-01-01. This program is younger, so a clock that shows an earlier time has not been set.
 const EARLIEST: WallTime = WallTime(1_735_689_600_000);
+
+/// A clock that is further behind the stored time has not been set. A wrong time zone is less.
+const BEHIND_MS_MAX: u64 = 24 * 3_600_000;
 
 /// The file in the data directory. It has the milliseconds since 1970 as text.
 const FILE: &str = "last-time";
@@ -22,10 +26,21 @@ const FILE_BYTES_MAX: usize = 32;
 const FILE_LAG_MS: u64 = 3_600_000;
 const LOOK_PAUSE: Duration = Duration::from_secs(2);
 
-/// The last reading of a clock that was set. It can go back, so that a wrong date in the future does not stay.
+/// The last reading of a clock that was set. An operator resets it by removing its file.
 pub(crate) struct LastKnownTime {
     directory: PlainFiles,
-    known_ms: AtomicU64,
+    stored_at_start: WallTime,
+    history: Mutex<ClockHistory>,
+}
+
+/// The facts that decide whether the clock is set.
+#[derive(Clone, Copy)]
+struct ClockHistory {
+    known: WallTime,
+    /// True if the clock was set at the last reading of this process.
+    was_set: bool,
+    /// It is kept apart from `known`, because no operator could reset a wrong date of a commit.
+    last_commit: WallTime,
 }
 
 /// The time for one check.
@@ -36,11 +51,23 @@ pub(in crate::transport) struct CheckTime {
     pub(super) is_last_known: bool,
 }
 
-impl CheckTime {
-    /// Returns the time for a part of the process that has no data directory.
-    pub(super) fn of_clock() -> Self {
-        let at = clock::wall();
-        Self { at: at.max(EARLIEST), is_last_known: at < EARLIEST }
+impl ClockHistory {
+    fn new(stored: WallTime) -> Self {
+        Self { known: stored.max(EARLIEST), was_set: false, last_commit: WallTime(0) }
+    }
+
+    /// Takes a reading of the clock, and returns the time for a check.
+    fn observe(&mut self, reading: WallTime) -> CheckTime {
+        let is_far_behind = self.known.0.saturating_sub(reading.0) > BEHIND_MS_MAX;
+        // A clock loses its time only without power. If a set clock steps back, somebody has
+        // corrected it, and the wrong date must not keep all clients out.
+        self.was_set = reading >= EARLIEST && (self.was_set || !is_far_behind);
+        if !self.was_set {
+            return CheckTime { at: self.known.max(self.last_commit), is_last_known: true };
+        }
+
+        self.known = if is_far_behind { reading } else { self.known.max(reading) };
+        CheckTime { at: reading, is_last_known: false }
     }
 }
 
@@ -50,46 +77,101 @@ impl LastKnownTime {
         let directory = PlainFiles(data_dir.to_owned());
         let bytes = directory.read(FILE, FILE_BYTES_MAX).unwrap_or_default();
         let stored_ms: u64 = String::from_utf8_lossy(&bytes).trim().parse().unwrap_or_default();
-        Self { directory, known_ms: AtomicU64::new(stored_ms.max(EARLIEST.0)) }
+
+        let history = ClockHistory::new(WallTime(stored_ms));
+        Self { directory, stored_at_start: history.known, history: Mutex::new(history) }
     }
 
     /// Returns the time of the clock, or the last known one if the clock is not set.
     pub(in crate::transport) fn now(&self) -> CheckTime {
-        let at = clock::wall();
-        if at < EARLIEST {
-            return CheckTime {
-                at: WallTime(self.known_ms.load(Ordering::Relaxed)),
-                is_last_known: true,
-            };
-        }
-        self.known_ms.store(at.0, Ordering::Relaxed);
-        CheckTime { at, is_last_known: false }
+        lock(&self.history).observe(clock::wall())
     }
 
-    /// Keeps the file current until the shutdown signal.
+    /// Keeps the file and the alarm current until the shutdown signal.
     pub(crate) async fn keep(self: Arc<Self>, sessions: SessionService) {
         let mut shutdown = sessions.shutdown();
-        let mut stored_ms = EARLIEST.0;
+        let mut stored = self.stored_at_start;
         while !shutdown.is_requested() {
-            if self.now().is_last_known {
-                // Another member may have a good clock.
-                let last_commit = sessions.cluster().last_commit.unwrap_or_default();
-                self.known_ms.fetch_max(last_commit.0, Ordering::Relaxed);
+            if self.now().is_last_known && stored > EARLIEST && self.is_file_removed().await {
+                tracing::info!("reset the last known time, because its file was removed");
+                lock(&self.history).known = EARLIEST;
+                stored = EARLIEST;
             }
 
-            let now_ms = self.now().at.0;
-            if now_ms.abs_diff(stored_ms) > FILE_LAG_MS {
-                let directory = self.directory.clone();
-                let store = move || {
-                    directory
-                        .replace([FILE, &format!("{FILE}.tmp")], |file| writeln!(file, "{now_ms}"))
-                };
-                // A full or failing disk has its own alarm, and the next look tries again.
-                if matches!(spawn_blocking(store).await, Ok(Ok(()))) {
-                    stored_ms = now_ms;
-                }
+            // Another member may have a good clock.
+            let last_commit = sessions.cluster().last_commit.unwrap_or_default();
+            lock(&self.history).last_commit = last_commit;
+
+            let faults = Vec::from_iter(self.fault());
+            let state = TransportState { faults, ..TransportState::default() };
+            sessions.report_transport(TransportSource::StoredTime, state);
+
+            // A full or failing disk has its own alarm, and the next look tries again.
+            let known = lock(&self.history).known;
+            if known.0.abs_diff(stored.0) > FILE_LAG_MS && self.store(known).await {
+                stored = known;
             }
             timeout(LOOK_PAUSE, shutdown.requested()).await.unwrap_or_default();
         }
+    }
+
+    /// Describes the stored time, if it overrules a clock that could be right.
+    fn fault(&self) -> Option<String> {
+        if clock::wall() < EARLIEST || !self.now().is_last_known {
+            return None;
+        }
+
+        let known = lock(&self.history).known.date_and_time();
+        Some(format!("{} has {known}", self.directory.0.join(FILE).display()))
+    }
+
+    async fn is_file_removed(&self) -> bool {
+        let path = self.directory.0.join(FILE);
+        matches!(spawn_blocking(move || path.try_exists()).await, Ok(Ok(false)))
+    }
+
+    /// Writes the file, and returns whether that has succeeded.
+    async fn store(&self, time: WallTime) -> bool {
+        let directory = self.directory.clone();
+        let write = move || {
+            directory.replace([FILE, &format!("{FILE}.tmp")], |file| writeln!(file, "{}", time.0))
+        };
+        matches!(spawn_blocking(write).await, Ok(Ok(())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ClockHistory, EARLIEST, WallTime};
+
+    /// All times are hours after `EARLIEST`. The stored one is 100. Each step has a reading of the
+    /// clock, the time for a check, and the time to store.
+    #[track_caller]
+    fn check(last_commit: i64, steps: &[[i64; 3]]) {
+        let time = |hours: i64| WallTime(EARLIEST.0.saturating_add_signed(hours * 3_600_000));
+        let mut history = ClockHistory::new(time(100));
+        history.last_commit = time(last_commit);
+
+        for step in steps {
+            let [reading, at, known] = step.map(time);
+            let found = history.observe(reading);
+            assert_eq!((found.at, history.known), (at, known), "{step:?}");
+            assert_eq!(found.is_last_known, at != reading, "{step:?}");
+        }
+    }
+
+    #[test]
+    fn a_clock_that_starts_over_a_day_behind_is_not_set() {
+        check(0, &[[-1, 100, 100], [75, 100, 100], [76, 76, 100], [200, 200, 200]]);
+    }
+
+    #[test]
+    fn the_correction_of_a_running_clock_takes_a_wrong_date_back() {
+        check(0, &[[9000, 9000, 9000], [101, 101, 101], [-1, 101, 101], [5, 101, 101]]);
+    }
+
+    #[test]
+    fn a_commit_from_the_future_does_not_overrule_a_set_clock() {
+        check(9000, &[[5, 9000, 100], [101, 101, 101]]);
     }
 }

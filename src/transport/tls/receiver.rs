@@ -19,6 +19,7 @@ use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 #[derive(Debug)]
 pub(in crate::transport) struct ReceiverVerifier {
     pub(in crate::transport) trust: ClientTrust,
+    pub(in crate::transport) time: CheckTime,
     pub(in crate::transport) algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -34,7 +35,7 @@ impl ServerCertVerifier for ReceiverVerifier {
         let mut chain = vec![own.clone()];
         chain.extend(intermediates.iter().cloned());
         self.trust
-            .accept_for(ChainPurpose::Server, &chain, CheckTime::of_clock())
+            .accept_for(ChainPurpose::Server, &chain, self.time)
             .map_err(|(_, reason)| Error::General(reason))?;
 
         // A certificate that is listed itself needs no name (RFC 5425, 5.1).

@@ -338,7 +338,8 @@ impl RunningNode {
         let transport = peer_runtime()?;
         let admission = listeners::admission(settings);
         let peers = peers.serve(handle.clone(), admission.clone(), peers_shutdown);
-        seeds::remind(settings, &handle, &transport);
+        // It computes the state of the cluster again and again, which must not delay heartbeats.
+        seeds::remind(settings, &handle, &runtime);
         let peers = transport.spawn(boxed(after_replay(replayed, Box::pin(peers))));
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::ComputationThreads::new()?;

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsConnector, TlsStream};
@@ -123,12 +124,20 @@ pub(crate) async fn remind_seeds(
     mut agent: AgentHandle,
 ) {
     let mut reminders = JoinSet::new();
+    let connected = watch::Sender::new(Vec::new());
     loop {
+        let state = Arc::clone(&agent.view().cluster);
+        let members = state.members.iter().filter(|member| member.connected);
+        connected.send_replace(members.map(|member| member.address.clone()).collect());
+        let own_address = address_for_seeds(&state, &seeds);
+        drop(state);
+
         // A reminder must not be cancelled while it is needed, because a slow one would never arrive.
-        match address_for_seeds(&agent.view().cluster, &seeds) {
+        match own_address {
             Some(address) if reminders.is_empty() => {
                 for seed in &seeds {
-                    reminders.spawn(remind(seed.clone(), secret, address.clone()));
+                    let connected = connected.subscribe();
+                    reminders.spawn(remind(seed.clone(), secret, address.clone(), connected));
                 }
             }
             Some(_) => {}
@@ -141,8 +150,15 @@ pub(crate) async fn remind_seeds(
     }
 }
 
-async fn remind(seed: String, secret: ClusterSecret, address: String) {
-    loop {
+/// Reminds a seed while it is not among the addresses of the `connected` members. Each reminder is a
+/// TLS handshake, and those of all learners would delay the voters in the middle of an election.
+async fn remind(
+    seed: String,
+    secret: ClusterSecret,
+    address: String,
+    mut connected: watch::Receiver<Vec<String>>,
+) {
+    while connected.wait_for(|members| !members.contains(&seed)).await.is_ok() {
         let reply = secret.ask(&seed, Question::Reminder(address.clone())).await;
         let is_member = matches!(reply, Ok(SeedReply::Member));
         sleep(if is_member { MEMBER_PAUSE } else { REMINDER_PAUSE }).await;
@@ -219,5 +235,23 @@ async fn invite(
         Ok(Some(Answer::Refused(why))) => Err(why),
         Ok(Some(Answer::Errors(errors))) => Err(errors.into_iter().map(|it| it.message).collect()),
         Ok(_) | Err(_) => Err("the cluster did not decide in time".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ClusterSecret, Digest, REMINDER_PAUSE, remind, timeout, watch};
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn a_seed_is_reminded_only_while_it_is_no_connected_member() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let seed = listener.local_addr().unwrap().to_string();
+        let (connected, receiver) = watch::channel(vec![seed.clone()]);
+        tokio::spawn(remind(seed, ClusterSecret(Digest::default()), String::new(), receiver));
+        assert!(timeout(REMINDER_PAUSE, listener.accept()).await.is_err());
+
+        connected.send_replace(Vec::new());
+        assert!(timeout(REMINDER_PAUSE * 1000, listener.accept()).await.is_ok());
     }
 }

@@ -79,6 +79,8 @@ pub(crate) enum Rule {
     LeaderShowsToo,
     /// A member answers no read before it has applied the entries of its last receipt (ACK).
     ReceiptHoldsReads,
+    /// A member gives no receipt for a step of a confirmed commit (ACK).
+    TimerBeforeOk,
     /// A member aborts what participants have prepared for an earlier leader (M1).
     PreparedEnds,
     /// Participants that register while a vote is open are asked too, before the change is decided
@@ -323,6 +325,7 @@ impl Rule {
         (Rule::CatchUpFirst, "catch-up-first"),
         (Rule::LeaderShowsToo, "leader-shows-too"),
         (Rule::ReceiptHoldsReads, "receipt-holds-reads"),
+        (Rule::TimerBeforeOk, "timer-before-ok"),
         (Rule::PreparedEnds, "prepared-ends"),
         (Rule::RegistrationsCompared, "registrations-compared"),
         (Rule::NewcomersWait, "newcomers-wait"),

@@ -1,14 +1,13 @@
 //! Runs that follow a script, for situations that random faults hardly ever cause.
 //!
-//! A script only sends requests and causes faults. It does not know which rules are in force, and
-//! the checks are the same for all scripts. The seed still determines the first leader, the clocks
-//! and the short delays.
+//! A script only sends requests and causes faults. It does not know which rules are in force. The
+//! seed still determines the first leader, the clocks and the short delays.
 
 use super::applications::Cast;
 use super::habits::Habits;
 use super::model::Spot;
 use super::network::Weather;
-use super::node::Node;
+use super::node::{Death, Node};
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::views::{ViewAction, remove};
@@ -19,6 +18,7 @@ use crate::base::limits::{KEEPALIVE_MS, LEADER_STAYS_MS};
 use crate::base::rules::Rule;
 use crate::datastore::layout::DataClass;
 use crate::management::request::{ClusterRequest, ViewScope};
+use crate::storage::simulated_disk::Unsynced;
 
 /// The place that the clients write.
 const SPOT: Spot = Spot::Leaf(0);
@@ -46,6 +46,7 @@ pub(super) struct Scenario {
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::CatchUpFirst, nodes: 3, script: World::read_at_lagging_member },
     Scenario { rule: Rule::ReceiptHoldsReads, nodes: 3, script: World::read_after_receipt },
+    Scenario { rule: Rule::TimerBeforeOk, nodes: 3, script: World::confirm_after_timeout },
     Scenario { rule: Rule::LeaseIsProven, nodes: 5, script: World::read_beside_stale_leader },
     Scenario { rule: Rule::ProvenConclusions, nodes: 3, script: World::remove_at_stale_leader },
     Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
@@ -113,6 +114,32 @@ impl World {
         self.complete(leader, Action::Edit(SPOT))?;
         self.nodes[member].flush_us = usual_us;
         self.complete(member, Action::Read)
+    }
+
+    /// Loses the leader at the ok of a confirmed commit, and elects the next one after the timeout (U1).
+    fn confirm_after_timeout(&mut self, leader: usize) -> Result<(), Violation> {
+        let persist = Some("late".to_owned());
+        let commit = Action::CommitConfirmed { timeout_s: 1, persist: persist.clone() };
+        let end = self.time + QUIET_US;
+        let expected = self.oracle.counts.acknowledged + 2;
+        self.send_client(BACKGROUND_CLIENT, leader, vec![Action::Stage(SPOT), commit]);
+        while self.oracle.counts.acknowledged < expected {
+            ensure("V2", self.time < end, || "the confirmed commit gets no ok".to_owned())?;
+            self.run_until(self.time + MS / 20)?;
+        }
+
+        let origin = self.node_after(leader);
+        let other = self.node_after(origin);
+        self.cut(&[(origin, other), (other, origin)], DELAY_US, false);
+        self.kill(leader, Death { unsynced: Unsynced::Kept, power: true, down_us: 4 * DELAY_US })?;
+        self.run_until(self.time + DELAY_US)?;
+
+        let unconfirmed = self.oracle.history.last_state().running.clone();
+        self.complete(origin, Action::Confirm { persist_id: persist })?;
+        self.run_until(self.time + 4 * DELAY_US)?;
+        ensure("S11", self.oracle.history.last_state().running != unconfirmed, || {
+            "a confirmation counts, although it was sent after the timeout".to_owned()
+        })
     }
 
     /// Reads at a member that asks a replaced leader for its lease (M2).

@@ -365,6 +365,7 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
     for (rule, by) in [
         ("catch-up-first", "S8"),
         ("receipt-holds-reads", "S8"),
+        ("timer-before-ok", "S11"),
         ("lease-is-proven", "S8"),
         ("proven-conclusions", "S7"),
         ("to-one-term", "S12"),

@@ -10,10 +10,12 @@ use crate::agent::member::MemberRole;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::LogIndex;
 use crate::base::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
+use crate::base::rules::Rule;
 use crate::datastore::running::Running;
 use crate::raft::EntryKind;
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
 use crate::replication::entry::{Body, Entry};
+use crate::replication::state::State;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{ChildRef, Container, NodeNames};
 use std::collections::VecDeque;
@@ -75,7 +77,8 @@ impl MemberRole {
         }
     }
 
-    /// Returns `None` if the entry is long, belongs to Raft, does not fit the data, or changes access.
+    /// Returns `None` if the entry is long, belongs to Raft, does not fit the data, or must be applied
+    /// before its ok.
     fn preview(&self, around: &Surroundings, index: LogIndex) -> Option<InFlight> {
         let logged = around.node.entry(index)?;
         if logged.kind != EntryKind::Normal || !(1..RAFT_LARGE_BYTES).contains(&logged.data.len()) {
@@ -93,15 +96,52 @@ impl MemberRole {
         };
 
         let before = around.previews.entries.back().map_or(&around.state, |last| &last.state);
-        if before.former.is_some() || matches!(entry.body, Body::Logins { .. }) {
+        if before.former.is_some() || !may_apply_late(&entry.body) {
             return None;
         }
 
         let (state, applied) = apply(before, position, &entry, knowledge);
         let fits = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
-        let is_usable = fits && !changes_access(around, &before.running, &state.running);
+        let is_usable = fits
+            && !changes_timer(around, before, &state)
+            && !changes_access(around, &before.running, &state.running);
         is_usable.then_some(InFlight { position, entry, state, applied })
     }
+}
+
+/// Returns whether a member without a leader would do nothing wrong for lack of such an entry.
+fn may_apply_late(body: &Body) -> bool {
+    match body {
+        Body::Decision(_)
+        | Body::Candidate { .. }
+        | Body::Lock { .. }
+        | Body::Unlock { .. }
+        | Body::Partial { .. }
+        | Body::SessionEnd { .. }
+        | Body::SessionIds { .. }
+        | Body::NodeUp { .. }
+        | Body::NodeDown { .. }
+        | Body::Token { .. }
+        | Body::LearnerToken { .. }
+        | Body::Policy { .. }
+        | Body::Seat { .. } => true,
+
+        // These decide on logins and provisional changes, which need no leader.
+        Body::Logins { .. }
+        | Body::HostKeys { .. }
+        | Body::Init { .. }
+        | Body::Layout { .. }
+        | Body::Level { .. }
+        | Body::Schema { .. }
+        | Body::Switch { .. } => false,
+    }
+}
+
+/// Returns whether a confirmed commit begins, is extended or ends. A member starts and stops its timer
+/// when it applies the entry (F30), and falls back by that timer without a leader (U2).
+fn changes_timer(around: &Surroundings, before: &State, after: &State) -> bool {
+    let generation = |state: &State| state.confirmed.as_ref().map(|pending| pending.generation);
+    generation(before) != generation(after) && around.rules.hold(Rule::TimerBeforeOk)
 }
 
 /// Returns whether users, their rights, or what the listeners trust may differ for this member. Such a

@@ -244,6 +244,22 @@ fn a_return_to_earlier_modules_on_a_full_disk_loses_no_data() {
     }
 }
 
+#[test]
+fn later_upgrades_never_delete_the_parts_that_an_earlier_one_has_set_aside() {
+    let leafs =
+        |first| String::from_iter((first..6).map(|n| format!("leaf l{n} {{ type string; }}")));
+    let values = String::from_iter((0..6).map(|n| format!("<l{n}>value-{n}</l{n}>")));
+    let mut device =
+        Device::holding("", &leafs(0), &format!("<c xmlns=\"urn:changing\">{values}</c>"));
+    for first in 1..6 {
+        device.run_with(&leafs(first));
+        assert!(device.agent.terminate().success());
+    }
+
+    let files = device.set_aside();
+    assert!(files.iter().any(|(_, text)| text.contains("value-0")), "{files:?}");
+}
+
 /// An upgrade fails, the device returns to the earlier modules, and is upgraded once more.
 #[test]
 fn a_second_upgrade_saves_the_parts_that_do_not_fit_again() {

@@ -473,9 +473,6 @@ pub(crate) const DIVERGED_FILES_MAX: usize = 2;
 /// Files with the data as they were before they were converted to new YANG modules. Beyond this,
 /// the oldest one is deleted.
 pub(crate) const FORMER_FILES_MAX: usize = 2;
-/// Files with data that were not valid under new YANG modules. Beyond this, the oldest one is
-/// deleted.
-pub(crate) const SET_ASIDE_FILES_MAX: usize = 4;
 /// Files with the configuration that a node had before it joined a cluster. Beyond this, the oldest
 /// one is deleted.
 pub(crate) const DISCARDED_FILES_MAX: usize = 4;

@@ -33,7 +33,6 @@ use crate::agent::replay::replay;
 use crate::base::ids::{Digest, Lineage, Revision};
 use crate::base::limits::{
     CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, LOG_ENTRY_BYTES_MAX,
-    SET_ASIDE_FILES_MAX,
 };
 use crate::base::models::OnLoss;
 use crate::base::steps::Steps;
@@ -267,7 +266,8 @@ impl ModelChange<'_> {
             let (parts, file) = (misfits.len(), set_aside_file(revision.0));
             let (path, reason) = (&first.path, without_values(&first.reason));
             let text = [first_line_for(source, &from).as_bytes(), &set_aside(misfits)].concat();
-            let kept = FileSeries { prefix: SET_ASIDE, max: SET_ASIDE_FILES_MAX };
+            // Each may be the only copy of committed data, and has an alarm until it is deleted.
+            let kept = FileSeries { prefix: SET_ASIDE, max: usize::MAX };
             let is_saved = write(disk, &file, &text, kept, for_log)?;
             if !is_saved && has_former {
                 // The status names this file, and there is always space for a few bytes.

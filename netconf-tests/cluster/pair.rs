@@ -5,6 +5,7 @@ pub(crate) mod chassis;
 mod fence;
 mod long;
 mod overlaps;
+mod slow_disk;
 mod status;
 
 use self::chassis::{Chassis, Fence};

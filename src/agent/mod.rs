@@ -154,6 +154,7 @@ impl Agent {
         }
 
         self.member.fall_back_when_due(&mut self.around);
+        self.probe_slow_disk();
         self.share(ShareEvent::Tick);
         self.duties();
     }

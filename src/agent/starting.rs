@@ -57,6 +57,17 @@ impl Agent {
         self.pass_on();
     }
 
+    /// Repeats the `NodeUp` of a card with a slow disk, because only a flush shows its speed (P1).
+    pub(super) fn probe_slow_disk(&mut self) {
+        if self.around.pair.disk_speed.take_probe(self.around.now.monotonic)
+            && self.around.phase == Phase::Ready
+            && !self.around.node.is_voter()
+            && !self.session.has_pending(RequestContent::announces_boot)
+        {
+            self.announce();
+        }
+    }
+
     /// Requests a log entry that lists the participants and states which have started, unless the
     /// log states it already or such a request is pending.
     pub(super) fn register_participants(&mut self) {

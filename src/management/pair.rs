@@ -52,6 +52,8 @@ pub(crate) enum FailoverObstacle {
     Split,
     /// The card catches up, stops, has a full disk or the role learner, or is fenced for a test.
     NoVote(SmolStr),
+    /// The card has given up its vote for its disk, which is not full now.
+    SlowDisk(SmolStr),
     Stopping(SmolStr),
     /// The card has diverged, or has no room for the log.
     NotSound(SmolStr),
@@ -135,6 +137,7 @@ impl fmt::Display for FailoverObstacle {
             Self::Split => f.write_str("both cards have gone on alone"),
             Self::Stopping(card) => write!(f, "{card} is stopping"),
             Self::NoVote(card) => write!(f, "{card} has no vote"),
+            Self::SlowDisk(card) => write!(f, "{card} has no vote: its disk is slow, or was full"),
             Self::NotSound(card) => write!(f, "{card} has diverged, or its disk is full"),
             Self::NotArmed(card) => write!(f, "{card} is starting, or switches to new models"),
             Self::Unattended(card) => write!(f, "quorate attend does not run on {card}"),

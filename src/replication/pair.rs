@@ -16,7 +16,7 @@ pub(crate) struct PairReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CardState {
     pub(crate) is_armed: bool,
-    /// True if the card has sound data, and room for the next log entry.
+    /// True if the card has sound data and room for the next log entry, and has stored its `NodeUp`.
     pub(crate) is_sound: bool,
     pub(crate) fence: FenceHealth,
     /// True if a required application of the card is away.
@@ -54,6 +54,7 @@ pub(crate) enum FenceHealth {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum YieldReason {
     FenceTest,
-    DiskFull,
+    /// The disk is full, or too slow.
+    Disk,
     Stop,
 }

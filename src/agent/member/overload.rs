@@ -97,7 +97,12 @@ impl MemberRole {
     pub(in crate::agent) fn measured(&mut self, around: &mut Surroundings, measured: Measured) {
         let (was, slowness) = (self.is_overloaded(around), self.slowness());
         match measured {
-            Measured::Write(ms) => self.overload.disk.take(ms),
+            Measured::Write(ms) => {
+                self.overload.disk.take(ms);
+                if let Some(fence_after_ms) = around.parameters.seeds.fence_after_ms {
+                    around.pair.disk_speed.flushed(around.now.monotonic, ms, fence_after_ms);
+                }
+            }
             Measured::Lateness(ms) => self.overload.thread.take(ms),
         }
         around.view_is_stale |= self.slowness() != slowness;

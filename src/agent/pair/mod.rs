@@ -9,6 +9,7 @@ mod failover;
 mod fence;
 mod fence_test;
 mod reports;
+mod slow_disk;
 mod status;
 mod votes;
 
@@ -19,6 +20,7 @@ use crate::agent::pair::failover::Failover;
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::fence_test::FenceTest;
 use crate::agent::pair::reports::ReportExchange;
+use crate::agent::pair::slow_disk::DiskSpeed;
 use crate::agent::peers::MemberCondition;
 use crate::agent::surroundings::Surroundings;
 use crate::base::ids::Incarnation;
@@ -43,6 +45,7 @@ pub(super) struct Pairing {
     stops: bool,
     /// The last time at which the disk was full.
     full_at: Option<Timestamp>,
+    pub(super) disk_speed: DiskSpeed,
     reports: ReportExchange,
     fence: Fence,
     failover: Failover,

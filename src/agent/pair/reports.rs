@@ -1,7 +1,7 @@
 //! The messages between the two cards, and what they show about a fence (PROTOCOL P3, P8).
 
 use crate::agent::effects::ToPeer;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::surroundings::{Phase, Surroundings};
 use crate::attend::AttendTrouble;
 use crate::base::ids::Incarnation;
 use crate::base::limits::PAIR_REPORT_MS;
@@ -157,7 +157,7 @@ impl Surroundings {
     pub(super) fn own_card(&self) -> CardState {
         CardState {
             is_armed: self.is_armed(),
-            is_sound: self.is_sound(),
+            is_sound: self.is_sound() && self.phase != Phase::Recovering,
             fence: self.pair.fence.health(),
             lacks_application: self.pair.lacks_application,
             lacks_interface: self.attend_trouble() == Some(AttendTrouble::NoInterface),

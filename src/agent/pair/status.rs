@@ -80,7 +80,13 @@ impl Surroundings {
         let partner = self.pair.partner.filter(is_there).ok_or(FailoverObstacle::NoPartner)?;
         let own = self.parameters.incarnation;
         if let Some(learner) = self.node.conf_state().learners.first() {
-            return Err(FailoverObstacle::NoVote(self.state.name_of(*learner).into()));
+            let card = if *learner == own { Some(self.own_card()) } else { self.partner_card() };
+            let blames_disk = card.is_some_and(|card| card.yields == Some(YieldReason::Disk));
+            let name = self.state.name_of(*learner).into();
+            if blames_disk && !self.disks_full().contains(learner) {
+                return Err(FailoverObstacle::SlowDisk(name));
+            }
+            return Err(FailoverObstacle::NoVote(name));
         }
 
         let Some(card) = self.partner_card() else {
@@ -108,7 +114,7 @@ impl Surroundings {
 fn check_card(card: CardState, name: &str) -> Result<(), FailoverObstacle> {
     let obstacle: fn(SmolStr) -> FailoverObstacle = match card.fence {
         _ if card.yields == Some(YieldReason::Stop) => FailoverObstacle::Stopping,
-        _ if !card.is_sound => FailoverObstacle::NotSound,
+        _ if card.is_armed && !card.is_sound => FailoverObstacle::NotSound,
         FenceHealth::Unattended => FailoverObstacle::Unattended,
         FenceHealth::Missing => FailoverObstacle::NoFence,
         FenceHealth::Failed => FailoverObstacle::FenceFailed,

@@ -15,8 +15,8 @@ impl Surroundings {
             self.pair.full_at.is_some_and(|at| self.now.monotonic.ms_since(at) < SHORTAGE_MS);
         if self.pair.stops {
             Some(YieldReason::Stop)
-        } else if is_full {
-            Some(YieldReason::DiskFull)
+        } else if is_full || self.pair.disk_speed.is_slow() {
+            Some(YieldReason::Disk)
         } else {
             self.partner_card()?.tests_fence.then_some(YieldReason::FenceTest)
         }
@@ -32,7 +32,9 @@ impl Surroundings {
 
     /// Returns whether a learner must wait for its vote, although it has caught up.
     pub(in crate::agent) fn withholds_vote(&self) -> bool {
-        self.partner_yields() || self.pair.test.is_some()
+        // Before its first flush, a card does not know whether its disk is slow.
+        let is_unproven = self.partner_card().is_some_and(|card| !card.is_sound);
+        is_unproven || self.partner_yields() || self.pair.test.is_some()
     }
 
     /// Returns the partner, if this leader must hand over to it in order to give up its vote. That

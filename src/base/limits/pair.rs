@@ -39,3 +39,12 @@ pub(crate) const FENCE_STDERR_BYTES_MAX: usize = 300;
 
 /// Characters of the whole reason for a failure.
 pub(crate) const FENCE_FAILURE_CHARS_MAX: usize = 400;
+
+/// A flush is too slow for a vote if it takes this many percent of the silence before a fence.
+pub(crate) const SLOW_FLUSH_PERCENT: u64 = 60;
+
+/// Milliseconds without such a flush after which a card wants its vote again.
+pub(crate) const SLOW_FLUSH_COUNTS_MS: u64 = 10_000;
+
+/// Milliseconds after which an idle card with a slow disk causes a flush, in order to measure it.
+pub(crate) const FLUSH_PROBE_MS: u64 = 5_000;

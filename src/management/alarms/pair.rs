@@ -124,6 +124,9 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         FailoverObstacle::PartnerIsNoPair => {
             (Major, "Start it with pair = true under [cluster]. If it has that, see its status.")
         }
+        FailoverObstacle::SlowDisk(_) => {
+            (Major, "Relieve or replace that disk, or raise round-trip-ms on both cards.")
+        }
         FailoverObstacle::NoFence(_) => {
             (Major, "On that card, set QUORATE_FENCE and restart the service quorate-attend.")
         }

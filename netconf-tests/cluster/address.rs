@@ -1,5 +1,7 @@
 //! Virtual addresses, hooks and the health check (PROTOCOL VA).
 
+mod split;
+
 use crate::support::agent::{Agent, Settings, Ssh, program, root};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::bridge::Bridge;

@@ -103,7 +103,7 @@ fn a_quarantined_node_joins_although_it_is_interrupted_again_and_again() {
 
 /// With its old disk, member 1 has forgotten its acknowledgements and votes. Together with member 2,
 /// which was away, it accepts other changes than it did with member 0, perhaps in the same term. The
-/// changes of member 0 are lost then, but the cluster must not stop: the majority decides.
+/// majority goes on without the changes of member 0, which keeps them until an operator decides.
 #[test]
 fn a_member_gives_way_to_the_majority_after_another_disk_was_restored() {
     let mut cluster = Cluster::start(3);
@@ -137,10 +137,20 @@ fn a_member_gives_way_to_the_majority_after_another_disk_was_restored() {
         pages.iter().any(|page| page.contains(reason)).then_some(())
     });
     cluster.nodes[1].spawn_with(&[]);
-    eventually("member 0 gives way", || (!cluster.nodes[0].agent.is_running()).then_some(()));
-    cluster.nodes[0].spawn_with(&[]);
-    cluster.ready(0);
     cluster.ready(1);
+    let text = "critical node-0: * It keeps its data*\n*\n* --discard-local-data";
+    await_alarm(&cluster.nodes[0].agent, "quarantined", text);
+    eventually("its removal", || {
+        (cluster.nodes[1].status()["member"].as_array()?.len() == 2).then_some(())
+    });
+
+    cluster.nodes[0].agent.kill();
+    cluster.nodes[0].spawn_with(&[]);
+    await_alarm(&cluster.nodes[0].agent, "quarantined", text);
+
+    cluster.nodes[0].agent.kill();
+    cluster.join_again(0, 1);
+    assert!(cluster.nodes[0].agent.path("data/discarded-29.xml").exists());
     cluster.await_same_data();
     assert_eq!(read_ids(&mut cluster.session(0)), BTreeSet::from([1, 100, 101, 102]));
 }

@@ -89,6 +89,7 @@ fn a_survivor_goes_on_and_the_lost_members_join_again() {
 
 mod long {
     use super::*;
+    use crate::support::alarms::await_second_cluster;
 
     /// Returns a pair whose first member is ready to take over. strace kills it when it syncs this file.
     fn killed_at(file: &str) -> Cluster {
@@ -143,7 +144,7 @@ mod long {
 
     #[test]
     #[ignore = "waits for two takeovers: `tools/check --long` runs it"]
-    fn a_majority_that_was_only_cut_off_stops_and_keeps_its_changes_in_a_file() {
+    fn a_majority_that_was_only_cut_off_keeps_its_changes_until_it_is_told_to_join() {
         let Some(network) = Network::new(4) else { return };
         let mut cluster = Cluster::start_at((0..3).map(|node| network.place(node)));
         cluster.await_role(2, "voter");
@@ -159,8 +160,13 @@ mod long {
         cluster.nodes[fourth].agent.kill();
         take_over(&cluster.nodes[0], &["takeover", "--lost", "node-3"]);
         network.heal();
+        for node in &cluster.nodes[..3] {
+            await_second_cluster(&node.agent, "--discard-local-data");
+        }
+        assert_eq!(read_ids(&mut cluster.session(1)), BTreeSet::from([1, 7_654_321]));
+
         for node in 1..3 {
-            await_superseded(&mut cluster, node);
+            cluster.nodes[node].agent.kill();
             cluster.join_again(node, 0);
         }
         cluster.await_same_data();

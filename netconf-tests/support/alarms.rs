@@ -46,3 +46,10 @@ fn matches(pattern: &str, text: &str) -> bool {
     let line = text.find('\n').unwrap_or(text.len());
     (1..=line).filter_map(|skipped| text.get(skipped..)).any(|rest| matches(pattern, rest))
 }
+
+/// Waits until the agent reports a second cluster, with a remedy that ends in this way.
+#[track_caller]
+pub(crate) fn await_second_cluster(agent: &Agent, step: &str) {
+    let text = format!("critical cluster: A second cluster runs at *\n*\n* {step}");
+    await_alarm(agent, "second-cluster", &text);
+}

@@ -10,6 +10,7 @@ use crate::agent::{Agent, fault};
 use crate::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use crate::base::ids::SessionKey;
 use crate::base::time::Now;
+use crate::management::request::ClusterRequest;
 use crate::replication::entry::Task;
 
 impl Agent {
@@ -71,7 +72,7 @@ impl Agent {
         self.look_around();
     }
 
-    /// Handles an event of a session while this member is quarantined. All requests are refused.
+    /// Handles an event of a session while this member is quarantined. Only `rejoin` is accepted.
     fn step_quarantined(&mut self, reply: ReplyTo, event: SessionEvent) {
         let answer = match event {
             SessionEvent::Open(client) => {
@@ -82,6 +83,11 @@ impl Agent {
                 Answer::Ok
             }
             SessionEvent::Attend(report) => return self.around.attend(reply, report),
+            SessionEvent::Cluster {
+                session, request: ClusterRequest::Rejoin { is_test }, ..
+            } if self.session.identity_of(session).recovery => {
+                return self.rejoin(reply, is_test);
+            }
             SessionEvent::Request { .. }
             | SessionEvent::Cluster { .. }
             | SessionEvent::Earlier(_)

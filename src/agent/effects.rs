@@ -208,7 +208,8 @@ pub(crate) struct Rejoin {
     /// The incarnation that is to be removed.
     pub(crate) former: Incarnation,
     pub(crate) token: JoinToken,
-    /// `host:port` of the other members' listeners for members.
+    /// `host:port` of the other members' listeners for members. There are none if the node must keep
+    /// its data.
     pub(crate) members: Vec<String>,
 }
 

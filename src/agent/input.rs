@@ -11,7 +11,9 @@ use crate::base::ids::Incarnation;
 use crate::base::models::{DryRunResult, ServedModels};
 use crate::base::rules::Rules;
 use crate::base::time::Now;
+use crate::management::split::OtherSide;
 use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
+use crate::replication::fork::Fork;
 use crate::replication::message::{PeerMessage, Room};
 use crate::replication::state::State;
 use crate::yang::schema::Schema;
@@ -75,13 +77,17 @@ pub(crate) enum Input {
     PrepareToEnd,
     Voter(ParticipantId, VoterEvent),
     /// This member has begun a new lineage without this node.
-    TakenOver(Incarnation),
+    TakenOver {
+        by: Incarnation,
+        fork: Option<Fork>,
+        side: Option<OtherSide>,
+    },
     /// A member serves these models, and this node has their texts.
     OtherModels(ServedModels),
     /// The result for `Effects::dry_run`.
     DryRun(DryRunResult),
-    /// The node at this address has the secret of this cluster, but belongs to another one.
-    ForeignMember(String),
+    /// The node at this address belongs to a second cluster.
+    ForeignMember(String, Option<OtherSide>),
     /// A client has read without an open session.
     SessionlessRead,
 }
@@ -97,12 +103,12 @@ impl Agent {
             Input::PeerConnected(peer) => self.peer_connected(now, peer),
             Input::PeerLost(peer) => self.peer_lost(now, peer),
             Input::PeerRefused { peer, why } => self.around.peer_refused(peer, why),
-            Input::TakenOver(by) => self.was_taken_over(by),
+            Input::TakenOver { by, fork, side } => self.was_taken_over(by, fork, side),
             Input::OtherModels(models) => {
                 self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
             }
             Input::DryRun(result) => self.around.switchover.dry_run_ended(now.monotonic, result),
-            Input::ForeignMember(address) => self.around.met_foreign_member(address),
+            Input::ForeignMember(address, side) => self.met_foreign_member(address, side),
             Input::SessionlessRead => self.around.note_sessionless_read(),
             Input::Stranger(peer) => self.around.stranger_came(peer),
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
@@ -149,6 +155,7 @@ impl AgentStart {
                 key: Digest([8; 32]),
                 rejoin_secret: [9; 16],
                 was_quarantined: false,
+                keeps_data: false,
                 common: Default::default(),
                 seeds: Default::default(),
                 models: Default::default(),

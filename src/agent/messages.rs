@@ -173,6 +173,9 @@ impl Agent {
         }
 
         self.around.greet(peer);
+        if let Some(member) = self.around.state.member(peer) {
+            self.around.facts.foreign.forget(&member.address);
+        }
 
         // Send again what may have been lost.
         self.share(ShareEvent::LinkChanged(peer));

@@ -40,6 +40,7 @@ pub(crate) mod replay;
 mod routing;
 mod session;
 pub(crate) mod sharing;
+mod split;
 mod starting;
 mod status;
 mod surroundings;
@@ -85,6 +86,8 @@ pub(crate) struct Agent {
     watched: (Term, Option<Incarnation>),
     /// True if the last effects have applied stored entries, before any leader was known.
     has_replayed: bool,
+    /// A member that has taken over, and the secret of its token for this one (PROTOCOL T9).
+    invitation: Option<(Incarnation, [u8; 16])>,
 }
 
 impl Agent {
@@ -112,6 +115,7 @@ impl Agent {
             sharing: Sharing::with_copies(copies),
             watched: (Term(0), None),
             has_replayed: false,
+            invitation: None,
             around,
         })
     }

@@ -28,6 +28,8 @@ pub(super) enum Notice {
     FallBackAsked(Sender, Revision),
     /// An operator wants to go on without the `lost` members. Without `operator`, it is a test.
     TakeOverAsked { reply: ReplyTo, lost: Vec<String>, operator: Option<SmolStr>, random: [u8; 16] },
+    /// An operator gives up the data of this member.
+    RejoinAsked { reply: ReplyTo, is_test: bool },
     /// The request for the provisional change has its outcome.
     ProvisionalDecided(Result<(), Vec<RequestError>>),
     /// A session has changed the data that a provisional change can have.
@@ -56,6 +58,8 @@ pub(super) enum Notice {
     Diverged(LogIndex),
     /// The disk of this member is an older copy, for this reason.
     DiskIsOlder(String),
+    /// The same, or that of another member is. This one may have changes that the others lack.
+    LogContradicts(String),
 
     /// Too many evaluations wait, so this one does not run.
     EvaluationRefused(EvaluationPurpose),

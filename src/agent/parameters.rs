@@ -44,6 +44,8 @@ pub(crate) struct Parameters {
     pub(crate) rejoin_secret: [u8; 16],
     /// True if an earlier boot was quarantined and the node has not joined again yet.
     pub(crate) was_quarantined: bool,
+    /// True if this boot or an earlier one was quarantined with changes that the others may lack.
+    pub(crate) keeps_data: bool,
     pub(crate) datastores: Datastores,
     pub(crate) memory: MemoryShares,
     /// True if the clients of this node use the candidate of the cluster.

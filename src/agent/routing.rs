@@ -42,6 +42,7 @@ impl Agent {
                 self.around
                     .answer(reply, answer.unwrap_or_else(|error| Answer::Errors(vec![error])));
             }
+            Notice::RejoinAsked { reply, is_test } => self.rejoin(reply, is_test),
             Notice::ProvisionalDecided(outcome) => {
                 self.member.provisional_was_decided(around, outcome)
             }
@@ -65,6 +66,10 @@ impl Agent {
                 self.session.doubt_applied(&mut self.around, index);
             }
             Notice::DiskIsOlder(why) => self.quarantine(&why),
+            Notice::LogContradicts(why) => {
+                around.parameters.keeps_data |= around.takes_part();
+                self.quarantine(&why);
+            }
 
             Notice::EvaluationRefused(purpose) => self.use_outcome(purpose, refused_outcome()),
         }

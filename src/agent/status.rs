@@ -5,12 +5,12 @@ use crate::agent::access::enforcement;
 use crate::agent::member::overload::Slowness;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::sharing::KnownReports;
+use crate::agent::split::ForeignMembers;
 use crate::agent::surroundings::{Phase, Surroundings};
 use crate::attend::AttendTrouble;
 use crate::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
 use crate::base::limits::{
-    EVENT_SKEW_MS_MAX, FOREIGN_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS, MEMBERS_MAX,
-    REFUSAL_COUNTS_MS,
+    EMPTY_MEMBER_MS, EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS,
 };
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::time::{Timestamp, WallTime};
@@ -20,6 +20,7 @@ use crate::datastore::store::Datastore;
 use crate::management::copies::{CopySummary, StateCopies};
 use crate::management::pair::PairState;
 use crate::management::request::family_of;
+use crate::management::split::AddressClaim;
 use crate::management::view::{
     AckDegraded, Blocker, ClusterState, ClusterView, HistoryLine, JoinProgress, LockState,
     MemberProgress, MemberState, NodePhase, OwnDataState, PendingCommit, View,
@@ -52,8 +53,9 @@ pub(super) struct Facts {
     /// The members that run, but do not work with this one, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
-    /// The addresses of members of another cluster, with the time of the last contact (PROTOCOL G6).
-    pub(super) foreign: BTreeMap<String, Timestamp>,
+    pub(super) foreign: ForeignMembers,
+    /// The members in whose place a new node has asked to join while there was no leader, with the time.
+    pub(super) empty: BTreeMap<Incarnation, Timestamp>,
 }
 
 impl Facts {
@@ -178,6 +180,8 @@ impl Agent {
             running_bytes_max: parameters.memory.configuration(),
             attend_trouble: self.around.attend_trouble(),
             held_addresses: self.around.held_addresses(),
+            address_claim: self.around.peers.address.claim(self.around.leading_term().is_some()),
+            keeps_data: parameters.keeps_data,
             pair: self.around.pair_state(),
             locks: self.lock_states(),
         };
@@ -203,17 +207,6 @@ impl Surroundings {
     /// modules.
     pub(super) fn set_aside(&mut self, files: Vec<String>) {
         self.facts.set_aside = files;
-        self.view_is_stale = true;
-    }
-
-    /// Records a contact with a member of another cluster that has the same secret.
-    pub(super) fn met_foreign_member(&mut self, address: String) {
-        let foreign = &mut self.facts.foreign;
-        foreign.retain(|_, met| self.now.monotonic.ms_since(*met) <= FOREIGN_MEMBER_MS);
-        foreign.insert(address, self.now.monotonic);
-        if foreign.len() > MEMBERS_MAX {
-            foreign.pop_last();
-        }
         self.view_is_stale = true;
     }
 
@@ -299,6 +292,8 @@ struct Snapshot {
     running_bytes_max: usize,
     attend_trouble: Option<AttendTrouble>,
     held_addresses: Option<String>,
+    address_claim: AddressClaim,
+    keeps_data: bool,
     pair: Option<PairState>,
     locks: Vec<LockState>,
 }
@@ -356,13 +351,11 @@ impl Snapshot {
             excused_applications: self.excused_applications.clone(),
             awaited_applications: self.awaited_applications.clone(),
             seed_count: self.seed_count,
-            foreign_members: self.foreign_members(),
+            foreign_members: facts.foreign.addresses(self.now),
             host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
-            outgoing_voters: (status.conf_state.voters_outgoing.iter())
-                .map(|voter| self.name_of(*voter))
-                .collect(),
+            outgoing_voters: self.outgoing_voters(),
             members: state.members.iter().map(|member| self.member_state(member)).collect(),
             committed: facts.committed,
             failed: facts.failed,
@@ -382,10 +375,11 @@ impl Snapshot {
             copies: self.copy_summaries(),
             own_data: self.own_data.clone(),
             before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
-            events_ahead: Some(WallTime(state.event_time.0 / 1000))
-                .filter(|time| time.0.saturating_sub(self.wall.0) > EVENT_SKEW_MS_MAX),
+            events_ahead: self.events_ahead(),
             attend_trouble: self.attend_trouble,
             held_addresses: self.held_addresses.clone(),
+            address_claim: self.address_claim.clone(),
+            keeps_data: self.keeps_data,
             pair: self.pair.clone(),
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
@@ -395,18 +389,13 @@ impl Snapshot {
         }
     }
 
-    fn foreign_members(&self) -> Vec<String> {
-        let has_joined = |address: &String| {
-            let mut connected =
-                self.connected.iter().filter_map(|member| self.state.member(*member));
-            connected.any(|member| *member.address == **address)
-        };
-        let recent = self
-            .facts
-            .foreign
-            .iter()
-            .filter(|(_, met)| self.now.ms_since(**met) <= FOREIGN_MEMBER_MS);
-        recent.map(|(address, _)| address.clone()).filter(|address| !has_joined(address)).collect()
+    fn outgoing_voters(&self) -> Vec<String> {
+        self.status.conf_state.voters_outgoing.iter().map(|voter| self.name_of(*voter)).collect()
+    }
+
+    fn events_ahead(&self) -> Option<WallTime> {
+        let time = WallTime(self.state.event_time.0 / 1000);
+        (time.0.saturating_sub(self.wall.0) > EVENT_SKEW_MS_MAX).then_some(time)
     }
 
     fn copy_summaries(&self) -> Vec<CopySummary> {
@@ -429,6 +418,8 @@ impl Snapshot {
         let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
         let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
         let others = others.filter(|other| **other != member.incarnation);
+        let empty_at =
+            self.facts.empty.get(&member.incarnation).filter(|_| status.leader.is_none());
         MemberState {
             name: member.name.to_string(),
             incarnation: member.incarnation.0,
@@ -444,6 +435,8 @@ impl Snapshot {
             other_settings: self.differences.get(&member.incarnation).cloned(),
             offer: self.offers.get(&member.incarnation).cloned(),
             disk_full: self.disks_full.contains(&member.incarnation),
+            is_empty: !connected
+                && empty_at.is_some_and(|at| self.now.ms_since(*at) <= EMPTY_MEMBER_MS),
             refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
             progress: progress.map(|peer| MemberProgress {
                 matched: peer.matched.0,

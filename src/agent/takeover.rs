@@ -1,22 +1,22 @@
-//! The ends of an agent after which its node goes on differently: a takeover by this member or by
-//! another one (PROTOCOL T1 to T6, T8), and the return to factory settings. The agent only checks them.
-//! The next start carries them out.
+//! A takeover by this member (PROTOCOL T1 to T6, T9). The agent only checks it. The next start carries
+//! it out.
 
-use crate::agent::effects::{NextStart, Rejoin, ToPeer};
+use crate::agent::effects::{NextStart, ToPeer};
 use crate::agent::event::Answer;
 use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::{Agent, fault};
-use crate::base::advice::{shell_flag, superseded};
-use crate::base::ids::{Digest, Incarnation, LogIndex, Revision, Term};
+use crate::base::advice::shell_flag;
+use crate::base::ids::{Incarnation, Lineage, LogIndex, Revision, Term};
 use crate::base::level::{ONE_DEVICE, ROLES};
 use crate::base::limits::TAKEOVER_WAIT_MS;
 use crate::base::rules::{Rule, Rules};
-use crate::base::token::{JoinToken, secret_digest};
+use crate::base::token::secret_digest;
 use crate::management::error::{ErrorInfo, RequestError};
 use crate::management::pair::PairState;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
+use crate::replication::fork::{Fork, content_digest, is_ahead};
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Member, State};
 use crate::replication::takeover::{Follower, Takeover};
@@ -51,11 +51,23 @@ pub(crate) fn first_snapshot(
     })
 }
 
+/// Returns what the survivor tells the members of the `lineage` whose `log` has led to `first` (T8).
+pub(crate) fn fork_of(
+    takeover: &Takeover,
+    lineage: Lineage,
+    log: &RecoveredLog,
+    first: &State,
+    schema: &Schema,
+) -> Fork {
+    let content = content_digest(first, schema);
+    Fork { lineage, survivor: takeover.survivor, last: log.last(), content }
+}
+
 /// Says how a card that waits for its partner can write again (PROTOCOL P6).
 pub(crate) fn takeover_advice(command: &str) -> String {
     format!(
         "this card takes no writes without its partner, which may have newer changes. Start the \
-         partner, or make sure that it is switched off, and run `{command}`"
+         partner, or make sure that it is switched off or empty, and run `{command}`"
     )
 }
 
@@ -146,29 +158,6 @@ impl Agent {
         Ok(Answer::Output(output))
     }
 
-    /// Ends this agent, so that its next start joins the member that takes over (T9).
-    pub(super) fn follow_survivor(&mut self, by: Incarnation, secret: [u8; 16]) {
-        let (Some(survivor), Some(cluster)) =
-            (self.around.state.member(by), &self.around.state.cluster_identity)
-        else {
-            return;
-        };
-        let (by, address) = (survivor.name.to_string(), survivor.address.to_string());
-        let token = JoinToken {
-            secret,
-            authority: Digest(Sha256::digest(&cluster.authority.certificate).into()),
-        };
-        self.around.effects.rejoin = Some(Rejoin {
-            former: self.around.parameters.incarnation,
-            token,
-            members: vec![address.clone()],
-        });
-        self.session.answer_pending(&mut self.around);
-        self.around.give_up(format!("{by} takes over the cluster"));
-        self.around.effects.next_start =
-            Some(NextStart::Superseded { lineage: self.around.parameters.lineage, by, address });
-    }
-
     fn own_warnings(&self) -> impl Iterator<Item = String> {
         let pending = self.around.state.confirmed.as_ref().map(|pending| {
             format!(
@@ -203,26 +192,6 @@ impl Agent {
             ),
         ];
         pending.into_iter().chain(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()))
-    }
-
-    /// Ends this node, because the member `by` has taken over without it (T8). With seeds, it starts
-    /// again and joins (T10).
-    pub(super) fn was_taken_over(&mut self, by: Incarnation) {
-        let Some(member) =
-            self.around.state.member(by).filter(|_| self.around.effects.fatal.is_none())
-        else {
-            return;
-        };
-        let (by, address) = (member.name.to_string(), member.address.to_string());
-        self.session.answer_pending(&mut self.around);
-        if self.around.parameters.seeds.count > 0 {
-            self.around.give_up(format!("{by} has taken over the cluster"));
-        } else {
-            self.around.give_up(superseded(&by, &address));
-            self.around.effects.removed = true;
-        }
-        self.around.effects.next_start =
-            Some(NextStart::Superseded { lineage: self.around.parameters.lineage, by, address });
     }
 }
 
@@ -300,13 +269,13 @@ fn check_naming(around: &Surroundings, member: &Member, is_lost: bool) -> Result
 }
 
 fn warning_about(around: &Surroundings, member: &Member) -> Option<String> {
-    let order = |last: &LogPosition| (last.term, last.index);
     let (name, own) = (&member.name, around.node.last_position());
     match around.peers.logs.get(&member.incarnation) {
-        Some(last) if order(last) <= order(&own) => None,
+        Some(last) if !is_ahead(*last, own) => None,
         Some(_) => Some(format!(
             "{name} has a newer log than this node, so it may have acknowledged changes that are \
-             missing here. To keep them, take over on {name} instead."
+             missing here. To keep them, take over on {name} instead. With such changes, it does not \
+             join by itself."
         )),
         None => Some(format!(
             "{name} has not reported its log yet. It may be newer than that of this node."

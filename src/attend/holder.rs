@@ -70,7 +70,7 @@ impl AddressHolder {
     }
 
     /// Takes the number of connected members. One that returns may have announced the addresses
-    /// too, if a fence has lied.
+    /// too, after a takeover or if a fence has lied.
     pub(crate) fn count_members(&mut self, connected: usize) {
         let has_met_member = connected > std::mem::replace(&mut self.connected, connected);
         if let Some(held) = self.held.as_mut().filter(|_| has_met_member) {

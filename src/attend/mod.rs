@@ -60,7 +60,7 @@ pub(crate) struct AttendAnswer {
     pub(crate) term: u64,
     pub(crate) revision: u64,
     pub(crate) fence: Option<FenceOrder>,
-    /// The number of connected members.
+    /// The number of connected members, with those of a second cluster.
     #[serde(default)]
     pub(crate) connected: usize,
 }

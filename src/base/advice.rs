@@ -30,8 +30,8 @@ pub(crate) fn superseded(by: &str, address: &str) -> String {
     format!(
         "{by} has taken over the cluster without this node, so this node serves nobody. To add it \
          again, run `quorate cluster token` on {by}, and start this node with --join {address} \
-         --token TOKEN --discard-local-data. It then saves its configuration, with the changes that \
-         only it has, to a file. See `man quorate-lost-majority`"
+         --token TOKEN --discard-local-data. It then saves its configuration to a \
+         file. See `man quorate-lost-majority`"
     )
 }
 

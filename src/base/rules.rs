@@ -199,6 +199,8 @@ pub(crate) enum Rule {
     SettingsAgain,
     /// A member that takes over gives each connected one a token (T9).
     SurvivorsFollow,
+    /// A member leaves its lineage by itself only if the survivor has all its changes (T8, T9).
+    OwnChangesStay,
     /// The leader hands over to a voter with a higher preference (L15).
     PreferredLeads,
     /// A takeover and a restore keep the host keys of the cluster (H1).
@@ -383,6 +385,7 @@ impl Rule {
         (Rule::VotersStay, "voters-stay"),
         (Rule::SettingsAgain, "settings-again"),
         (Rule::SurvivorsFollow, "survivors-follow"),
+        (Rule::OwnChangesStay, "own-changes-stay"),
         (Rule::PreferredLeads, "preferred-leads"),
         (Rule::HostKeysStay, "host-keys-stay"),
         (Rule::CommitEmpties, "commit-empties"),

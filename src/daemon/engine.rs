@@ -360,8 +360,12 @@ impl Engine {
             PeerEvent::Connected(peer) => self.agent.take_in(now, Input::PeerConnected(peer)),
             PeerEvent::Lost(peer) => self.agent.take_in(now, Input::PeerLost(peer)),
             PeerEvent::Stranger(peer) => self.agent.take_in(now, Input::Stranger(peer)),
-            PeerEvent::ForeignMember(at) => self.agent.take_in(now, Input::ForeignMember(at)),
-            PeerEvent::TakenOver(by) => self.agent.take_in(now, Input::TakenOver(by)),
+            PeerEvent::ForeignMember(at, side) => {
+                self.agent.take_in(now, Input::ForeignMember(at, side))
+            }
+            PeerEvent::TakenOver { by, fork, side } => {
+                self.agent.take_in(now, Input::TakenOver { by, fork, side })
+            }
             PeerEvent::OtherModels { models, texts } => {
                 let file = former::file_of(models.schema_id);
                 match texts.map(|it| former::replace_file_with_reserve(&*self.disk, &file, &it)) {

@@ -107,7 +107,8 @@ impl AttendService {
         let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
         let (node, leader) = (cluster.node_name.clone(), cluster.leader.clone());
         let (term, revision) = (cluster.term, cluster.revision);
-        let connected = cluster.members.iter().filter(|member| member.connected).count();
+        let members = cluster.members.iter().filter(|member| member.connected).count();
+        let connected = members.saturating_add(cluster.foreign_members.len());
         AttendAnswer { permit_ms, serves, node, leader, term, revision, fence, connected }
     }
 }

@@ -63,6 +63,9 @@ pub(crate) const APPLICATION_AWAITED: &str = "application-awaited";
 /// The id of the alarm about a card that has survived a fence.
 pub(crate) const FENCE_LIED: &str = "fence-lied";
 
+/// The id of the alarm about two lineages that have met.
+pub(crate) const SECOND_CLUSTER: &str = "second-cluster";
+
 /// The ids of all alarms, in the order in which operators should read them.
 pub(crate) const ALARM_IDS: &[&str] = &[
     "stopped",

@@ -57,7 +57,7 @@ pub(crate) fn why_no_changes(cluster: &ClusterState) -> Option<String> {
         }
         if let Some(command) = pair.takeover_command() {
             return Some(format!(
-                "this card waits for its partner. If that is switched off for good: {command}"
+                "this card waits for its partner. If that is empty, or switched off for good: {command}"
             ));
         }
     }

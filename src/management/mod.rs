@@ -29,6 +29,7 @@ pub(crate) mod path_edit;
 pub(crate) mod read;
 pub(crate) mod request;
 pub(crate) mod server;
+pub(crate) mod split;
 pub(crate) mod streams;
 #[cfg(test)]
 pub(crate) mod test_server;

@@ -338,6 +338,8 @@ pub(crate) enum ClusterRequest {
     FallBack { revision: u64 },
     /// Lets this member go on alone. The reply contains `revision`, `connected` and `warning`.
     TakeOver { lost: Vec<String>, is_test: bool },
+    /// Lets this member give up its data, and join the other side of a split.
+    Rejoin { is_test: bool },
     /// Begins a snapshot for a backup. The reply contains `index`, `revision` and `data-directory`.
     TakeSnapshot,
     /// Removes this member from its cluster, and deletes all its data.
@@ -355,7 +357,11 @@ impl ClusterRequest {
     pub(crate) fn needs_console(&self) -> bool {
         matches!(
             self,
-            Self::FallBack { .. } | Self::TakeOver { .. } | Self::TakeSnapshot | Self::FactoryReset
+            Self::FallBack { .. }
+                | Self::TakeOver { .. }
+                | Self::Rejoin { .. }
+                | Self::TakeSnapshot
+                | Self::FactoryReset
         )
     }
 
@@ -378,6 +384,7 @@ impl ClusterRequest {
             Self::SetHostKeys { .. } => "set-host-keys",
             Self::FallBack { .. } => "fall-back",
             Self::TakeOver { .. } => "take-over",
+            Self::Rejoin { .. } => "rejoin",
             Self::TakeSnapshot => "take-snapshot",
             Self::FactoryReset => "factory-reset",
             Self::ReplaceCookieKey => "replace-cookie-key",

@@ -3,6 +3,7 @@
 use super::access::Enforcement;
 use super::copies::{CopySummary, StateCopies};
 use super::pair::PairState;
+use super::split::AddressClaim;
 use crate::attend::AttendTrouble;
 use crate::base::host_keys::HostKeys;
 use crate::base::ids::{Digest, SessionId};
@@ -195,7 +196,7 @@ pub(crate) struct ClusterState {
     pub(crate) awaited_applications: Vec<String>,
     /// The number of entries in the setting `seeds`.
     pub(crate) seed_count: u64,
-    /// The addresses of nodes that have the secret of this cluster, but belong to another one.
+    /// The addresses of members of a second cluster (PROTOCOL T11).
     pub(crate) foreign_members: Vec<String>,
     /// The public halves of the shared host keys.
     pub(crate) host_keys: Vec<String>,
@@ -237,6 +238,9 @@ pub(crate) struct ClusterState {
     pub(crate) attend_trouble: Option<AttendTrouble>,
     /// The virtual addresses that are set on this machine, with their interfaces.
     pub(crate) held_addresses: Option<String>,
+    pub(crate) address_claim: AddressClaim,
+    /// True if this quarantined member may have changes that the others lack (PROTOCOL M3).
+    pub(crate) keeps_data: bool,
     /// Exists with the setting `pair`.
     pub(crate) pair: Option<PairState>,
     /// The event time of the last change, if it is far ahead of the clock of this node.
@@ -336,6 +340,8 @@ pub(crate) struct MemberState {
     pub(crate) last_contact_ms: Option<u64>,
     /// True if the disk of the member is too full for changes, as far as this node knows.
     pub(crate) disk_full: bool,
+    /// True if a node without its data runs in its place, and cannot join for lack of a leader.
+    pub(crate) is_empty: bool,
     /// The reason why this node and the member refuse to work together, although the member runs.
     /// Empty if they do work together.
     pub(crate) refused: String,

@@ -1,8 +1,9 @@
 //! Connects to other members, and connects again when a connection was lost.
 
 use super::frame::{self, FrameError};
-use super::greeting::{ConnectionPurpose, Opening, PeerMismatch, one_line};
+use super::greeting::{ConnectionPurpose, Opening, PeerMismatch, TAKEN_OVER, one_line};
 use super::link::{LinkIdentity, LinkStage};
+use super::meeting::TakeoverNews;
 use super::roster::Standing;
 use super::server::PeerContext;
 use super::tls::key_of;
@@ -61,8 +62,8 @@ pub(super) enum DialError {
     /// cluster.
     #[error("refused: {0}")]
     Removed(String),
-    #[error("it has taken over the cluster without this node (see `man quorate-lost-majority`)")]
-    TakenOver,
+    #[error("{TAKEN_OVER}")]
+    TakenOver(Box<TakeoverNews>),
     /// The member serves other models. It sends their texts on this connection.
     #[error("refused: {1}")]
     OtherModels(ServedModels, String, Box<TlsStream<TcpStream>>),
@@ -86,7 +87,7 @@ impl DialError {
     /// last connection properly.
     fn is_expected(&self, is_away: bool) -> bool {
         match self {
-            Self::Removed(_) | Self::TakenOver => true,
+            Self::Removed(_) | Self::TakenOver(_) => true,
             Self::Unreachable(_) => is_away,
             Self::TimedOut
             | Self::Tls(_)
@@ -112,7 +113,7 @@ impl DialError {
             Self::Refused(_)
             | Self::OtherModels(..)
             | Self::Removed(_)
-            | Self::TakenOver
+            | Self::TakenOver(_)
             | Self::Mismatch(_)
             | Self::Tls(_)
             | Self::OtherKey
@@ -217,7 +218,7 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
                 | DialError::OtherModels(..)
                 | DialError::Mismatch(_)
                 | DialError::Tls(_)
-                | DialError::TakenOver
+                | DialError::TakenOver(_)
                 | DialError::OtherKey = error
                 {
                     shared.tell_refusal(member, error.to_string());
@@ -241,12 +242,13 @@ async fn keep_trying(shared: &Arc<PeerContext>, peer: &PeerAddress, stop: &mut S
 async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError) {
     let member = peer.incarnation;
     // A node that was removed must not be able to stop the members.
-    if let DialError::TakenOver = error
+    if let DialError::TakenOver(news) = &error
         && (shared.links.is_confirmed(member, peer.key).await
             || shared.links.is_undisputed(member, peer.key)
                 && meeting::has_other_lineage(shared, &peer.address).await)
     {
-        shared.events.tell(PeerEvent::TakenOver(member)).await;
+        let TakeoverNews { fork, side } = **news;
+        shared.events.tell(PeerEvent::TakenOver { by: member, fork, side }).await;
     }
     if let DialError::Removed(_) = error
         && shared.links.is_removed(member)
@@ -350,14 +352,18 @@ async fn open(
             shared.roster.learn(peer.incarnation, greeting.members.clone());
             Ok((stream, (greeting.boot, greeting.members)))
         }
+        Some(Opening::Refused(why)) if why == TAKEN_OVER => {
+            let news = meeting::ask_survivor(shared, &mut stream).await?;
+            Err(DialError::TakenOver(Box::new(news)))
+        }
         Some(Opening::Refused(why)) => Err(DialError::Refused(one_line(&why))),
         Some(Opening::Removed(why)) => Err(DialError::Removed(one_line(&why))),
         Some(Opening::OtherModels(served, why)) => {
             Err(DialError::OtherModels(served, one_line(&why), Box::new(stream)))
         }
-        Some(Opening::TakenOver) => Err(DialError::TakenOver),
+        Some(Opening::TakenOver) => Err(DialError::TakenOver(Box::default())),
         Some(Opening::Connected) => Err(DialError::Connected),
-        None => Err(DialError::NoGreeting),
+        Some(Opening::Meeting(..)) | None => Err(DialError::NoGreeting),
     }
 }
 

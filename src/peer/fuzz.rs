@@ -7,6 +7,7 @@ use crate::agent::effects::MemberList;
 use crate::base::ids::{Boot, Digest, Incarnation, LogIndex, SessionId, SessionKey, Term, TxId};
 use crate::base::report::{MemberReport, ReportedAlarm};
 use crate::fuzz::{Chance, FuzzTarget, run};
+use crate::management::split::Side;
 use crate::raft::{LogPosition, MembershipChange};
 use crate::replication::entry::Entry;
 use crate::replication::message::{Lane, PeerMessage};
@@ -132,6 +133,9 @@ fn peer() {
     let greeting = postcard::to_stdvec(&greeting).unwrap();
     let mut corpus = corpus();
     corpus.push([header(&greeting).as_slice(), &greeting, &corpus[0]].concat());
+    let side = Side::of(&Default::default(), "n1:8830".to_owned(), Default::default());
+    let meeting = postcard::to_stdvec(&Opening::Meeting(side, None)).unwrap();
+    corpus.push([header(&meeting).as_slice(), &meeting, &corpus[0]].concat());
     let check = |input: &[u8], chance: &mut Chance| check(&runtime, input, chance);
     let tokens = ["\0\0\0\0", "\0\0\0\u{1}", "\u{7f}", "\0\0\u{10}\0", "\u{0}\u{0}\u{10}\u{1}"];
     run(&FuzzTarget { name: "peer", corpus, tokens: &tokens, cpu_ms_max: 2_000, check: &check });

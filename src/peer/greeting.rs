@@ -7,6 +7,8 @@ use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use crate::base::level::{FeatureLevel, NEWEST, OLDEST};
 use crate::base::limits::STRANGER_NAME_CHARS_MAX;
 use crate::base::models::ServedModels;
+use crate::management::split::Side;
+use crate::replication::fork::Fork;
 use crate::replication::message::Lane;
 use serde::{Deserialize, Serialize};
 
@@ -22,12 +24,19 @@ pub(super) enum Opening {
     /// According to the log of the other member, this member was removed. The text says the same in
     /// one line.
     Removed(String),
-    /// The other member has ended the lineage of this one by a takeover.
+    /// The other member has ended the lineage of this one by a takeover. Only earlier programs send this.
     TakenOver,
     /// The other member serves these models, and refuses the connection for the reason in the text. Only for
     /// programs that support the feature level `ONE_DEVICE`.
     OtherModels(ServedModels, String),
+    /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork.
+    Meeting(Side, Option<Fork>),
 }
+
+/// The refusal of a survivor. Programs recognise it by this text. It replaces `Opening::TakenOver`,
+/// after which an earlier program gives up its data without a look at them.
+pub(super) const TAKEN_OVER: &str =
+    "it has taken over the cluster without this node (see `man quorate-lost-majority`)";
 
 /// The identity and the state of the sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,6 +13,7 @@ mod connect;
 mod copies;
 mod credentials;
 mod doubt;
+pub(crate) mod forks;
 mod frame;
 mod greeting;
 pub(crate) mod join;
@@ -49,7 +50,9 @@ use crate::agent::effects::{MemberList, SendSnapshot, ToPeer};
 use crate::base::ids::{Incarnation, LogIndex};
 use crate::base::limits::{PEER_LONG_MESSAGE_BYTES, PEER_SILENCE_MS};
 use crate::base::models::ServedModels;
+use crate::management::split::OtherSide;
 use crate::raft::Delivery;
+use crate::replication::fork::Fork;
 use crate::replication::message::{Lane, PeerMessage};
 use crate::replication::state::Authority;
 use std::collections::BTreeSet;
@@ -74,9 +77,13 @@ pub(crate) enum PeerEvent {
     /// a member.
     Stranger(Incarnation),
     /// This member has begun a new lineage without this node.
-    TakenOver(Incarnation),
-    /// The node at this address has the secret of this cluster, but belongs to another one.
-    ForeignMember(String),
+    TakenOver {
+        by: Incarnation,
+        fork: Option<Fork>,
+        side: Option<OtherSide>,
+    },
+    /// The node at this address belongs to a second cluster.
+    ForeignMember(String, Option<OtherSide>),
     /// A member serves these models, which outrank those of this node. There are no texts if this node offers them.
     OtherModels {
         models: ServedModels,

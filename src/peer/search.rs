@@ -209,7 +209,8 @@ impl Search<'_> {
             SeedReply::Member
             | SeedReply::Token(_)
             | SeedReply::Refused(_)
-            | SeedReply::Lineage(_) => Ok(SeedState::Member),
+            | SeedReply::Lineage(_)
+            | SeedReply::Meeting(_) => Ok(SeedState::Member),
         }
     }
 

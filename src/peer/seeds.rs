@@ -11,6 +11,7 @@ use crate::agent::event::{Answer, SessionEvent};
 use crate::base::ids::{Digest, Lineage};
 use crate::base::limits::PEER_OPENING_BYTES_MAX;
 use crate::base::token::JoinToken;
+use crate::management::split::Side;
 use crate::management::view::ClusterState;
 use crate::replication::message::Invitee;
 use crate::runtime::handle::AgentHandle;
@@ -53,6 +54,8 @@ pub(super) enum Question {
     Reminder(String),
     /// Asks a member for its lineage. Only programs with the feature level `SAFE_UPDATES` answer.
     Lineage(Option<Visitor>),
+    /// Asks a member of another lineage for its side. Earlier programs do not answer.
+    Meeting(Side),
 }
 
 /// A member that compares its lineage with that of a seed.
@@ -75,6 +78,7 @@ pub(super) enum SeedReply {
     Token(String),
     Refused(String),
     Lineage(Lineage),
+    Meeting(Side),
 }
 
 impl ClusterSecret {
@@ -109,7 +113,10 @@ impl ClusterSecret {
         match self.ask(member, Question::Token(wish)).await? {
             SeedReply::Token(token) => Ok(token.parse()?),
             SeedReply::Refused(why) => bail!(one_line(&why)),
-            SeedReply::Searching { .. } | SeedReply::Member | SeedReply::Lineage(_) => {
+            SeedReply::Searching { .. }
+            | SeedReply::Member
+            | SeedReply::Lineage(_)
+            | SeedReply::Meeting(_) => {
                 bail!("it is no member any more")
             }
         }
@@ -202,10 +209,13 @@ pub(super) async fn serve(
         let wish = match question {
             Question::Token(wish) => wish,
             Question::State | Question::Reminder(_) => return SeedReply::Member,
+            Question::Meeting(visitor) => {
+                return SeedReply::Meeting(meeting::receive_visitor(shared, &visitor));
+            }
             Question::Lineage(visitor) => {
                 let own = shared.own.name.lineage;
                 if let Some(visitor) = visitor.filter(|visitor| visitor.lineage != own) {
-                    meeting::report(shared, &visitor.address);
+                    meeting::report(shared, &visitor.address, None);
                 }
                 return SeedReply::Lineage(own);
             }

@@ -9,7 +9,7 @@ use super::connect::{
 use super::credentials::certified;
 use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch};
 use super::link::{Declined, Link, LinkIdentity, Links};
-use super::meeting::watch_seeds;
+use super::meeting::{tell_of_takeover, watch_seeds};
 use super::notes::Notes;
 use super::roster::{Roster, Standing};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
@@ -19,6 +19,7 @@ use crate::admission::memory::Owner;
 use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
 use crate::base::ids::Incarnation;
 use crate::base::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
+use crate::replication::fork::Fork;
 use crate::replication::message::Lane;
 use crate::replication::state::Authority;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
@@ -93,6 +94,7 @@ pub(super) struct PeerContext {
     pub(super) roster: Arc<Roster>,
     pub(super) contacts: Vec<String>,
     pub(super) addresses: SeenAddresses,
+    pub(super) forks: Vec<Fork>,
     pub(super) terms: join::JoinTerms,
     pub(super) agent: AgentHandle,
     /// Allows one incoming snapshot at a time.
@@ -148,6 +150,7 @@ impl PeerServer {
         let (tasks, running) = tasks::channel();
         let shared = Arc::new(PeerContext {
             addresses: SeenAddresses::load(&*disk),
+            forks: super::forks::read(&*disk),
             own,
             tree_seed,
             tls,
@@ -412,7 +415,7 @@ impl PeerContext {
         };
         let from = greeting.from;
         if self.has_taken_over(&greeting) {
-            return Ok(write_opening(&mut stream, &Opening::TakenOver).await?);
+            return Ok(tell_of_takeover(self, &mut stream, &greeting).await?);
         }
         if let Err(mismatch) = self.check(&greeting, &stream) {
             return self.refuse(&mut stream, &greeting, mismatch).await;
@@ -482,7 +485,7 @@ impl PeerContext {
         let then = MemberName { lineage: greeting.lineage, ..self.own.name };
         let is_former = then != self.own.name && is_certificate_of(&self.tls.certificate, &then);
         if is_former {
-            let text = "refused a member from before the takeover: it must join again";
+            let text = "refused a member from before the takeover";
             self.note_greeting(Incarnation(0), text, true);
         }
         is_former

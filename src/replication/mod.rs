@@ -7,6 +7,7 @@ mod apply_sessions;
 pub(crate) mod candidate;
 pub(crate) mod confirmed;
 pub(crate) mod entry;
+pub(crate) mod fork;
 pub(crate) mod founding;
 pub(crate) mod limits;
 pub(crate) mod message;

@@ -241,6 +241,7 @@ impl World {
             key: Digest([8; 32]),
             rejoin_secret: [9; 16],
             was_quarantined: false,
+            keeps_data: false,
             common: self.common_settings(n),
             seeds: self.seed_parameters(),
             models: self.model_parameters(n),

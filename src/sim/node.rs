@@ -18,6 +18,7 @@ use crate::base::steps::Stopped;
 use crate::base::time::{Now, Timestamp, WallTime};
 use crate::management::view::View;
 use crate::raft::{Delivery, ReadyNumber, SnapshotMeta};
+use crate::replication::fork::Fork;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::State;
 use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
@@ -102,6 +103,7 @@ pub(super) enum NodeInput {
     OtherModels(ServedModels),
     DryRun(DryRunResult),
     PrepareToEnd,
+    TakenOver(Fork),
 }
 
 /// The view that readers of a node see.
@@ -216,6 +218,10 @@ impl Life {
             NodeInput::Persisted(number) => agent.persisted(number),
             NodeInput::Forwarded(entry) => agent.forwarded(entry),
             NodeInput::PrepareToEnd => agent.take_in(now, Input::PrepareToEnd),
+            NodeInput::TakenOver(fork) => {
+                let input = Input::TakenOver { by: fork.survivor, fork: Some(fork), side: None };
+                agent.take_in(now, input);
+            }
             NodeInput::DryRun(result) => agent.take_in(now, Input::DryRun(result)),
             NodeInput::OtherModels(models) => agent.take_in(now, Input::OtherModels(models)),
         }

@@ -296,6 +296,7 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("no-majority-heard", 51, "S29"),
         ("whole-log-counts", 51, "S29"),
         ("revisions-jump", 116, "S29"),
+        ("own-changes-stay", 51, "S49"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }

@@ -11,6 +11,7 @@ use std::io::{self, Write};
 
 const NAMES: &[&str] = &[
     "addresses",
+    "forks",
     "host-name",
     "https.pem",
     "introduction",

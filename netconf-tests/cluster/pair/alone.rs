@@ -3,6 +3,7 @@
 use super::chassis::Chassis;
 use super::{check_fence_runs, with_file};
 use crate::support::agent::{Agent, Settings, program};
+use crate::support::alarms::{await_alarm, await_no_alarm, await_second_cluster};
 use crate::support::routes::{ids, read_ids, read_routes, routes};
 use crate::support::socket::Socket;
 use crate::support::{eventually, http};
@@ -56,6 +57,86 @@ fn check_front_ends(agent: &Agent) {
     assert_eq!(read.unwrap()["stale"], true);
 }
 
+/// Checks that both cards raise the alarm, and serve these routes.
+#[track_caller]
+fn check_split(chassis: &Chassis, own_routes: [&[u32]; 2]) {
+    for (card, expected) in own_routes.into_iter().enumerate() {
+        await_second_cluster(&chassis.card(card).agent, "quorate cluster rejoin --yes");
+        assert_eq!(chassis.card(card).status_text().0, 5);
+        assert_eq!(Vec::from_iter(read_ids(&mut chassis.cluster.session(card))), expected);
+    }
+}
+
+#[track_caller]
+fn rejoin(chassis: &Chassis, card: usize) {
+    eventually("the plan", || {
+        let output = chassis.card(card).try_cluster_command(&["rejoin"]);
+        String::from_utf8_lossy(&output.stdout).find("Nothing has been changed yet")
+    });
+    chassis.card(card).cluster_command(&["rejoin", "--yes"]);
+
+    chassis.await_armed();
+    for node in &chassis.cluster.nodes {
+        await_no_alarm(&node.agent, "second-cluster");
+    }
+}
+
+/// Returns a pair whose card 0 was the only voter and is off, and whose card 1 has started alone.
+fn with_lone_card() -> Chassis {
+    let mut chassis = Chassis::start();
+    chassis.cluster.session(0).edit("running", &routes([1])).ok();
+    assert!(chassis.agent(1).terminate().success());
+    chassis.agent(0).kill();
+    chassis.agent(1).run();
+    chassis
+}
+
+fn take_over(chassis: &Chassis) {
+    crate::cluster::takeover::take_over(chassis.card(1), &["takeover", "--lost", "node-0"]);
+}
+
+#[test]
+fn a_card_that_was_taken_over_on_a_bench_replaces_nothing_on_the_live_one() {
+    let mut chassis = with_lone_card();
+    take_over(&chassis);
+    chassis.agent(1).kill();
+    chassis.agent(0).run();
+    super::await_write(&chassis, 0, 2);
+
+    chassis.agent(1).run();
+    check_split(&chassis, [&[1, 2], &[1]]);
+    chassis.cluster.session(0).edit("running", &routes([3])).ok();
+
+    rejoin(&chassis, 1);
+    assert_eq!(read_ids(&mut chassis.cluster.session(1)), [1, 2, 3].into());
+    check_fence_runs(&chassis, 0);
+}
+
+#[test]
+fn a_former_only_voter_without_changes_of_its_own_joins_by_itself() {
+    let mut chassis = with_lone_card();
+    take_over(&chassis);
+    super::await_write(&chassis, 1, 2);
+
+    chassis.bring_back(0);
+    assert_eq!(read_ids(&mut chassis.cluster.session(0)), [1, 2].into());
+}
+
+#[test]
+fn a_card_says_that_its_partner_runs_but_is_empty() {
+    let mut chassis = with_lone_card();
+    fs::remove_dir_all(chassis.card(0).agent.path("data")).unwrap();
+    chassis.agent(0).spawn();
+
+    let text = format!("critical * node-0 runs, but is empty*\n*: quorate cluster {TAKEOVER}");
+    await_alarm(&chassis.card(1).agent, "no-majority", &text);
+    assert!(!chassis.card(1).status_text().1.contains("Start node-0"));
+
+    take_over(&chassis);
+    chassis.await_armed();
+    assert_eq!(read_ids(&mut chassis.cluster.session(0)), [1].into());
+}
+
 #[test]
 fn a_card_that_has_missed_changes_serves_stale_reads_until_the_takeover_that_it_names() {
     let file = format!("read-wait-ms = 200\n{}", http::settings().file);
@@ -70,7 +151,9 @@ fn a_card_that_has_missed_changes_serves_stale_reads_until_the_takeover_that_it_
     chassis.card(1).cluster_command(&Vec::from_iter(TAKEOVER.split(' ')));
     super::await_write(&chassis, 1, 3);
 
-    chassis.bring_back(0);
+    chassis.agent(0).run();
+    check_split(&chassis, [&[1, 2], &[1, 3]]);
+    rejoin(&chassis, 0);
     assert!(!chassis.card(0).agent.log().contains("takeover --lost"));
     let reply = chassis.cluster.session(0).request(&read_routes());
     assert_eq!(ids(&reply), [1, 3].into());

@@ -1,13 +1,13 @@
 //! Seeds stay one cluster, or say that they are two (PROTOCOL G1, G6, T10).
 
 use super::{await_log, await_members, formed, lose_volume, start, start_learners};
-use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::alarms::{await_alarm, await_no_alarm, await_second_cluster};
 use crate::support::eventually;
 use crate::support::routes::routes;
 use std::fs;
 
 #[test]
-fn seeds_that_return_after_a_takeover_join_and_keep_their_data_in_a_file() {
+fn seeds_that_return_after_a_takeover_with_newer_changes_join_only_by_a_command() {
     let mut cluster = formed(300);
     cluster.session(2).edit("running", &routes([1])).ok();
     cluster.nodes[2].agent.kill();
@@ -26,7 +26,15 @@ fn seeds_that_return_after_a_takeover_join_and_keep_their_data_in_a_file() {
         "major cluster: *(1) than seeds (3)*\n*\n*",
     );
 
-    cluster.nodes[..2].iter_mut().for_each(|node| node.agent.spawn());
+    start(&mut cluster, &[0, 1]);
+    for node in &cluster.nodes {
+        await_second_cluster(&node.agent, "quorate cluster rejoin --yes");
+    }
+    cluster.session(0).holds("running", &routes([1, 2]));
+
+    for node in &cluster.nodes[..2] {
+        node.cluster_command(&["rejoin", "--yes"]);
+    }
     await_no_alarm(&cluster.nodes[2].agent, "too-few-voters");
     await_members(&cluster, 3);
     cluster.await_same_data();

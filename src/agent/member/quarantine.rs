@@ -7,6 +7,8 @@
 //! node uses it to join again. If the node cannot join then, it is quarantined again at the first
 //! message from another member. It does not rely on the others to detect the old disk again,
 //! because a new leader does not know what the member had acknowledged.
+//!
+//! A member that may have committed changes of its own is removed too, but joins only by a command.
 
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::member::MemberRole;
@@ -23,6 +25,10 @@ impl MemberRole {
     /// start. If it was quarantined already when it started, it ends after a pause, because a
     /// supervisor does not restart a service any more if it ends too often.
     pub(in crate::agent) fn end_after_removal(&mut self, around: &Surroundings) {
+        if around.parameters.keeps_data {
+            return;
+        }
+
         let pause_ms = if around.parameters.was_quarantined { REJOIN_PAUSE_MS } else { 0 };
         self.ends_at.get_or_insert(around.now.monotonic.plus_ms(pause_ms));
     }
@@ -53,7 +59,7 @@ impl MemberRole {
 pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> bool {
     let others =
         around.state.members.iter().filter(|it| it.incarnation != around.parameters.incarnation);
-    let members: Vec<String> = others.map(|member| member.address.to_string()).collect();
+    let mut members: Vec<String> = others.map(|member| member.address.to_string()).collect();
     let Some(cluster_identity) =
         around.state.cluster_identity.as_ref().filter(|_| !members.is_empty())
     else {
@@ -65,7 +71,13 @@ pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> 
     };
     let name = &around.parameters.name;
     let voters = around.node.conf_state().voters;
-    if around.partner_in_pair().is_some() {
+    if around.parameters.keeps_data {
+        members.clear();
+        tracing::error!(
+            "quarantined: {why}. This node keeps its data, because the others may lack some of its \
+             changes: see `quorate cluster status`"
+        );
+    } else if around.partner_in_pair().is_some() {
         tracing::error!(
             "quarantined: {why}. This card joins again by itself when its partner takes writes: \
              see `quorate cluster status` there"

@@ -24,12 +24,11 @@ impl MemberRole {
         }
         match result {
             Ok(()) => {}
-            Err(
-                error @ (StepError::LogLost { .. }
-                | StepError::CommittedConflict { .. }
-                | StepError::TwoLeaders { .. }),
-            ) => {
+            Err(error @ StepError::LogLost { .. }) => {
                 around.notices.push(Notice::DiskIsOlder(error.to_string()));
+            }
+            Err(error @ (StepError::CommittedConflict { .. } | StepError::TwoLeaders { .. })) => {
+                around.notices.push(Notice::LogContradicts(error.to_string()));
             }
             Err(error @ StepError::OtherHistory { .. }) => {
                 around.peer_refused(from, error.to_string());

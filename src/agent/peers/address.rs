@@ -12,6 +12,7 @@ use crate::base::level::ADDRESSES;
 use crate::base::limits::{ADDRESS_MISSED_MS, ADDRESS_PERMIT_MS, GATE_CLOSED_MS};
 use crate::base::rules::Rule;
 use crate::base::time::Timestamp;
+use crate::management::split::AddressClaim;
 use crate::replication::message::PeerMessage;
 
 /// The state of the virtual addresses, as far as this member knows it.
@@ -31,8 +32,10 @@ pub(in crate::agent) struct AddressState {
     has_passed_on: bool,
     /// True if this card of a pair has supported no other leader since its last permit as the leader.
     is_unrivalled: bool,
-    /// The last time at which this card has left the addresses to its partner in a split.
+    /// The last time at which this member has left the addresses to the other side of a split.
     yielded_at: Option<Timestamp>,
+    /// The time since which each report has had the addresses.
+    held_since: Option<Timestamp>,
     expiry: AddressExpiry,
 }
 
@@ -43,6 +46,17 @@ impl AddressState {
 
     pub(in crate::agent) fn may_hold(&self) -> bool {
         self.may_hold
+    }
+
+    /// Returns what this member tells a second cluster about the addresses (T11).
+    pub(in crate::agent) fn claim(&self, leads: bool) -> AddressClaim {
+        let Some(report) = &self.report else { return AddressClaim::default() };
+        let is_able = report.trouble.is_none_or(|trouble| trouble == AttendTrouble::CheckFails);
+        AddressClaim {
+            configured: report.configured.clone().unwrap_or_default(),
+            can_hold: leads && is_able,
+            held_since: self.held_since,
+        }
     }
 
     /// Returns the latest term that is vacated if this agent ends now.
@@ -63,6 +77,9 @@ impl Surroundings {
         let fence = self.attend_fence(report.as_ref());
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
         self.view_is_stale |= self.peers.address.report != report;
+        let is_held = report.as_ref().is_some_and(|report| report.held.is_some());
+        let held_since = self.peers.address.held_since.unwrap_or(self.now.monotonic);
+        self.peers.address.held_since = is_held.then_some(held_since);
         self.peers.address.report = report;
 
         let permit_ms = address_permit_ms(self);
@@ -154,7 +171,7 @@ impl Surroundings {
 fn address_permit_ms(around: &mut Surroundings) -> u64 {
     if around.phase != Phase::Ready
         || around.switchover.is_decided()
-        || leaves_addresses_to_partner(around)
+        || leaves_addresses_to_other_side(around)
     {
         return 0;
     }
@@ -190,16 +207,17 @@ fn address_permit_ms(around: &mut Surroundings) -> u64 {
     })
 }
 
-/// Returns whether both cards have gone on alone, and the older member keeps the addresses (P8).
-fn leaves_addresses_to_partner(around: &mut Surroundings) -> bool {
+/// Returns whether the older card of a split pair (P8), or a second cluster (T11), keeps the addresses.
+fn leaves_addresses_to_other_side(around: &mut Surroundings) -> bool {
     let now = around.now.monotonic;
     let is_older =
         |partner: Incarnation| partner < around.parameters.incarnation && around.reaches(partner);
-    if around.is_split() && around.partner_in_pair().is_some_and(is_older) {
+    let partner_keeps = around.is_split() && around.partner_in_pair().is_some_and(is_older);
+    if partner_keeps || around.facts.foreign.keep_addresses(now) {
         around.peers.address.yielded_at = Some(now);
     }
 
-    // When a removal ends the connection, the partner has the addresses for a moment longer.
+    // When the split ends, the other side has the addresses for a moment longer.
     let yielded_at = around.peers.address.yielded_at;
     yielded_at.is_some_and(|at| now.ms_since(at) < ADDRESS_PERMIT_MS + GATE_CLOSED_MS)
 }

@@ -56,7 +56,11 @@ impl Surroundings {
         if is_accepted && self.node.conf_state().voters.len() > 1 {
             return tracing::warn!("a member contradicts the majority: according to it, {why}");
         }
-        self.notices.push(Notice::DiskIsOlder(why.to_owned()));
+
+        // The only voter may have acknowledged changes since its disk was restored.
+        let notice =
+            if self.node.is_only_voter() { Notice::LogContradicts } else { Notice::DiskIsOlder };
+        self.notices.push(notice(why.to_owned()));
     }
 }
 

@@ -72,6 +72,7 @@ impl SessionRole {
     }
 
     /// Returns the answer, unless it comes later.
+    #[expect(clippy::too_many_lines, reason = "one short arm for each operation")]
     fn try_cluster_request(
         &mut self,
         around: &mut Surroundings,
@@ -133,6 +134,10 @@ impl SessionRole {
                     operator,
                     random: fresh.random,
                 });
+                return Ok(None);
+            }
+            ClusterRequest::Rejoin { is_test } => {
+                around.notices.push(Notice::RejoinAsked { reply: from.reply, is_test });
                 return Ok(None);
             }
             ClusterRequest::FallBack { revision } => {
@@ -219,6 +224,7 @@ impl SessionRole {
             | ClusterRequest::Outcome { .. }
             | ClusterRequest::Rollback { .. }
             | ClusterRequest::TakeOver { .. }
+            | ClusterRequest::Rejoin { .. }
             | ClusterRequest::TakeSnapshot
             | ClusterRequest::FactoryReset => (around.state.level, ""),
         };
@@ -258,6 +264,7 @@ impl SessionRole {
         invitee: Invitee,
     ) {
         let refusal = if around.phase != Phase::Ready || around.node.leader().is_none() {
+            note_empty_member(around, &invitee);
             "this member is not ready, or has no leader"
         } else if around.state.level < SEEDS {
             "the cluster admits nobody by its secret before `quorate cluster finish-upgrade`"
@@ -454,6 +461,20 @@ fn outcome_of(
                 Some(None) => other("never-or-forgotten"),
                 None => other("open-or-never"),
             })
+        }
+    }
+}
+
+/// Records for the status that a node waits to replace the member with its name or address (G2).
+fn note_empty_member(around: &mut Surroundings, invitee: &Invitee) {
+    let Surroundings { state, facts, .. } = around;
+    facts.empty.retain(|member, _| state.member(*member).is_some());
+
+    for member in &state.members {
+        let is_replaced = member.name == invitee.name || member.address == invitee.address;
+        if is_replaced && member.incarnation != around.parameters.incarnation {
+            facts.empty.insert(member.incarnation, around.now.monotonic);
+            around.view_is_stale = true;
         }
     }
 }

@@ -319,7 +319,7 @@ impl SessionRole {
     }
 
     /// Returns the identity of the client of a session.
-    pub(super) fn identity_of(&self, session: SessionKey) -> Identity {
+    pub(in crate::agent) fn identity_of(&self, session: SessionKey) -> Identity {
         let open = self.open.get(&session.id);
         open.map_or_else(Identity::default, |open| open.client.identity.clone())
     }

@@ -23,6 +23,7 @@ mod receipts;
 mod recovery;
 mod separate_votes;
 mod shortage;
+mod split;
 mod starting;
 mod transfers;
 mod upgrade;

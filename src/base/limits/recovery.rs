@@ -25,3 +25,13 @@ pub(crate) const COMMAND_NOTICE_MS: u64 = 3_000;
 
 /// Seconds for which a member tries to join one that takes over.
 pub(crate) const FOLLOW_WAIT_S: u64 = 120;
+
+/// Bytes of entries that a member applies ahead, to compare its data with those of a survivor. With
+/// more, it keeps its data.
+pub(crate) const COMPARED_TAIL_BYTES_MAX: usize = 1 << 20;
+
+/// Milliseconds for which the word of a second cluster about its leader and its addresses counts.
+pub(crate) const OTHER_SIDE_MS: u64 = 5_000;
+
+/// Milliseconds for which a member counts as empty after it has asked to join. It asks more often.
+pub(crate) const EMPTY_MEMBER_MS: u64 = 35_000;

@@ -4,6 +4,7 @@
 mod advice;
 mod alarms;
 pub(super) mod applications;
+mod help;
 mod history;
 mod host_keys;
 mod local;
@@ -31,39 +32,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-const AFTER_HELP: &str = "\
-All commands use the local socket of an agent, and you can run them on any member. Only a few \
-depend on the member: `leave`, `takeover`, `fall-back` and `test-fence` act on it, `status` \
-shows its view, `local` and `rollback` mean its node-local data, and `replace` needs the \
-leader. The leader has the most complete view.
-Commands that change the cluster require root or the account that runs the agent.
-
-Examples:
-  Check the cluster:
-    quorate cluster status
-
-  Extend one node to a cluster of three. On the first node:
-    quorate cluster init --name lab
-    quorate cluster token
-  `token` prints the command for the second node. Create another token for the third.
-
-  Let each member have its own host name, and show that of n2:
-    quorate cluster layout local /ietf-system:system/hostname
-    quorate cluster local n2
-
-  Prepare a node for a planned stop:
-    quorate cluster transfer-leadership
-
-  Remove a member that is lost for good:
-    quorate cluster remove n3
-
-  List the last changes, and return to an earlier revision:
-    quorate cluster history
-    quorate cluster rollback 41";
-
 /// Show and change the cluster.
 #[derive(Debug, Args)]
-#[command(after_long_help = AFTER_HELP)]
+#[command(after_long_help = help::AFTER_HELP)]
 pub(super) struct ClusterArguments {
     /// The agent's local socket.
     #[arg(
@@ -215,6 +186,7 @@ enum ClusterCommand {
         switch: String,
     },
     Takeover(recovery::TakeoverArguments),
+    Rejoin(recovery::RejoinArguments),
     TestFence(pair::TestFenceArguments),
     /// Let this node use an earlier revision, because a change has cut it off from the others.
     ///
@@ -376,6 +348,7 @@ fn carry_out(
         ClusterCommand::Set { members, role } => set_roles(client, &members, &role)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
+        ClusterCommand::Rejoin(arguments) => return arguments.run(client, socket),
         ClusterCommand::TestFence(arguments) => return arguments.run(client),
         ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
         ClusterCommand::Outcome(arguments) => arguments.ask(client)?,

@@ -1,9 +1,9 @@
-//! `quorate cluster takeover` and `fall-back`: the commands for a member without a majority.
+//! `quorate cluster takeover`, `rejoin` and `fall-back`: the commands for a member that has lost the others.
 
 use super::state::{ClusterStatus, status};
-use super::{CommandOutput, call};
+use super::{CommandOutput, LeafValues, call};
 use crate::base::limits::{COMMAND_NOTICE_MS, COMMAND_WAIT_S};
-use crate::cli::client::{AgentRefusal, NetconfClient};
+use crate::cli::client::{AgentRefusal, NetconfClient, XmlElement};
 use crate::runtime::clock;
 use anyhow::Context;
 use clap::Args;
@@ -40,14 +40,8 @@ impl TakeoverArguments {
         socket: &Path,
     ) -> anyhow::Result<CommandOutput> {
         let before = status(client)?;
-        let mut leafs: Vec<_> = self.lost.iter().map(|name| ("lost", name.as_str())).collect();
-        leafs.push(("test-only", if self.yes { "false" } else { "true" }));
-        let reply = call(client, "take-over", leafs).map_err(|error| {
-            match self.yes && !error.is::<AgentRefusal>() {
-                true => error.context(MAY_BE_STORED),
-                false => error,
-            }
-        })?;
+        let leafs: Vec<_> = self.lost.iter().map(|name| ("lost", name.as_str())).collect();
+        let reply = call_or_test(client, "take-over", leafs, self.yes)?;
         let name = before.member_name.as_deref().unwrap_or_default();
         let mut lines: Vec<String> =
             reply.all("warning").map(|it| format!("! {}", it.text())).collect();
@@ -97,6 +91,62 @@ impl TakeoverArguments {
             ..CommandOutput::default()
         })
     }
+}
+
+/// Give up the data of this node, and join the other side of a split brain.
+///
+/// Use it if this node has seeds, and the alarm second-cluster or quarantined. The node saves its
+/// configuration to a file first. Without --yes, the command only says what would happen. See
+/// `man quorate-lost-majority`.
+#[derive(Debug, Args)]
+pub(super) struct RejoinArguments {
+    /// Do it. All sessions of this node end.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl RejoinArguments {
+    pub(super) fn run(
+        &self,
+        client: &mut NetconfClient,
+        socket: &Path,
+    ) -> anyhow::Result<CommandOutput> {
+        let before = status(client)?;
+        call_or_test(client, "rejoin", Vec::new(), self.yes)?;
+
+        let name = before.member_name.as_deref().unwrap_or_default();
+        if !self.yes {
+            let result = format!(
+                "{name} will save its configuration (revision {}) to a file, and replace it with \
+                 that of the other side.\n\
+                 Nothing has been changed yet. To rejoin, run the same command with --yes\n",
+                before.revision
+            );
+            return Ok(CommandOutput { result, status: 1, ..CommandOutput::default() });
+        }
+
+        let after = await_restart(socket, &before, |state| state.in_sync)?;
+        let result = format!(
+            "{name} has joined the other side, at revision {}.\n\
+             If it had a configuration, that is in a file discarded-*.xml in its data directory.\n",
+            after.revision
+        );
+        Ok(result.into())
+    }
+}
+
+/// Calls an operation that the next start completes. Unless it `is_meant`, the agent only checks it.
+fn call_or_test(
+    client: &mut NetconfClient,
+    operation: &'static str,
+    mut leafs: LeafValues<'_>,
+    is_meant: bool,
+) -> anyhow::Result<XmlElement> {
+    leafs.push(("test-only", if is_meant { "false" } else { "true" }));
+    call(client, operation, leafs).map_err(|error| {
+        let is_unknown = is_meant && !error.is::<AgentRefusal>();
+        if is_unknown { error.context(MAY_BE_STORED) } else { error }
+    })
 }
 
 /// Makes this member use an earlier revision.

@@ -6,7 +6,7 @@ use super::pair::PairStatus;
 use super::state::{self, ClusterStatus, MemberStatus};
 use crate::base::table::Table;
 use crate::cli::client::NetconfClient;
-use crate::management::alarms::{FENCE_LIED, POLICY_NEEDS_MEMBER, duration};
+use crate::management::alarms::{FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration};
 
 /// Returns the state as a page of text or as JSON, and the exit status.
 pub(super) fn text(client: &mut NetconfClient, json: bool) -> anyhow::Result<(String, u8)> {
@@ -29,9 +29,9 @@ fn exit_status(state: &ClusterStatus) -> u8 {
 
 /// Returns the first advice that says why clients are not served.
 pub(super) fn why_not_serving(state: &ClusterStatus) -> Option<String> {
-    // This alarm is critical, but stops no change.
+    // These alarms are critical, but stop no change.
     let mut state = state.clone();
-    state.alarms.retain(|alarm| alarm.id != FENCE_LIED);
+    state.alarms.retain(|alarm| alarm.id != FENCE_LIED && alarm.id != SECOND_CLUSTER);
 
     let certain = advice(&state).into_iter().find(|line| line.severity == Severity::NotServing);
     // Only the leader knows that a member is missing, but a health check has to decide.

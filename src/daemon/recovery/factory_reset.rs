@@ -17,6 +17,7 @@ const OWN_FILES: &[&str] = &[
     "diverged-",
     "encryption",
     "events-",
+    "forks",
     "former-",
     "https.crt",
     "https.pem",

@@ -2,7 +2,7 @@
 //! at which the node asks for a new membership until a member admits the node.
 //!
 //! The first line is the incarnation that is given up, the second line is the token. Each further
-//! line is the address of a member.
+//! line is the address of a member. Without any, the node joins only by a command.
 
 use crate::agent::effects::Rejoin;
 use crate::base::ids::Incarnation;

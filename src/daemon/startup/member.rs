@@ -57,6 +57,8 @@ pub(in crate::daemon) struct OwnMembership {
     pub(in crate::daemon) rejoin_secret: [u8; 16],
     /// True if the node was quarantined in an earlier boot and has not been admitted again yet.
     pub(in crate::daemon) was_quarantined: bool,
+    /// True if it may have changes that the others lack.
+    pub(in crate::daemon) keeps_data: bool,
     /// The command for which this card founds its cluster.
     pub(in crate::daemon) init: Option<InitCommand>,
 }
@@ -295,6 +297,7 @@ impl MembershipSetup<'_> {
             members,
             rejoin_secret,
             was_quarantined: false,
+            keeps_data: false,
             init: None,
         })
     }
@@ -431,6 +434,7 @@ fn found_cluster(disk: &dyn Disk) -> anyhow::Result<OwnMembership> {
         members,
         rejoin_secret,
         was_quarantined: false,
+        keeps_data: false,
         init: None,
     })
 }
@@ -448,11 +452,20 @@ fn start_again(disk: &dyn Disk, credentials: Option<Credentials>) -> anyhow::Res
     let identity = started?.context("the file identity is missing")?;
     // If the node was quarantined, it keeps its secret, because the other members may know it
     // already.
-    let remembered = rejoin::read(disk, identity.incarnation)?.map(|it| it.token.secret);
+    let remembered = rejoin::read(disk, identity.incarnation)?;
     let was_quarantined = remembered.is_some();
-    let rejoin_secret = remembered.map_or_else(secret, Ok)?;
+    let keeps_data = remembered.as_ref().is_some_and(|rejoin| rejoin.members.is_empty());
+    let rejoin_secret = remembered.map_or_else(secret, |rejoin| Ok(rejoin.token.secret))?;
     let members = introduction::read(disk)?;
-    Ok(OwnMembership { identity, credentials, members, rejoin_secret, was_quarantined, init: None })
+    Ok(OwnMembership {
+        identity,
+        credentials,
+        members,
+        rejoin_secret,
+        was_quarantined,
+        keeps_data,
+        init: None,
+    })
 }
 
 #[cfg(test)]

@@ -190,7 +190,7 @@ fn ask_members(
 }
 
 /// Keeps a card from opening NETCONF while its partner tells it of a takeover. The only voter needs
-/// nobody to commit, so it would acknowledge changes that it discards a moment later.
+/// nobody to commit, and after one change, an operator would have to choose between the cards.
 pub(super) fn delay_opening(
     setup: &MembershipSetup<'_>,
     lineage: Lineage,

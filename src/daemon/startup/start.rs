@@ -133,6 +133,7 @@ pub(crate) fn start(
         members,
         rejoin_secret,
         was_quarantined,
+        keeps_data,
         init,
     } = setup.determine()?;
     let address = super::seeds::address(settings, address);
@@ -197,6 +198,7 @@ pub(crate) fn start(
         key: proof.key_digest(),
         rejoin_secret,
         was_quarantined,
+        keeps_data,
         cluster: identity.cluster,
         lineage: identity.lineage,
         datastores,

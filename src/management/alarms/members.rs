@@ -67,7 +67,7 @@ fn majority(state: &ClusterState) -> usize {
 fn without_contact(state: &ClusterState) -> impl Iterator<Item = &MemberState> {
     state.members.iter().filter(move |member| {
         let is_cut_off = !member.connected && !member.broken_links.is_empty();
-        let runs = !member.refused.is_empty() || is_cut_off;
+        let runs = !member.refused.is_empty() || is_cut_off || member.is_empty;
         !member.active && !runs && !is_this_node(state, member)
     })
 }
@@ -116,16 +116,26 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
                       network may be slower than the setting round-trip-ms states.";
         return Some(Critical.alarm("no-leader", &state.node_name, cause, remedy));
     }
+    Some(no_majority(state, connected, needed))
+}
+
+fn no_majority(state: &ClusterState, connected: usize, needed: usize) -> NodeAlarm {
     let itself =
         if voters(state).any(|it| is_this_node(state, it)) { ", including itself," } else { "" };
-    let cause = format!(
+    let mut cause = format!(
         "This node has no contact with a leader, so clients cannot change the configuration \
          through it. It has contact with {connected} of {} voters{itself} and needs {needed}.",
         voters(state).count()
     );
+    let empty = names(state.members.iter().filter(|member| member.is_empty), "and");
+    if !empty.is_empty() {
+        cause.push_str(&format!(" These members run, but have lost their data: {empty}."));
+    }
+
     // Members that run with other models need not be started.
     let stopped = || without_contact(state).filter(|member| member.voter);
     let start = match (needed.saturating_sub(connected), stopped().count()) {
+        (_, 0) if !empty.is_empty() => "They join by themselves after a takeover.".to_owned(),
         (_, 0) => "The other voters run. See the alarms about them.".to_owned(),
         (1, _) => format!("Start {}.", names(stopped(), "or")),
         (more, all) if more >= all => format!("Start {}.", names(stopped(), "and")),
@@ -151,7 +161,7 @@ fn leader(state: &ClusterState) -> Option<NodeAlarm> {
          configuration file of each member, and restart them\n\
          If a change of the configuration has separated the members: man quorate-separated{takeover}"
     );
-    Some(Critical.alarm("no-majority", &state.node_name, cause, remedy))
+    Critical.alarm("no-majority", &state.node_name, cause, remedy)
 }
 
 /// Reports full disks. Changes need space on the disk of the leader, and on the disks of a
@@ -207,7 +217,7 @@ fn refused(member: &MemberState) -> Option<NodeAlarm> {
     (!why.is_empty()).then(|| {
         let cause = format!("{name} runs, but does not work with this node: {why}");
         let remedy = match why.contains("has taken over") {
-            true => "If that is so, stop this node: it serves old data. To add it again: man quorate-lost-majority",
+            true => "Decide which of the two has the right data: man quorate-lost-majority",
             false => "Remove this reason. The members then connect by themselves.",
         };
         Major.alarm("member-refused", name, cause, remedy)

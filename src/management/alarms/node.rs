@@ -30,6 +30,7 @@ fn memory(state: &ClusterState) -> Option<NodeAlarm> {
 fn phase(state: &ClusterState) -> Option<NodeAlarm> {
     let (id, cause, remedy) = match state.phase {
         NodePhase::Stopped => ("stopped", "This node has stopped.", "See its log for the reason."),
+        NodePhase::Quarantined if state.keeps_data => return Some(keeps_data(state)),
         NodePhase::Quarantined => (
             "quarantined",
             "This node is quarantined: its log contradicts that of the others, because its disk, or \
@@ -92,6 +93,18 @@ fn unfounded(state: &ClusterState) -> NodeAlarm {
          Only if there is no cluster yet, found one here: quorate cluster init --name NAME"
     );
     Critical.alarm("no-data", name, cause, remedy)
+}
+
+/// Returns the alarm of a quarantined member that does not join again by itself.
+fn keeps_data(state: &ClusterState) -> NodeAlarm {
+    let cause = "This node is quarantined, because its disk, or that of another member, is an older \
+                 copy. It keeps its data, because the others may lack some of its changes.";
+    let remedy = format!(
+        "If the data of this node count: see the end of `man quorate-lost-majority`\n\
+         To save them to a file, and take those of the others: {}",
+        super::seeds::way_to_rejoin(state)
+    );
+    Critical.alarm("quarantined", &state.node_name, cause, remedy)
 }
 
 /// Returns the alarm of a node that was away while all members that it knows were replaced.

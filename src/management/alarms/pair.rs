@@ -20,7 +20,7 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
 /// Returns the alarm of a card that takes no writes because its partner is away.
 pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
     let pair = state.pair_in_force()?;
-    let MemberState { name, refused, .. } = member(state, pair.partner.as_ref()?)?;
+    let MemberState { name, refused, is_empty, .. } = member(state, pair.partner.as_ref()?)?;
     if pair.is_failing_over() {
         let cause = format!("Changes wait until this card has fenced {name}.");
         let remedy = "Wait: this card then goes on alone.";
@@ -28,6 +28,16 @@ pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
     }
 
     let command = pair.takeover_command().filter(|_| refused.is_empty())?;
+    if *is_empty {
+        let cause = format!(
+            "This card accepts no changes. {name} runs, but is empty, and the card that it replaces \
+             may have had newer changes."
+        );
+        let remedy =
+            format!("To go on with the data of this card, which {name} then gets: {command}");
+        return Some(Critical.alarm("no-majority", &state.node_name, cause, remedy));
+    }
+
     let cause = format!(
         "This card accepts no changes and its data may be old, because {name} may have gone on \
          without it."
@@ -90,7 +100,13 @@ fn no_partner(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         return Some(Major.alarm("no-partner", CLUSTER, cause, remedy));
     };
 
-    let MemberState { address, voter, refused, .. } = member(state, name)?;
+    let MemberState { address, voter, refused, is_empty, .. } = member(state, name)?;
+    if *is_empty {
+        let cause = format!("The partner {name} runs, but is empty.");
+        let remedy = "It joins by itself when this card accepts changes.";
+        return Some(Major.alarm("no-partner", name, cause, remedy));
+    }
+
     let mut cause = format!("This card has no contact with its partner {name}.");
     let mut remedy = if refused.is_empty() {
         format!("Is it running, and can it be reached at {address}?")

@@ -1,7 +1,8 @@
-//! Alarms about a cluster that differs from its setting `seeds`.
+//! Alarms about a second cluster, and about one that differs from its setting `seeds`.
 
 use super::AlarmSeverity::{Critical, Major};
-use super::{CLUSTER, NodeAlarm};
+use super::{CLUSTER, NodeAlarm, SECOND_CLUSTER};
+use crate::management::split::REJOIN_COMMAND;
 use crate::management::view::{ClusterState, NodePhase};
 
 pub(super) fn alarms(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
@@ -14,12 +15,23 @@ fn second_cluster(state: &ClusterState) -> Option<NodeAlarm> {
     }
 
     let cause = format!(
-        "A second cluster with the same secret runs at {}. The two do not share their data.",
+        "A second cluster runs at {} (split brain). Each of the two keeps its own data.",
         state.foreign_members.join(", ")
     );
-    let remedy = "Decide which cluster has the right data.\n\
-                  Stop all nodes of the other one, move their data directories away, and start them again.";
-    Some(Critical.alarm("second-cluster", CLUSTER, cause, remedy))
+    let remedy = format!(
+        "Compare them, and decide which data count: man quorate-lost-majority\n\
+         On each member whose data you give up: {}",
+        way_to_rejoin(state)
+    );
+    Some(Critical.alarm(SECOND_CLUSTER, CLUSTER, cause, remedy))
+}
+
+/// Returns the step with which a member gives up its data.
+pub(super) fn way_to_rejoin(state: &ClusterState) -> &'static str {
+    match state.seed_count {
+        0 => "restart the agent with --join, --token and --discard-local-data",
+        _ => REJOIN_COMMAND,
+    }
 }
 
 fn too_few_voters(state: &ClusterState) -> Option<NodeAlarm> {

@@ -52,6 +52,7 @@ pub(crate) trait ClusterInput: OperationInput {
             "replace-cookie-key" => self.without_parameters(ClusterRequest::ReplaceCookieKey)?,
             "end-logins" => self.end_logins()?,
             "take-over" => self.take_over()?,
+            "rejoin" => self.rejoin()?,
             "fall-back" => ClusterRequest::FallBack { revision: self.only_revision(name)? },
             "set-layout" => self.set_layout()?,
             "forget-member" => ClusterRequest::Forget {
@@ -190,6 +191,18 @@ pub(crate) trait ClusterInput: OperationInput {
             _ => Err(unknown_element(name).into()),
         })?;
         Ok(ClusterRequest::EndLogins { user: required(user, "user")? })
+    }
+
+    fn rejoin(&mut self) -> Result<ClusterRequest, Self::Fault> {
+        let mut test_only = None;
+        self.parameters("rejoin", NAMESPACE, &mut |input, name| match name {
+            "test-only" => {
+                test_only = Some(input.one_of(name, &BOOLEAN)?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        Ok(ClusterRequest::Rejoin { is_test: required(test_only, "test-only")? })
     }
 
     fn take_over(&mut self) -> Result<ClusterRequest, Self::Fault> {

@@ -15,7 +15,7 @@ impl Cluster {
     }
 
     /// Sends a request in a new recovery session, and returns its answer.
-    fn at_console(&mut self, id: u64, request: ClusterRequest) -> Answer {
+    pub(super) fn at_console(&mut self, id: u64, request: ClusterRequest) -> Answer {
         let identity = Identity { recovery: true, ..Identity::of_user("root") };
         let reply = self.send(id, SessionEvent::Open(Client { identity, ..client() }));
         let Some(Answer::Opened(session)) = self.answer(id, reply) else { panic!("no session") };
@@ -25,7 +25,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn check_refused(&mut self, id: u64, request: ClusterRequest, part: &str) {
+    pub(super) fn check_refused(&mut self, id: u64, request: ClusterRequest, part: &str) {
         let Answer::Errors(errors) = self.at_console(id, request) else { panic!("no error") };
         assert!(errors[0].message.contains(part), "{errors:?}");
     }
@@ -46,7 +46,7 @@ impl Cluster {
         self.wait(3000);
     }
 
-    fn set_a(&mut self, id: u64, value: &str) {
+    pub(super) fn set_a(&mut self, id: u64, value: &str) {
         let at = self.open(id);
         let reply = self.begin(at, self.set(Datastore::Running, "a", Some(value)));
         self.wait(1000);
@@ -294,8 +294,13 @@ fn an_administrator_over_ssh_cannot_use_the_commands_of_the_console() {
     let mut cluster = Cluster::new(1);
     let at = cluster.open(1);
     let back = ClusterRequest::FallBack { revision: 0 };
-    for request in [back, takeover(&[]), ClusterRequest::TakeSnapshot, ClusterRequest::FactoryReset]
-    {
+    for request in [
+        back,
+        takeover(&[]),
+        ClusterRequest::Rejoin { is_test: true },
+        ClusterRequest::TakeSnapshot,
+        ClusterRequest::FactoryReset,
+    ] {
         let reply = cluster.cluster(at, request);
         let Some(Answer::Errors(errors)) = cluster.answer(1, reply) else { panic!("no errors") };
         assert_eq!(errors[0].tag, ErrorTag::AccessDenied);

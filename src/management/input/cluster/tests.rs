@@ -78,6 +78,7 @@ fn every_operation_is_parsed() {
     check("fall-back", "<revision>7</revision>", ClusterRequest::FallBack { revision: 7 });
     let takeover = ClusterRequest::TakeOver { lost: vec![text("n2"), text("n3")], is_test: false };
     check("take-over", "<lost>n2</lost><lost>n3</lost><test-only>false</test-only>", takeover);
+    check("rejoin", "<test-only>true</test-only>", ClusterRequest::Rejoin { is_test: true });
 }
 
 #[test]

@@ -30,6 +30,7 @@ fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> Mem
         last_contact_ms: progress.is_some().then_some(12),
         broken_links: Vec::new(),
         disk_full: name == "n3",
+        is_empty: false,
         refused: if name == "n3" { "other models".to_owned() } else { String::new() },
         progress,
     }
@@ -133,6 +134,8 @@ fn leader() -> ClusterState {
         exceeded_memory: None,
         attend_trouble: None,
         held_addresses: None,
+        address_claim: Default::default(),
+        keeps_data: false,
         pair: None,
         tokens: Vec::new(),
         outgoing_voters: vec!["n1".to_owned()],

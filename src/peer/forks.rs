@@ -1,0 +1,68 @@
+//! The file `forks`, with what this node has taken along in each of its takeovers (PROTOCOL T8).
+
+use crate::base::limits::{FORMER_LINEAGES_MAX, OPERATOR_FILE_BYTES_MAX};
+use crate::replication::fork::Fork;
+use crate::storage::{Disk, DiskError, Reserve, read_file, replace_file};
+
+const FILE: &str = "forks";
+
+/// Returns the forks, newest first. If the file cannot be read, there are none, and the members of
+/// earlier lineages keep their data.
+pub(super) fn read(disk: &dyn Disk) -> Vec<Fork> {
+    let size = disk.size(FILE).unwrap_or_default().min(OPERATOR_FILE_BYTES_MAX);
+    let bytes = read_file(disk, FILE, usize::try_from(size).unwrap_or_default());
+    serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default()
+}
+
+/// Adds a fork durably.
+///
+/// # Errors
+/// If the disk fails.
+pub(crate) fn record(disk: &dyn Disk, fork: Fork) -> Result<(), DiskError> {
+    // A takeover that is repeated after a crash may find its own snapshot in place of the old log.
+    let mut forks = read(disk);
+    if forks.iter().any(|known| known.lineage == fork.lineage && known.survivor == fork.survivor) {
+        return Ok(());
+    }
+
+    forks.insert(0, fork);
+    forks.truncate(FORMER_LINEAGES_MAX);
+
+    // The type has nothing that JSON cannot express.
+    let bytes = serde_json::to_vec(&forks).unwrap_or_default();
+    match replace_file(disk, FILE, &bytes) {
+        Err(error) if error.is_no_space() && Reserve::release(disk)? => {
+            replace_file(disk, FILE, &bytes)
+        }
+        written => written,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::ids::{Digest, Incarnation, Lineage, LogIndex, Term};
+    use crate::raft::LogPosition;
+    use crate::storage::simulated_disk::SimulatedDisk;
+
+    fn fork(lineage: usize, term: u64) -> Fork {
+        Fork {
+            lineage: Lineage(u128::MAX - u128::try_from(lineage).unwrap()),
+            survivor: Incarnation(1),
+            last: LogPosition { index: LogIndex(9), term: Term(term) },
+            content: Digest([7; 32]),
+        }
+    }
+
+    #[test]
+    fn the_first_record_of_each_of_the_last_takeovers_stays() {
+        let disk = SimulatedDisk::new();
+        for lineage in 0..=FORMER_LINEAGES_MAX {
+            record(&disk, fork(lineage, 1)).unwrap();
+            record(&disk, fork(lineage, 2)).unwrap();
+        }
+
+        let expected = (1..=FORMER_LINEAGES_MAX).rev().map(|lineage| fork(lineage, 1));
+        assert_eq!(read(&disk), Vec::from_iter(expected));
+    }
+}

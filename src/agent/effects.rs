@@ -188,6 +188,19 @@ pub(crate) enum NextStart {
     FactoryReset,
     /// Join through the seeds, because this member was removed.
     JoinAgain(Incarnation),
+    /// Try to join through the seeds, as an operator has asked. If nobody admits the node, go on as before.
+    Rejoin(RejoinOrder),
+}
+
+/// The decision of an operator that a member gives up its data (PROTOCOL T11).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RejoinOrder {
+    pub(crate) lineage: Lineage,
+    pub(crate) incarnation: Incarnation,
+    /// The address of a member of the other side.
+    pub(crate) address: String,
+    /// False for a quarantined member, which joins its own lineage again.
+    pub(crate) leaves_lineage: bool,
 }
 
 /// The models with which a node starts again, and what it must remember from the switch (PROTOCOL K3, K4).

@@ -1,11 +1,11 @@
 //! A member that meets another lineage (PROTOCOL T8 to T11). It gives up its data by itself only if
 //! the other side has all its changes. Otherwise, it goes on until an operator chooses.
 
-use crate::agent::effects::{NextStart, Rejoin};
+use crate::agent::effects::{NextStart, Rejoin, RejoinOrder};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::replay::replay;
 use crate::agent::surroundings::{Phase, Surroundings};
-use crate::agent::{Agent, fault};
+use crate::agent::{Agent, Parameters, fault};
 use crate::base::advice::superseded;
 use crate::base::ids::{Digest, Incarnation, LogIndex};
 use crate::base::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, MEMBERS_MAX, OTHER_SIDE_MS};
@@ -187,15 +187,19 @@ fn start_for_rejoin(around: &Surroundings) -> Result<NextStart, &'static str> {
                     --discard-local-data. See `man quorate-lost-majority`",
         );
     }
-    if !is_split {
-        return Ok(NextStart::JoinAgain(around.parameters.incarnation));
-    }
 
-    let address = foreign.with_leader(now).ok_or(
+    let Parameters { lineage, incarnation, .. } = around.parameters;
+    let address = if is_split {
+        foreign.with_leader(now)
+    } else {
+        let other = around.state.members.iter().find(|member| member.incarnation != incarnation);
+        other.map(|member| member.address.to_string())
+    };
+    let address = address.ok_or(
         "the other cluster has no leader, or does not answer, so it cannot admit this node. Start \
          its members, or take over there: see `man quorate-lost-majority`",
     )?;
-    Ok(NextStart::Superseded { lineage: around.parameters.lineage, by: address.clone(), address })
+    Ok(NextStart::Rejoin(RejoinOrder { lineage, incarnation, address, leaves_lineage: is_split }))
 }
 
 /// Returns whether a survivor has every change in the log of this member.

@@ -35,3 +35,6 @@ pub(crate) const OTHER_SIDE_MS: u64 = 5_000;
 
 /// Milliseconds for which a member counts as empty after it has asked to join. It asks more often.
 pub(crate) const EMPTY_MEMBER_MS: u64 = 35_000;
+
+/// Milliseconds after which a node gives up a `rejoin`, and goes on with its own data.
+pub(crate) const REJOIN_WAIT_MS: u64 = 15_000;

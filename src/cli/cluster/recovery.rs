@@ -117,18 +117,25 @@ impl RejoinArguments {
         let name = before.member_name.as_deref().unwrap_or_default();
         if !self.yes {
             let result = format!(
-                "{name} will save its configuration (revision {}) to a file, and replace it with \
-                 that of the other side.\n\
+                "{name} will save its configuration to a file, with revision {} and all later changes \
+                 in its log. It then gets the configuration of the other side.\n\
                  Nothing has been changed yet. To rejoin, run the same command with --yes\n",
                 before.revision
             );
             return Ok(CommandOutput { result, status: 1, ..CommandOutput::default() });
         }
 
-        let after = await_restart(socket, &before, |state| state.in_sync)?;
+        let after = await_state(socket, |state| {
+            if is_new_member(&before, state) { state.in_sync } else { state.boot != before.boot }
+        })?;
+        anyhow::ensure!(
+            is_new_member(&before, &after),
+            "the other side has not admitted {name}, so it keeps its data: its log says why"
+        );
+
         let result = format!(
             "{name} has joined the other side, at revision {}.\n\
-             If it had a configuration, that is in a file discarded-*.xml in its data directory.\n",
+             Its former configuration is in the newest file discarded-*.xml of its data directory.\n",
             after.revision
         );
         Ok(result.into())
@@ -167,6 +174,18 @@ pub(in crate::cli) fn await_restart(
     before: &ClusterStatus,
     is_ready: impl Fn(&ClusterStatus) -> bool,
 ) -> anyhow::Result<ClusterStatus> {
+    await_state(socket, |state| is_new_member(before, state) && is_ready(state))
+}
+
+fn is_new_member(before: &ClusterStatus, after: &ClusterStatus) -> bool {
+    after.lineage != before.lineage || after.incarnation != before.incarnation
+}
+
+/// Waits until an agent that starts again has a state for which `is_done` returns true.
+fn await_state(
+    socket: &Path,
+    is_done: impl Fn(&ClusterStatus) -> bool,
+) -> anyhow::Result<ClusterStatus> {
     let mut notice_at = Some(clock::now().plus_ms(COMMAND_NOTICE_MS));
     wait_for("the agent has stopped, and completes this when it starts again: see its log", || {
         if notice_at.take_if(|at| clock::now() >= *at).is_some() {
@@ -175,10 +194,7 @@ pub(in crate::cli) fn await_restart(
             writeln!(std::io::stderr(), "{notice}")?;
         }
         let state = NetconfClient::connect(socket).and_then(|mut client| status(&mut client)).ok();
-        let is_new = |state: &ClusterStatus| {
-            state.lineage != before.lineage || state.incarnation != before.incarnation
-        };
-        Ok(state.filter(|state| is_new(state) && is_ready(state)))
+        Ok(state.filter(&is_done))
     })
 }
 

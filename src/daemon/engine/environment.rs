@@ -88,7 +88,7 @@ impl Environment for Engine {
 
     fn plan_start(&mut self, next: NextStart) -> Result<(), EngineError> {
         self.restarts = true;
-        self.resumes |= matches!(next, NextStart::Superseded { .. });
+        self.resumes |= matches!(next, NextStart::Superseded { .. } | NextStart::Rejoin(_));
         Ok(crate::daemon::recovery::next_start::write(&*self.disk, &next)?)
     }
 

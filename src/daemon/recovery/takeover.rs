@@ -46,7 +46,12 @@ pub(in crate::daemon) fn complete(disk: &Arc<dyn Disk>, schema: &Schema) -> anyh
         Some(NextStart::TakeOver(takeover)) => {
             take_over(disk, schema, &takeover).context("cannot complete the takeover")
         }
-        Some(NextStart::Superseded { .. } | NextStart::FactoryReset | NextStart::JoinAgain(_))
+        Some(
+            NextStart::Superseded { .. }
+            | NextStart::FactoryReset
+            | NextStart::JoinAgain(_)
+            | NextStart::Rejoin(_),
+        )
         | None => Ok(()),
     }
 }

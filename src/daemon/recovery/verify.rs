@@ -390,6 +390,7 @@ impl Verification<'_> {
             {
                 return self.add_finding(superseded(&by, &address));
             }
+            Ok(Some(NextStart::Rejoin(_))) => "the next start tries to join the other side",
             Ok(Some(NextStart::TakeOver(_))) => "the next start completes a takeover",
             Ok(Some(NextStart::Superseded { .. } | NextStart::FactoryReset) | None) => return,
             Err(error) => return self.add_finding(error),

@@ -1,4 +1,4 @@
-//! The start of a node with the setting `seeds` (PROTOCOL G1, G2, T10).
+//! The start of a node with the setting `seeds` (PROTOCOL G1, G2, T10, T11).
 
 use super::empty_slot::{InitCommand, InitSocket};
 use super::member::{MembershipSetup, OwnMembership};
@@ -6,6 +6,7 @@ use super::start::FOUNDER;
 use crate::agent::SeedParameters;
 use crate::agent::effects::NextStart;
 use crate::base::ids::Lineage;
+use crate::base::limits::REJOIN_WAIT_MS;
 use crate::base::time::Timestamp;
 use crate::base::timing::Timing;
 use crate::base::token::JoinToken;
@@ -50,6 +51,36 @@ pub(super) enum SeedOutcome {
     Joined(Box<OwnMembership>),
     /// The node is a member, or founds the cluster: by itself, or for this command.
     Own(Option<InitCommand>),
+}
+
+/// The way in which a former member joins again.
+#[derive(Default)]
+struct Comeback {
+    /// The lineage that it must not join.
+    ended: Option<Lineage>,
+    /// A member to ask besides the seeds.
+    contact: Option<String>,
+    /// True if it may go on as before when nobody admits it.
+    is_optional: bool,
+}
+
+impl Comeback {
+    /// Returns `None` if the task is another one, or is left over from an earlier identity.
+    fn of(own: &MemberIdentity, next: NextStart) -> Option<Self> {
+        match next {
+            NextStart::JoinAgain(former) if former == own.incarnation => Some(Self::default()),
+            NextStart::Superseded { lineage, address, .. } if lineage == own.lineage => {
+                Some(Self { ended: Some(lineage), contact: Some(address), is_optional: false })
+            }
+            NextStart::Rejoin(order)
+                if order.lineage == own.lineage && order.incarnation == own.incarnation =>
+            {
+                let ended = order.leaves_lineage.then_some(order.lineage);
+                Some(Self { ended, contact: Some(order.address), is_optional: true })
+            }
+            _ => None,
+        }
+    }
 }
 
 /// Tells the operator why the node waits.
@@ -99,10 +130,10 @@ pub(super) fn join(
     known: Option<&(MemberIdentity, Option<Credentials>)>,
 ) -> anyhow::Result<SeedOutcome> {
     let (disk, former) = (&**setup.disk, known.map(|(identity, _)| identity));
-    let next = next_start::read(disk)?;
-    let (ended, survivor) = takeover_of(former, next.as_ref()).unzip();
-    let was_member = ended.is_some()
-        || former.is_some_and(|it| next == Some(NextStart::JoinAgain(it.incarnation)));
+    let comeback =
+        former.zip(next_start::read(disk)?).and_then(|(own, next)| Comeback::of(own, next));
+    let was_member = comeback.is_some();
+    let Comeback { ended, contact, is_optional } = comeback.unwrap_or_default();
     if !was_member
         && known.is_some_and(|(it, credentials)| credentials.is_some() || it.incarnation != FOUNDER)
     {
@@ -117,7 +148,7 @@ pub(super) fn join(
         listen,
         address: &setup.address,
         was_member,
-        learner: watch::Sender::new(survivor.or_else(|| caller.clone())),
+        learner: watch::Sender::new(contact.or_else(|| caller.clone())),
         first_call: Default::default(),
     };
     let socket = if was_member { None } else { InitSocket::open(setup)? };
@@ -148,6 +179,12 @@ pub(super) fn join(
                 let membership = setup.become_member(joined, token, former)?;
                 forget_caller(disk)?;
                 break SeedOutcome::Joined(Box::new(membership));
+            }
+            // The other side may have got the same command, and wait for this node.
+            Err(reasons) if is_optional && waiting.ms() >= REJOIN_WAIT_MS => {
+                tracing::error!(reasons, "could not rejoin, so this node keeps its data");
+                forget_caller(disk)?;
+                break SeedOutcome::Own(None);
             }
             Err(reasons) => waiting.report(reasons),
         }
@@ -220,15 +257,6 @@ pub(super) fn delay_opening(
         }
     })));
     Ok(())
-}
-
-/// Returns the lineage of this node and the address of the survivor, if a takeover has ended it.
-fn takeover_of(
-    former: Option<&MemberIdentity>,
-    next: Option<&NextStart>,
-) -> Option<(Lineage, String)> {
-    let NextStart::Superseded { lineage, address, .. } = next? else { return None };
-    (*lineage == former?.lineage).then(|| (*lineage, address.clone()))
 }
 
 /// Asks a member for a token, unless it still has the lineage that a takeover has `ended`.

@@ -197,6 +197,24 @@ mod long {
         cluster.session(1).edit("running", &routes([2])).ok();
     }
 
+    #[test]
+    #[ignore = "waits for two takeovers: `tools/check --long` runs it"]
+    fn two_members_that_have_both_taken_over_raise_the_alarm() {
+        let mut cluster = Cluster::start(2);
+        cluster.await_role(1, "voter");
+        cluster.session(0).edit("running", &routes([1])).ok();
+        cluster.nodes[1].agent.kill();
+        take_over(&cluster.nodes[0], &["takeover", "--lost", "node-1"]);
+        cluster.nodes[0].agent.kill();
+        cluster.nodes[1].agent.run();
+        take_over(&cluster.nodes[1], &["takeover", "--lost", "node-0"]);
+
+        cluster.nodes[0].agent.run();
+        for node in &cluster.nodes {
+            await_second_cluster(&node.agent, "--discard-local-data");
+        }
+    }
+
     /// The start that completes the takeover is killed at each of its syncs in turn.
     #[test]
     #[ignore = "starts the node many times: `tools/check --long` runs it"]

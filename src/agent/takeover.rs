@@ -1,7 +1,7 @@
 //! A takeover by this member (PROTOCOL T1 to T6, T9). The agent only checks it. The next start carries
 //! it out.
 
-use crate::agent::effects::{NextStart, ToPeer};
+use crate::agent::effects::{MemberList, NextStart, PeerAddress, ToPeer};
 use crate::agent::event::Answer;
 use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
@@ -27,8 +27,8 @@ use smol_str::SmolStr;
 /// The element of `error-info` with the command for a card that waits for its partner.
 const COMMAND_ELEMENT: &str = "takeover-command";
 
-/// Returns the snapshot with which the new lineage begins. `state` is the one before the entries of
-/// `log`. All of them count, because any of them may have been acknowledged (T4).
+/// Returns the snapshot with which the new lineage begins, and the members of the old one. `state` is
+/// the one before the entries of `log`. All of them count, because any may have been acknowledged (T4).
 ///
 /// # Errors
 /// If an entry cannot be applied.
@@ -38,17 +38,18 @@ pub(crate) fn first_snapshot(
     log: &RecoveredLog,
     schema: &Schema,
     rules: Rules,
-) -> Result<SnapshotContent, String> {
+) -> Result<(SnapshotContent, Vec<PeerAddress>), String> {
     let counts = |index| index <= log.hard_state.committed || rules.hold(Rule::WholeLogCounts);
     let (entries, _) = log.entries.split_at(log.entries.partition_point(|it| counts(it.index)));
-    let state = takeover.first_state(replay(state, entries, schema)?, rules);
+    let last = replay(state, entries, schema)?;
+    let members = MemberList::of(&last, log.last().index).members;
+
+    let state = takeover.first_state(last, rules);
     let index = LogIndex(log.last().index.0.saturating_add(1));
     let term = Term(log.hard_state.term.0.saturating_add(1));
     let conf_state = ConfState { voters: vec![takeover.survivor], ..ConfState::default() };
-    Ok(SnapshotContent {
-        meta: SnapshotMeta { position: LogPosition { index, term }, conf_state },
-        state,
-    })
+    let meta = SnapshotMeta { position: LogPosition { index, term }, conf_state };
+    Ok((SnapshotContent { meta, state }, members))
 }
 
 /// Returns what the survivor tells the members of the `lineage` whose `log` has led to `first` (T8).

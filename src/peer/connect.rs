@@ -1,5 +1,6 @@
 //! Connects to other members, and connects again when a connection was lost.
 
+use super::authority::MemberName;
 use super::frame::{self, FrameError};
 use super::greeting::{ConnectionPurpose, Opening, PeerMismatch, TAKEN_OVER, one_line};
 use super::link::{LinkIdentity, LinkStage};
@@ -9,7 +10,7 @@ use super::server::PeerContext;
 use super::tls::key_of;
 use super::{PeerEvent, meeting, models, snapshot};
 use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
-use crate::base::ids::{Boot, Digest};
+use crate::base::ids::{Boot, Digest, Lineage};
 use crate::base::limits::{
     PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN,
     PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_YIELD_MS,
@@ -373,11 +374,15 @@ async fn reach(
     shared: &PeerContext,
     peer: &PeerAddress,
 ) -> Result<TlsStream<TcpStream>, DialError> {
-    let mut advertised = pin!(authenticate(shared, peer, &peer.address));
+    let lineage = shared.own.name.lineage;
+    let mut advertised = pin!(authenticate(shared, lineage, peer, &peer.address));
     let Some(address) = shared.addresses.of(&peer.address) else { return advertised.await };
     let mut seen = pin!(async {
         sleep(NAME_HEAD_START).await;
-        timeout(HANDSHAKE_TIMEOUT / 2, authenticate(shared, peer, address)).await.ok()?.ok()
+        timeout(HANDSHAKE_TIMEOUT / 2, authenticate(shared, lineage, peer, address))
+            .await
+            .ok()?
+            .ok()
     });
 
     tokio::select! {
@@ -393,14 +398,15 @@ async fn reach(
 }
 
 /// Returns a connection to an address, if the node there proves that it is this member.
-async fn authenticate(
+pub(super) async fn authenticate(
     shared: &PeerContext,
+    lineage: Lineage,
     peer: &PeerAddress,
     address: impl ToSocketAddrs,
 ) -> Result<TlsStream<TcpStream>, DialError> {
     let stream = TcpStream::connect(address).await.map_err(DialError::Unreachable)?;
     set_options(&stream);
-    let name = shared.own.name.of(peer.incarnation).server_name();
+    let name = MemberName { lineage, ..shared.own.name.of(peer.incarnation) }.server_name();
     let name = name.ok_or(DialError::NoGreeting)?;
     let connector = TlsConnector::from(Arc::clone(&shared.tls.client));
     let stream = connector.connect(name, stream).await.map_err(DialError::of_handshake)?;

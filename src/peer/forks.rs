@@ -1,14 +1,24 @@
 //! The file `forks`, with what this node has taken along in each of its takeovers (PROTOCOL T8).
 
+use crate::agent::effects::PeerAddress;
 use crate::base::limits::{FORMER_LINEAGES_MAX, OPERATOR_FILE_BYTES_MAX};
 use crate::replication::fork::Fork;
 use crate::storage::{Disk, DiskError, Reserve, read_file, replace_file};
+use serde::{Deserialize, Serialize};
 
 const FILE: &str = "forks";
 
+/// The record of one takeover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredFork {
+    pub(crate) fork: Fork,
+    /// The members of the lineage that this node has left.
+    pub(crate) members: Vec<PeerAddress>,
+}
+
 /// Returns the forks, newest first. If the file cannot be read, there are none, and the members of
 /// earlier lineages keep their data.
-pub(super) fn read(disk: &dyn Disk) -> Vec<Fork> {
+pub(super) fn read(disk: &dyn Disk) -> Vec<StoredFork> {
     let size = disk.size(FILE).unwrap_or_default().min(OPERATOR_FILE_BYTES_MAX);
     let bytes = read_file(disk, FILE, usize::try_from(size).unwrap_or_default());
     serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default()
@@ -18,14 +28,15 @@ pub(super) fn read(disk: &dyn Disk) -> Vec<Fork> {
 ///
 /// # Errors
 /// If the disk fails.
-pub(crate) fn record(disk: &dyn Disk, fork: Fork) -> Result<(), DiskError> {
+pub(crate) fn record(disk: &dyn Disk, new: StoredFork) -> Result<(), DiskError> {
     // A takeover that is repeated after a crash may find its own snapshot in place of the old log.
     let mut forks = read(disk);
-    if forks.iter().any(|known| known.lineage == fork.lineage && known.survivor == fork.survivor) {
+    let key = |stored: &StoredFork| (stored.fork.lineage, stored.fork.survivor);
+    if forks.iter().any(|known| key(known) == key(&new)) {
         return Ok(());
     }
 
-    forks.insert(0, fork);
+    forks.insert(0, new);
     forks.truncate(FORMER_LINEAGES_MAX);
 
     // The type has nothing that JSON cannot express.
@@ -45,13 +56,14 @@ mod tests {
     use crate::raft::LogPosition;
     use crate::storage::simulated_disk::SimulatedDisk;
 
-    fn fork(lineage: usize, term: u64) -> Fork {
-        Fork {
+    fn fork(lineage: usize, term: u64) -> StoredFork {
+        let fork = Fork {
             lineage: Lineage(u128::MAX - u128::try_from(lineage).unwrap()),
             survivor: Incarnation(1),
             last: LogPosition { index: LogIndex(9), term: Term(term) },
             content: Digest([7; 32]),
-        }
+        };
+        StoredFork { fork, members: Vec::new() }
     }
 
     #[test]

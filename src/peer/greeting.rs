@@ -29,7 +29,8 @@ pub(super) enum Opening {
     /// The other member serves these models, and refuses the connection for the reason in the text. Only for
     /// programs that support the feature level `ONE_DEVICE`.
     OtherModels(ServedModels, String),
-    /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork.
+    /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork. A survivor
+    /// also begins its visit to a lost member with it.
     Meeting(Side, Option<Fork>),
 }
 

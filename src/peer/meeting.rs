@@ -60,6 +60,11 @@ async fn visit(shared: Arc<PeerContext>, seed: String) {
 
         let visitor = Visitor { lineage: own, address: shared.own.address.clone() };
         match secret.lineage(&seed, Some(visitor)).await {
+            Some(lineage) if lineage == own && shared.agent.view().cluster.keeps_data => {
+                // The others have removed this member, and would not know that it waits for a choice (M3).
+                let side = Side { is_split: true, ..own_side(&shared) };
+                secret.ask(&seed, Question::Meeting(side)).await.ok();
+            }
             Some(lineage) if lineage == own => sleep(MEMBER_PAUSE).await,
             Some(_) => {
                 let own = own_side(&shared);
@@ -86,14 +91,16 @@ pub(super) async fn has_other_lineage(shared: &PeerContext, address: &str) -> bo
     lineage.is_some_and(|lineage| lineage != shared.own.name.lineage)
 }
 
-fn own_side(shared: &PeerContext) -> Side {
+/// Returns what this member tells a second cluster.
+pub(super) fn own_side(shared: &PeerContext) -> Side {
     Side::of(&shared.agent.view().cluster, shared.own.address.clone(), clock::now())
 }
 
 /// Returns the side of this seed for a visitor that has proved the secret.
 pub(super) fn receive_visitor(shared: &PeerContext, visitor: &Side) -> Side {
     let own = own_side(shared);
-    if visitor.lineage != shared.own.name.lineage.0 {
+    let is_quarantined = visitor.is_split && visitor.address != own.address;
+    if visitor.lineage != shared.own.name.lineage.0 || is_quarantined {
         report(shared, &visitor.address, Some(own.meet(visitor)));
     }
     own
@@ -142,6 +149,6 @@ pub(super) async fn tell_of_takeover(
     let is_it = |fork: &Fork| {
         fork.lineage == greeting.lineage && fork.survivor == shared.own.name.incarnation
     };
-    let fork = shared.forks.iter().copied().find(is_it);
+    let fork = shared.forks.iter().map(|stored| stored.fork).find(is_it);
     write_opening(stream, &Opening::Meeting(own, fork)).await
 }

@@ -18,6 +18,7 @@ mod frame;
 mod greeting;
 pub(crate) mod join;
 mod link;
+mod lost_members;
 mod meeting;
 mod models;
 mod notes;

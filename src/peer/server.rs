@@ -7,8 +7,10 @@ use super::connect::{
     write_opening,
 };
 use super::credentials::certified;
+use super::forks::StoredFork;
 use super::greeting::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch};
 use super::link::{Declined, Link, LinkIdentity, Links};
+use super::lost_members::{receive_survivor, watch_lost_members};
 use super::meeting::{tell_of_takeover, watch_seeds};
 use super::notes::Notes;
 use super::roster::{Roster, Standing};
@@ -19,7 +21,6 @@ use crate::admission::memory::Owner;
 use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
 use crate::base::ids::Incarnation;
 use crate::base::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
-use crate::replication::fork::Fork;
 use crate::replication::message::Lane;
 use crate::replication::state::Authority;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
@@ -94,7 +95,7 @@ pub(super) struct PeerContext {
     pub(super) roster: Arc<Roster>,
     pub(super) contacts: Vec<String>,
     pub(super) addresses: SeenAddresses,
-    pub(super) forks: Vec<Fork>,
+    pub(super) forks: Vec<StoredFork>,
     pub(super) terms: join::JoinTerms,
     pub(super) agent: AgentHandle,
     /// Allows one incoming snapshot at a time.
@@ -188,6 +189,7 @@ impl PeerServer {
         tokio::join!(
             shared.addresses.keep(&shared.disk, shutdown.clone()),
             watch_seeds(&shared, settings.seeds, shutdown.clone()),
+            watch_lost_members(&shared, shutdown.clone()),
             accept(&shared, listener, shutdown.clone()),
             connect(&shared, shutdown.clone()),
             stream_snapshots(&shared, snapshots, shutdown),
@@ -410,9 +412,23 @@ impl PeerContext {
         mut stream: TlsStream<TcpStream>,
         place: &ConnectionPlace,
     ) -> anyhow::Result<()> {
-        let Some(Opening::Greeting(greeting)) = read_opening(&mut stream).await? else {
-            anyhow::bail!("the first frame is not a greeting");
-        };
+        match read_opening(&mut stream).await? {
+            Some(Opening::Greeting(greeting)) => {
+                self.answer_greeting(stream, greeting, place).await
+            }
+            Some(Opening::Meeting(side, Some(fork))) => {
+                Ok(receive_survivor(self, &mut stream, &side, fork).await?)
+            }
+            _ => anyhow::bail!("the first frame is not a greeting"),
+        }
+    }
+
+    async fn answer_greeting(
+        &self,
+        mut stream: TlsStream<TcpStream>,
+        greeting: Greeting,
+        place: &ConnectionPlace,
+    ) -> anyhow::Result<()> {
         let from = greeting.from;
         if self.has_taken_over(&greeting) {
             return Ok(tell_of_takeover(self, &mut stream, &greeting).await?);

@@ -190,7 +190,7 @@ impl World {
         let log = self.stored_log(n);
         let state = self.recovered_state(n, disk, log.base().index)?;
         let first = first_snapshot(takeover, state, &log, &self.model.schema, self.rules);
-        let first = first.map_err(|why| Violation::new("S29", why))?.state;
+        let first = first.map_err(|why| Violation::new("S29", why))?.0.state;
         let expected = self.last_committed_state(&log);
         let is_kept = first.running_at(expected.revision) == Some(&expected.running);
         ensure("S29", is_kept, || {

@@ -2,7 +2,7 @@
 
 use super::Site;
 use crate::cluster::takeover::take_over;
-use crate::support::alarms::await_second_cluster;
+use crate::support::alarms::{await_no_alarm, await_second_cluster};
 use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
 
@@ -34,8 +34,16 @@ fn only_one_of_two_clusters_keeps_the_address_when_they_meet() {
     }
     await_holders(&site, &[0]);
 
-    site.cluster.nodes[2].agent.kill();
+    // The others no longer connect to a member that they have removed.
+    site.bridge.network.isolate(&[2]);
     site.cluster.nodes[0].cluster_command(&["remove", "node-2"]);
+    await_no_alarm(&site.cluster.nodes[0].agent, "second-cluster");
+    await_holders(&site, &[0, 2]);
+    site.bridge.network.heal();
+    await_second_cluster(&site.cluster.nodes[0].agent, "--discard-local-data");
+    await_holders(&site, &[0]);
+
+    site.cluster.nodes[2].agent.kill();
     site.cluster.join_again(2, 0);
     assert_eq!(read_ids(&mut site.cluster.session(2)), [1, 2].into());
 }

@@ -129,6 +129,34 @@ fn a_former_only_voter_without_changes_of_its_own_joins_by_itself() {
 }
 
 #[test]
+fn an_only_voter_with_an_older_disk_keeps_what_it_has_acknowledged_since() {
+    let mut chassis = Chassis::start();
+    let [data, older] = ["data", "older"].map(|name| chassis.card(0).agent.path(name));
+    assert!(chassis.agent(1).terminate().success());
+    super::await_write(&chassis, 0, 1);
+    chassis.agent(0).kill();
+    crate::cluster::restored::copy(&data, &older);
+
+    chassis.start_both();
+    assert!(chassis.agent(0).terminate().success());
+    super::await_write(&chassis, 1, 2);
+    chassis.agent(1).kill();
+
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&older, &data).unwrap();
+    chassis.agent(0).run();
+    super::await_write(&chassis, 0, 3);
+    chassis.agent(1).run();
+
+    let text = "critical * It keeps its data*\n*\n* quorate cluster rejoin --yes";
+    await_alarm(&chassis.card(0).agent, "quarantined", text);
+    await_second_cluster(&chassis.card(1).agent, "quorate cluster rejoin --yes");
+    rejoin(&chassis, 0);
+    assert_eq!(read_ids(&mut chassis.cluster.session(0)), [1, 2].into());
+    assert!(fs::read_to_string(data.join("discarded-2.xml")).unwrap().contains("0000003"));
+}
+
+#[test]
 fn a_card_says_that_its_partner_runs_but_is_empty() {
     let mut chassis = with_lone_card();
     fs::remove_dir_all(chassis.card(0).agent.path("data")).unwrap();

@@ -74,16 +74,18 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
     let former = MemberIdentity::read(&**disk)?.context("the file identity is missing")?;
     let log = recover(Arc::clone(disk), LogOptions::default())?.raft;
     let state = recovered_state(disk, &log, schema, &former)?;
-    let first = first_snapshot(takeover, state, &log, schema, Rules::default()).or_else(|why| {
-        next_start::forget(&**disk)?;
-        anyhow::bail!("{why}. Nothing was changed, and the next start is an ordinary one")
-    })?;
+    let (first, members) = first_snapshot(takeover, state, &log, schema, Rules::default())
+        .or_else(|why| {
+            next_start::forget(&**disk)?;
+            anyhow::bail!("{why}. Nothing was changed, and the next start is an ordinary one")
+        })?;
     let identity = MemberIdentity { lineage: new_lineage()?, ..former };
     let authority =
         &first.state.cluster_identity.as_ref().context("the log names no cluster")?.authority;
     let credentials = read_credentials(&**disk)?.context("the file member.pem is missing")?;
     let credentials = credentials.taken_over(authority, &name_of(&identity))?;
-    forks::record(&**disk, fork_of(takeover, former.lineage, &log, &first.state, schema))?;
+    let fork = fork_of(takeover, former.lineage, &log, &first.state, schema);
+    forks::record(&**disk, forks::StoredFork { fork, members })?;
     write_first(disk, &first, schema)?;
     write_credentials(&**disk, &credentials)?;
     identity.write(&**disk)?;
@@ -129,7 +131,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
         random: random::number()?,
         followers: Vec::new(),
     };
-    let mut first = first_snapshot(&takeover, state, &log, &schema, Rules::default())
+    let (mut first, _) = first_snapshot(&takeover, state, &log, &schema, Rules::default())
         .map_err(anyhow::Error::msg)?;
     // Nobody expects these changes in the next commit any more.
     first.state.candidate = None;

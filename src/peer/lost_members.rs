@@ -1,0 +1,88 @@
+//! A survivor without seeds looks for the members that it has left (PROTOCOL T11). They no longer
+//! connect to it once they have removed it, or have taken over themselves.
+
+use super::connect::{HANDSHAKE_TIMEOUT, authenticate, read_opening, shown_key, write_opening};
+use super::frame::FrameError;
+use super::greeting::Opening;
+use super::meeting::{own_side, report};
+use super::server::PeerContext;
+use crate::agent::effects::PeerAddress;
+use crate::management::split::{OtherSide, Side};
+use crate::replication::fork::Fork;
+use crate::runtime::clock;
+use crate::runtime::shutdown::Shutdown;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::TlsStream;
+
+const VISIT_PAUSE_MS: u64 = 2_000;
+
+/// Visits the members from before the last takeover of this node, until the shutdown signal.
+pub(super) async fn watch_lost_members(shared: &Arc<PeerContext>, mut shutdown: Shutdown) {
+    let Some(last) = shared.forks.first() else { return };
+    let own = shared.own.name;
+    let has_joined_since =
+        last.fork.survivor != own.incarnation || last.fork.lineage == own.lineage;
+    if has_joined_since || shared.terms.secret.is_some() {
+        return;
+    }
+
+    let mut visits = JoinSet::new();
+    for member in last.members.iter().filter(|member| member.incarnation != own.incarnation) {
+        visits.spawn(Box::pin(visit(Arc::clone(shared), last.fork, member.clone())));
+    }
+
+    shutdown.requested().await;
+    visits.shutdown().await;
+}
+
+async fn visit(shared: Arc<PeerContext>, fork: Fork, lost: PeerAddress) {
+    loop {
+        clock::next_multiple(VISIT_PAUSE_MS).await;
+        if shared.roster.list().members.iter().any(|member| member.address == lost.address) {
+            continue;
+        }
+
+        let meeting = timeout(HANDSHAKE_TIMEOUT, Box::pin(meet(&shared, fork, &lost))).await;
+        if let Ok(Some(side)) = meeting {
+            report(&shared, &lost.address, Some(side));
+        }
+    }
+}
+
+async fn meet(shared: &PeerContext, fork: Fork, lost: &PeerAddress) -> Option<OtherSide> {
+    let mut stream = authenticate(shared, fork.lineage, lost, &lost.address).await.ok()?;
+    let own = own_side(shared);
+    write_opening(&mut stream, &Opening::Meeting(own.clone(), Some(fork))).await.ok()?;
+
+    let Opening::Meeting(other, _) = read_opening(&mut stream).await.ok()?? else { return None };
+    Some(own.meet(&other))
+}
+
+/// Answers such a visit, unless this member still connects to the survivor itself (T8).
+pub(super) async fn receive_survivor(
+    shared: &PeerContext,
+    stream: &mut TlsStream<TcpStream>,
+    survivor: &Side,
+    fork: Fork,
+) -> Result<(), FrameError> {
+    // The handshake has checked that a certificate is from the authority of the cluster.
+    if shown_key(stream).is_none_or(|key| shared.roster.standing(fork.survivor).has_key(key)) {
+        return Ok(());
+    }
+
+    // A node that was removed must not be able to take the addresses away.
+    let mut own = own_side(shared);
+    let has_left_too = fork.lineage != shared.own.name.lineage
+        && shared.forks.iter().any(|stored| stored.fork.lineage == fork.lineage);
+    let mut side = own.meet(survivor);
+    if !has_left_too {
+        own.held_ms = own.has_leader.then_some(u64::MAX);
+        side.keeps_addresses = false;
+    }
+
+    report(shared, &survivor.address, Some(side));
+    write_opening(stream, &Opening::Meeting(own, None)).await
+}

@@ -33,7 +33,7 @@ Exit status:
   3  `run`: the node was removed from its cluster, or another member has taken over; starting it
      again does not help
   4  `cluster status`: this node serves clients, but something needs attention
-  5  `cluster status`: clients of this node cannot change the configuration, or cannot even read it
+  5  `cluster status`: clients of this node cannot change or read the configuration, or may lose changes
 
 Examples:
   quorate run --config /etc/quorate/quorate.toml

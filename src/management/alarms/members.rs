@@ -18,7 +18,9 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
         all.extend(without_contact(state).map(|member| silent(state, member)));
     }
     for member in &state.members {
-        all.extend(refused(member).into_iter().chain(broken_links(member)).chain(behind(member)));
+        // The alarm second-cluster has the advice for a member of the other side.
+        all.extend(refused(member).filter(|_| !state.foreign_members.contains(&member.address)));
+        all.extend(broken_links(member).chain(behind(member)));
         all.extend(other_settings(member));
     }
     all

@@ -3,13 +3,14 @@
 use super::AlarmSeverity::{Critical, Major, Minor};
 use super::{CLUSTER, FENCE_LIED, NodeAlarm};
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
-use crate::management::view::{ClusterState, MemberState};
+use crate::management::view::{ClusterState, MemberState, NodePhase};
 
 const TEST_FENCE: &str = "quorate cluster test-fence --yes";
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
-    // A card without data has the alarm of its phase.
-    let Some(pair) = state.pair.as_ref().filter(|_| !state.members.is_empty()) else {
+    // A card without data, or a quarantined one, has the alarm of its phase.
+    let takes_part = !state.members.is_empty() && state.phase != NodePhase::Quarantined;
+    let Some(pair) = state.pair.as_ref().filter(|_| takes_part) else {
         return Vec::new();
     };
 
@@ -91,7 +92,7 @@ fn fence_failed(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
 }
 
 fn no_partner(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
-    if !pair.lacks_partner() {
+    if !pair.lacks_partner() || !state.foreign_members.is_empty() {
         return None;
     }
     let Some(name) = pair.partner.as_deref() else {
@@ -127,6 +128,9 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
         // These have alarms of their own.
         FailoverObstacle::NoPartner | FailoverObstacle::Split => return None,
         FailoverObstacle::FenceFailed(card) if *card == state.node_name => return None,
+        FailoverObstacle::NotArmed(card) if !member(state, card)?.refused.is_empty() => {
+            return None;
+        }
 
         FailoverObstacle::NotUpgraded => {
             (Major, "Run the new version on both cards, then finish the upgrade.")

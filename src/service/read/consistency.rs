@@ -140,7 +140,7 @@ pub(in crate::service) fn without_data(view: &View) -> Option<&'static str> {
             "the data of this node are wrong, and are being replaced: read from another member",
         ),
         NodePhase::Quarantined => {
-            Some("the disk of this node is an older copy, so the node joins again as a new member")
+            Some("this node is quarantined, because its disk or another one is an older copy")
         }
         NodePhase::Syncing
         | NodePhase::Subscribers

@@ -236,6 +236,28 @@ fn unacknowledged_lines_of_a_broken_connection_are_sent_again() {
 }
 
 #[test]
+fn lines_that_a_receiver_has_left_unread_are_sent_again() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(PATIENCE)).unwrap();
+    let agent = start(&format!("syslog = ['tcp://{}']", listener.local_addr().unwrap()));
+    drop(agent.session());
+    let (stream, _) = listener.accept().unwrap();
+
+    // A later batch shows that the agent takes the first one for delivered.
+    commit(&agent, "unread");
+    eventually("the later batch", || {
+        let mut bytes = [0; 8192];
+        let length = stream.peek(&mut bytes).unwrap();
+        String::from_utf8_lossy(&bytes[..length]).find("'unread'")
+    });
+    drop(stream);
+
+    commit(&agent, "last");
+    let numbers = read_numbers(listener.accept().unwrap().0);
+    assert_eq!(numbers, Vec::from_iter(1..=numbers.len()));
+}
+
+#[test]
 fn lines_over_which_two_connections_break_are_counted_as_lost() {
     let (agent, listener) = start_with_small_receiver();
     fill_receiver(&agent);

@@ -29,3 +29,7 @@ pub(crate) const SYSLOG_RETRY_MS: u64 = 1_000;
 
 /// Milliseconds for which an agent that stops waits for its syslog receivers.
 pub(crate) const SYSLOG_FLUSH_MS: u64 = 1_000;
+
+/// Bytes of delivered lines that are sent again if the receiver resets the connection. This is twice
+/// the default buffer of a socket.
+pub(crate) const SYSLOG_REPEATED_BYTES_MAX: usize = 256 << 10;

@@ -1,8 +1,8 @@
 //! Passes audit lines to syslog. Each receiver has a queue and a thread, so nobody waits for it.
 
 use crate::base::limits::{
-    SYSLOG_BATCH_BYTES, SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX, SYSLOG_RETRY_MS,
-    SYSLOG_SENDS_MAX,
+    SYSLOG_BATCH_BYTES, SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX,
+    SYSLOG_REPEATED_BYTES_MAX, SYSLOG_RETRY_MS, SYSLOG_SENDS_MAX,
 };
 use crate::daemon::configuration::audit::AuditSettings;
 use crate::management::audit::{AUDIT, beginning};
@@ -10,6 +10,7 @@ use crate::runtime::audit::{LOST_BY_SYSLOG, SYSLOG_FAULTS};
 use crate::runtime::{clock, host, lock};
 use crate::transport::syslog::{SyslogAddress, SyslogConnection};
 use portable_atomic::{AtomicU64, Ordering};
+use std::collections::VecDeque;
 use std::fmt::{self, Write};
 use std::io;
 use std::sync::mpsc::{self, Receiver, SyncSender};
@@ -48,6 +49,42 @@ struct SyslogReceiver {
     unsent: AtomicU64,
     /// The lost lines of which the receiver has not been told.
     lost: AtomicU64,
+}
+
+/// The connection to a receiver, and the lines that it may not have read.
+#[derive(Default)]
+struct SyslogLink {
+    connection: Option<SyslogConnection>,
+    /// The last batches that the machine of the receiver has acknowledged on this connection.
+    delivered: VecDeque<String>,
+    delivered_bytes: usize,
+    /// The messages that precede the next batch.
+    repeated: String,
+}
+
+impl SyslogLink {
+    fn note_delivery(&mut self, batch: &str) {
+        self.repeated = String::new();
+        self.delivered.push_back(batch.to_owned());
+        self.delivered_bytes += batch.len();
+
+        while self.delivered_bytes > SYSLOG_REPEATED_BYTES_MAX
+            && let Some(oldest) = self.delivered.pop_front()
+        {
+            self.delivered_bytes -= oldest.len();
+        }
+    }
+
+    /// Drops the connection. A receiver resets it if it ends with lines that it has not read.
+    fn close(&mut self, error: &io::Error) {
+        self.connection = None;
+        self.delivered_bytes = 0;
+
+        let delivered = std::mem::take(&mut self.delivered);
+        if error.kind() == io::ErrorKind::ConnectionReset {
+            self.repeated.extend(delivered);
+        }
+    }
 }
 
 impl SyslogLayer {
@@ -130,10 +167,10 @@ impl SyslogLine {
 
 impl SyslogReceiver {
     fn serve(&self, lines: Receiver<Arc<SyslogLine>>) {
-        let mut connection = None;
+        let mut link = SyslogLink::default();
         for first in &lines {
             let (batch, line_count) = self.batch(&first, &lines);
-            let is_delivered = self.deliver(&mut connection, &batch);
+            let is_delivered = self.deliver(&mut link, &batch);
             if !is_delivered {
                 self.count_lost(line_count);
             }
@@ -146,7 +183,7 @@ impl SyslogReceiver {
             {
                 self.log_loss(count);
                 let text = format!("audit lines were lost count={count}");
-                self.deliver(&mut connection, &self.message(&SyslogLine::new(WARNING, text)));
+                self.deliver(&mut link, &self.message(&SyslogLine::new(WARNING, text)));
             }
         }
     }
@@ -166,39 +203,46 @@ impl SyslogReceiver {
     }
 
     /// Sends messages, however long that takes. Returns false if too many connections break meanwhile.
-    fn deliver(&self, connection: &mut Option<SyslogConnection>, batch: &str) -> bool {
+    fn deliver(&self, link: &mut SyslogLink, batch: &str) -> bool {
         for _ in 0..SYSLOG_SENDS_MAX {
-            self.send(connection, batch);
+            self.send(link, batch);
 
-            while let Some(open) = connection {
+            while let Some(open) = &mut link.connection {
                 let Err(error) = open.flush() else {
+                    if self.address.is_stream() {
+                        link.note_delivery(batch);
+                    }
                     self.clear_fault();
                     return true;
                 };
                 // A receiver that pauses keeps its connection, which holds a part of the lines.
                 if error.kind() != io::ErrorKind::WouldBlock {
-                    *connection = None;
+                    link.close(&error);
                 }
                 self.report_fault_and_pause(&error);
             }
         }
+
+        link.repeated = String::new();
         false
     }
 
     /// Passes messages to the connection, or to a new one as soon as that is possible.
-    fn send(&self, connection: &mut Option<SyslogConnection>, batch: &str) {
-        match connection.as_mut().map(|open| open.send(batch)) {
+    fn send(&self, link: &mut SyslogLink, batch: &str) {
+        match link.connection.as_mut().map(|open| open.send(batch)) {
             Some(Ok(())) => return,
             // This is the answer to the datagram before.
             Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 LOST_BY_SYSLOG.add(matches!(self.address, SyslogAddress::Udp(_)).into());
             }
-            Some(Err(_)) | None => {}
+            Some(Err(error)) => link.close(&error),
+            None => {}
         }
 
-        *connection = None;
+        link.connection = None;
+        let messages = [link.repeated.as_str(), batch].concat();
         while let Err(error) = SyslogConnection::open(&self.address)
-            .and_then(|open| connection.insert(open).send(batch))
+            .and_then(|open| link.connection.insert(open).send(&messages))
         {
             self.report_fault_and_pause(&error);
         }

@@ -18,9 +18,10 @@ const EARLIEST: WallTime = WallTime(1_735_689_600_000);
 /// A clock that is further behind the stored time has not been set. A wrong time zone is less.
 const BEHIND_MS_MAX: u64 = 24 * 3_600_000;
 
-/// The file in the data directory. It has the milliseconds since 1970 as text.
+/// The file in the data directory. It has the milliseconds since 1970 as text. A second line has the
+/// date of the last commit, if that is wrong.
 const FILE: &str = "last-time";
-const FILE_BYTES_MAX: usize = 32;
+const FILE_BYTES_MAX: usize = 64;
 
 /// The file may be so much behind the clock. Rare writes spare flash memory.
 const FILE_LAG_MS: u64 = 3_600_000;
@@ -41,6 +42,8 @@ struct ClockHistory {
     was_set: bool,
     /// It is kept apart from `known`, because no operator could reset a wrong date of a commit.
     last_commit: WallTime,
+    /// The date of the last commit, if a set clock has shown that it lies in the future.
+    wrong_commit: Option<WallTime>,
 }
 
 /// The time for one check.
@@ -53,7 +56,12 @@ pub(in crate::transport) struct CheckTime {
 
 impl ClockHistory {
     fn new(stored: WallTime) -> Self {
-        Self { known: stored.max(EARLIEST), was_set: false, last_commit: WallTime(0) }
+        Self {
+            known: stored.max(EARLIEST),
+            was_set: false,
+            last_commit: WallTime(0),
+            wrong_commit: None,
+        }
     }
 
     /// Takes a reading of the clock, and returns the time for a check.
@@ -63,9 +71,13 @@ impl ClockHistory {
         // corrected it, and the wrong date must not keep all clients out.
         self.was_set = reading >= EARLIEST && (self.was_set || !is_far_behind);
         if !self.was_set {
-            return CheckTime { at: self.known.max(self.last_commit), is_last_known: true };
+            let is_wrong = self.wrong_commit == Some(self.last_commit);
+            let at = if is_wrong { self.known } else { self.known.max(self.last_commit) };
+            return CheckTime { at, is_last_known: true };
         }
 
+        let is_in_future = self.last_commit.0.saturating_sub(reading.0) > BEHIND_MS_MAX;
+        self.wrong_commit = is_in_future.then_some(self.last_commit);
         self.known = if is_far_behind { reading } else { self.known.max(reading) };
         CheckTime { at: reading, is_last_known: false }
     }
@@ -76,9 +88,11 @@ impl LastKnownTime {
     pub(crate) fn read(data_dir: &Path) -> Self {
         let directory = PlainFiles(data_dir.to_owned());
         let bytes = directory.read(FILE, FILE_BYTES_MAX).unwrap_or_default();
-        let stored_ms: u64 = String::from_utf8_lossy(&bytes).trim().parse().unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let mut times = text.split_whitespace().map_while(|ms| ms.parse().ok()).map(WallTime);
 
-        let history = ClockHistory::new(WallTime(stored_ms));
+        let mut history = ClockHistory::new(times.next().unwrap_or_default());
+        history.wrong_commit = times.next();
         Self { directory, stored_at_start: history.known, history: Mutex::new(history) }
     }
 
@@ -91,6 +105,7 @@ impl LastKnownTime {
     pub(crate) async fn keep(self: Arc<Self>, sessions: SessionService) {
         let mut shutdown = sessions.shutdown();
         let mut stored = self.stored_at_start;
+        let mut has_stored_wrong_commit = false;
         while !shutdown.is_requested() {
             if self.now().is_last_known && stored > EARLIEST && self.is_file_removed().await {
                 tracing::info!("reset the last known time, because its file was removed");
@@ -107,9 +122,12 @@ impl LastKnownTime {
             sessions.report_transport(TransportSource::StoredTime, state);
 
             // A full or failing disk has its own alarm, and the next look tries again.
-            let known = lock(&self.history).known;
-            if known.0.abs_diff(stored.0) > FILE_LAG_MS && self.store(known).await {
+            let ClockHistory { known, wrong_commit, .. } = *lock(&self.history);
+            let is_due = known.0.abs_diff(stored.0) > FILE_LAG_MS
+                || wrong_commit.is_some() && !has_stored_wrong_commit;
+            if is_due && self.store(known, wrong_commit).await {
                 stored = known;
+                has_stored_wrong_commit = wrong_commit.is_some();
             }
             timeout(LOOK_PAUSE, shutdown.requested()).await.unwrap_or_default();
         }
@@ -131,10 +149,13 @@ impl LastKnownTime {
     }
 
     /// Writes the file, and returns whether that has succeeded.
-    async fn store(&self, time: WallTime) -> bool {
+    async fn store(&self, time: WallTime, wrong_commit: Option<WallTime>) -> bool {
+        let second_line = wrong_commit.map(|date| format!("{}\n", date.0)).unwrap_or_default();
         let directory = self.directory.clone();
         let write = move || {
-            directory.replace([FILE, &format!("{FILE}.tmp")], |file| writeln!(file, "{}", time.0))
+            directory.replace([FILE, &format!("{FILE}.tmp")], |file| {
+                write!(file, "{}\n{second_line}", time.0)
+            })
         };
         matches!(spawn_blocking(write).await, Ok(Ok(())))
     }
@@ -171,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_from_the_future_does_not_overrule_a_set_clock() {
-        check(9000, &[[5, 9000, 100], [101, 101, 101]]);
+    fn a_commit_from_the_future_counts_only_until_the_clock_was_set() {
+        check(9000, &[[5, 9000, 100], [101, 101, 101], [-1, 101, 101]]);
     }
 }

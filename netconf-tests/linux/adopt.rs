@@ -74,7 +74,8 @@ fn routes_that_the_model_cannot_express_stay_and_are_named() {
 #[test]
 fn addresses_that_the_model_cannot_express_stay_and_are_named() {
     check(
-        "address add 10.1.0.1 peer 10.1.0.2 dev eth0 => its `peer`
+        "address add fe80::5/64 dev eth0 => fe80::5/64 of eth0: it is link-local
+         address add 10.1.0.1 peer 10.1.0.2 dev eth0 => its `peer`
          address add 10.2.0.1/24 dev eth0 metric 70 => its `metric`
          address add 10.3.0.1/24 dev eth0 scope link => its `scope`
          address add 10.4.0.1/24 dev eth0 broadcast 10.4.0.7 => its `broadcast`

@@ -30,6 +30,9 @@ const ROLLBACK_WARNING: &str = "\
 Warning: adopted addresses and routes follow the configuration. A rollback to a revision without
 them removes them from the kernel, and can cut you off. Use `commit confirmed` for it.";
 
+const NOT_ADOPTED: &str = "cannot add to the configuration. A route with the metric 0 needs \
+quorate-linux.yang of 2027-01-01 or later: `quorate cluster status` says if new models wait";
+
 /// The data to add.
 struct Adoption<'a> {
     links: Links,
@@ -73,7 +76,9 @@ pub(crate) fn run(socket: &Path, is_dry_run: bool) -> Result<()> {
     adoption.routes(&routes);
 
     if !is_dry_run && !adoption.added.is_empty() {
-        agent.request("edit", &json!({ "datastore": "running", "edits": adoption.edits() }))?;
+        agent
+            .request("edit", &json!({ "datastore": "running", "edits": adoption.edits() }))
+            .context(NOT_ADOPTED)?;
 
         // Otherwise the originals would stay when the configuration changes, and their routes would win.
         for (name, error) in kernel.change(std::mem::take(&mut adoption.takeovers))? {
@@ -105,7 +110,7 @@ impl Adoption<'_> {
         let configured = self.configured_interface(&name);
         let version = member(configured, version_of(*prefix));
         let is_known = member(address_in(configured, *prefix), "prefix-length") == prefix.len;
-        if is_known || prefix.ip.is_loopback() || is_link_local(prefix.ip) {
+        if is_known || prefix.ip.is_loopback() || is_generated(&found.address) {
             return;
         }
 
@@ -149,7 +154,9 @@ impl Adoption<'_> {
         let mut interfaces = self.interfaces.get(name).into_iter().chain([configured]);
         let is_up = self.links.get(name).is_some_and(Link::is_enabled);
 
-        if let Some(extra) = extra {
+        if is_link_local(prefix.ip) {
+            Some("it is link-local. If you have set it, configure it".to_owned())
+        } else if let Some(extra) = extra {
             Some(format!("the model cannot express its {extra}"))
         } else if interfaces.any(|interface| address_in(interface, prefix).is_object()) {
             Some("an address has one prefix length".to_owned())
@@ -329,6 +336,14 @@ fn version_of(prefix: Prefix) -> &'static str {
 fn address_in(interface: &Value, prefix: Prefix) -> &Value {
     let list = member(member(interface, version_of(prefix)), "address");
     entry(list, "ip", &prefix.ip.to_string())
+}
+
+/// Returns whether the kernel has made this link-local address, from the MAC address or a secret.
+fn is_generated(address: &Address) -> bool {
+    let IpAddr::V6(ip) = address.prefix.ip else { return false };
+    let is_from_mac = matches!(ip.octets(), [.., 0xff, 0xfe, _, _, _]);
+    ip.is_unicast_link_local()
+        && (is_from_mac || address.flags.contains(AddressFlags::StablePrivacy))
 }
 
 fn is_link_local(ip: IpAddr) -> bool {

@@ -42,7 +42,10 @@ pub(super) enum KeyRevocationsError {
     Krl(krl::KrlError),
     #[error(transparent)]
     NotText(#[from] text::NotText),
-    #[error("line {line}: not a public key; serials, ids and hashes need a KRL of ssh-keygen -k")]
+    #[error(
+        "line {line}: not a public key; each needs a line of its own, and serials, ids and \
+         hashes need a KRL of ssh-keygen -k"
+    )]
     NotAKey { line: usize },
 }
 

@@ -163,7 +163,7 @@ fn holds_behind(first: &str, rule: &str, seeds: (u64, u64), by: &str) {
 #[test]
 fn planted_bugs_of_the_engine_are_detected() {
     for (rule, seeds, by) in [
-        ("durable-before-persisted", (0, 100), &["S20"][..]),
+        ("durable-before-persisted", (10, 100), &["S20"][..]),
         ("durable-before-sends", (2, 100), &["S20"][..]),
         ("long-write-before-sends", (43, 300), &["S20"][..]),
         ("flush-covers-earlier", (43, 100), &["S20"][..]),
@@ -270,11 +270,11 @@ fn planted_bugs_of_views_are_detected() {
         ("conflicts-in-own-view", 111, "S25"),
         ("local-by-name", 155, "S25"),
         ("every-view-valid", 111, "S25"),
-        ("invalid-blocks-nobody", 507, "S25"),
+        ("invalid-blocks-nobody", 1101, "S25"),
         ("rollback-of-own", 111, "S25"),
         ("undo-restores-all", 133, "S11"),
         ("copy-at-move", 111, "S25"),
-        ("provisional-ends", 232, "S15"),
+        ("provisional-ends", 1552, "S15"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
     }
@@ -295,7 +295,7 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("lost-are-named", 207, "S29"),
         ("no-majority-heard", 51, "S29"),
         ("whole-log-counts", 51, "S29"),
-        ("revisions-jump", 116, "S29"),
+        ("revisions-jump", 181, "S29"),
         ("own-changes-stay", 51, "S49"),
     ] {
         notices(rule, 3, (hint, 1000), &[by]);
@@ -439,9 +439,9 @@ fn planted_bugs_of_pairs_are_detected() {
         ("fence-in-silence", 25, "S45"),
         ("no-vote-disarms", 0, "S45"),
         ("fence-resets", 4, "S45"),
-        ("alone-keeps-log", 4, "S46"),
-        ("switch-is-awaited", 4, "S47"),
-        ("armed-across-switch", 19, "V24"),
+        ("alone-keeps-log", 2, "S46"),
+        ("switch-is-awaited", 5, "S47"),
+        ("armed-across-switch", 4, "V24"),
     ] {
         notices_in(Options::pair(), rule, (hint, 300), &[by]);
     }

@@ -40,6 +40,7 @@ fn members_are_upgraded_one_after_the_other_while_clients_write() {
 
     let places = (0..3).map(|_| (free_address(), instead(&earlier)));
     let mut cluster = Cluster::start_at(places);
+    let has_lower_level = cluster.nodes[0].status()["feature-level"] != newest;
     let ledgers = under_load(&mut cluster, |cluster| {
         change_version(cluster, 0, Vec::new());
         change_version(cluster, 1, Vec::new());
@@ -49,8 +50,13 @@ fn members_are_upgraded_one_after_the_other_while_clients_write() {
         // While the last earlier program is stopped, a new one leads and gives the answer.
         assert!(cluster.nodes[2].agent.terminate().success());
         await_changes(cluster);
-        let refusal = cluster.nodes[0].refused_command(&["finish-upgrade"]);
-        assert!(refusal.contains(&format!("does not support feature level {newest}")), "{refusal}");
+        if has_lower_level {
+            let refusal = cluster.nodes[0].refused_command(&["finish-upgrade"]);
+            assert!(
+                refusal.contains(&format!("does not support feature level {newest}")),
+                "{refusal}"
+            );
+        }
         cluster.nodes[2].agent.run();
 
         change_version(cluster, 2, Vec::new());

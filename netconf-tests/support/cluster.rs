@@ -225,9 +225,11 @@ impl Cluster {
     /// Waits until the leader shows this role for a node, in the text of `status`.
     #[track_caller]
     pub(crate) fn await_role(&self, node: usize, role: &str) {
+        // On a busy machine, any voter can win an election.
+        let fits = |shown: &str| shown == role || (shown, role) == ("leader", "voter");
         let has_role = |line: &str| {
             let words: Vec<&str> = line.split_whitespace().collect();
-            matches!(*words, [name, _, shown, ..] if name == self.nodes[node].name && shown == role)
+            matches!(*words, [name, _, shown, ..] if name == self.nodes[node].name && fits(shown))
         };
         super::eventually(role, || {
             self.nodes[self.leader()].status_text().1.lines().any(has_role).then_some(())

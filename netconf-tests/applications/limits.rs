@@ -1,4 +1,4 @@
-//! The limits of `src/base/limits/applications.rs`. The tests of the other limits are these:
+//! The limits of `src/model/base/limits/applications.rs`. The tests of the other limits are these:
 //!
 //! | limits | tests |
 //! |---|---|

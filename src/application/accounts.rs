@@ -2,9 +2,9 @@
 
 use super::attach::Attach;
 use super::message::invalid;
-use crate::base::identity::Identity;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::yang::schema::NodeId;
+use quorate_model::base::identity::Identity;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::yang::schema::NodeId;
 use std::collections::BTreeMap;
 
 /// The accounts of the section `[applications]`.

@@ -1,16 +1,17 @@
 //! The request `attach`, with which an application says what it takes part in.
 
 use super::message::{invalid, parameters, printable};
-use crate::base::limits::{
+use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
-    APPLICATION_PATHS_MAX, PARTICIPANT_DEADLINE_MS,
+    APPLICATION_PATHS_MAX,
 };
-use crate::management::error::RequestError;
-use crate::management::keyed_path::{KeyedPath, PathKeys, is_data};
-use crate::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
-use crate::yang::tree::Key;
-use crate::yang::tree::{ChildRef, Tree};
-use crate::yang::xpath::Influences;
+use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::keyed_path::{KeyedPath, PathKeys, is_data};
+use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
+use quorate_model::yang::tree::Key;
+use quorate_model::yang::tree::{ChildRef, Tree};
+use quorate_model::yang::xpath::Influences;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;

@@ -1,10 +1,11 @@
 //! The messages about changes that wait for one application, in their order.
 
 use super::attach::ChangePhase;
-use crate::api::hook::{CallId, Proposed};
-use crate::base::ids::Revision;
-use crate::base::limits::{APPLICATION_BACKLOG_BYTES_MAX, APPLICATION_BACKLOG_REVISIONS_MAX};
-use crate::yang::tree::Tree;
+use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
+use quorate_model::api::hook::{CallId, Proposed};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::limits::APPLICATION_BACKLOG_BYTES_MAX;
+use quorate_model::yang::tree::Tree;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -197,10 +198,11 @@ impl Backlog {
 mod tests {
 
     use super::{Backlog, ChangeTask, NewRevision, WholeContent};
-    use crate::api::hook::{CallId, Proposed};
-    use crate::base::ids::Revision;
-    use crate::base::limits::{APPLICATION_BACKLOG_BYTES_MAX, APPLICATION_BACKLOG_REVISIONS_MAX};
-    use crate::yang::tree::Tree;
+    use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
+    use quorate_model::api::hook::{CallId, Proposed};
+    use quorate_model::base::ids::Revision;
+    use quorate_model::base::limits::APPLICATION_BACKLOG_BYTES_MAX;
+    use quorate_model::yang::tree::Tree;
     use std::sync::Arc;
 
     fn commit(revision: u64, bytes: u64) -> ChangeTask {

@@ -2,17 +2,19 @@
 
 use super::attach::{ChangeForm, Subscription};
 use super::state::key_name;
-use crate::api::change::{ItemKind, each_item};
-use crate::base::limits::APPLICATION_PART_BYTES;
-use crate::base::steps::{Steps, Stopped};
-use crate::management::keyed_path::PathKeys;
-use crate::yang::changes::{ChangedContent, ChangedInstance, Effect, PreviousEntry, Unchanged};
-use crate::yang::json::print::{JsonPrinter, push_string, push_value};
-use crate::yang::path::{InstancePath, InstanceStep, Selector};
-use crate::yang::path_text;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{ListEntries, Tree, diff_within};
-use crate::yang::xpath::{
+use crate::limits::APPLICATION_PART_BYTES;
+use quorate_model::api::change::{ItemKind, each_item};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::management::keyed_path::PathKeys;
+use quorate_model::yang::changes::{
+    ChangedContent, ChangedInstance, Effect, PreviousEntry, Unchanged,
+};
+use quorate_model::yang::json::print::{JsonPrinter, push_string, push_value};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{ListEntries, Tree, diff_within};
+use quorate_model::yang::xpath::{
     Baseline, DefaultSearch, EvaluationError, Influences, ReportedTree, RetrievalMode, XpathNode,
 };
 

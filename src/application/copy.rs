@@ -1,14 +1,14 @@
 //! The form in which members pass on the replicated state of an application (PROTOCOL E3). It contains
 //! names, because members can have other numbers for the schema nodes of state.
 
-use crate::base::limits::COPY_BYTES_MAX;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::keyed_path::KeyedPath;
-use crate::yang::json::parse::JsonParser;
-use crate::yang::json::print::object_text;
-use crate::yang::path_text::parse_schema_path;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, Seed, Tree, TreeDecoder, encode_tree};
+use crate::limits::COPY_BYTES_MAX;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::yang::json::parse::JsonParser;
+use quorate_model::yang::json::print::object_text;
+use quorate_model::yang::path_text::parse_schema_path;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, Seed, Tree, TreeDecoder, encode_tree};
 
 /// Encodes a tree with the paths at which its application pushes.
 ///
@@ -67,10 +67,10 @@ pub(crate) fn refitted_copy(from: &Schema, to: &Schema, bytes: &[u8]) -> Result<
 #[cfg(test)]
 mod fuzz {
     use super::{KeyedPath, Seed, Tree, decode_copy, encode_copy, nodes_of_copy};
-    use crate::fuzz::{Chance, FuzzTarget, run};
-    use crate::yang::build::ParsedContent;
-    use crate::yang::json::parse::JsonParser;
-    use crate::yang::libyang::compile_for_test;
+    use quorate_model::fuzz::{Chance, FuzzTarget, run};
+    use quorate_model::yang::build::ParsedContent;
+    use quorate_model::yang::json::parse::JsonParser;
+    use quorate_model::yang::libyang::compile_for_test;
 
     const MODULE: &str = "module m { yang-version 1.1; namespace m; prefix m; container c { config false; \
         leaf-list sample { type uint8; } list event { leaf text { type string; } } \

@@ -1,16 +1,16 @@
 //! The `edits` of the requests `edit` and `state`.
 
 use super::xml_data::edited_json;
-use crate::datastore::edit::{Edit, EditOperation, Insert};
-use crate::management::error::RequestError;
-use crate::management::path_edit::{PathEdit, combined, key_of, removes};
-use crate::yang::build::{ParsedContent, add_entry, add_value, check_content};
-use crate::yang::error::{DataError, DataErrorKind};
-use crate::yang::json::notes::StateNotes;
-use crate::yang::json::parse::{JsonParser, parse_path};
-use crate::yang::path::{InstancePath, InstanceStep, Selector};
-use crate::yang::schema::Schema;
-use crate::yang::tree::Seed;
+use quorate_model::datastore::edit::{Edit, EditOperation, Insert};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::path_edit::{PathEdit, combined, key_of, removes};
+use quorate_model::yang::build::{ParsedContent, add_entry, add_value, check_content};
+use quorate_model::yang::error::{DataError, DataErrorKind};
+use quorate_model::yang::json::notes::StateNotes;
+use quorate_model::yang::json::parse::{JsonParser, parse_path};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Seed;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::borrow::Cow;

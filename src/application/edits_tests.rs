@@ -1,11 +1,11 @@
 //! Tests of the `edits` of a configuration, and with them of the parser for JSON.
 
 use super::edits::edit_of;
-use crate::datastore::apply::apply_edit;
-use crate::datastore::testing::{schema, tree};
-use crate::management::error::RequestError;
-use crate::yang::path_text;
-use crate::yang::tree::Tree;
+use quorate_model::datastore::apply::apply_edit;
+use quorate_model::datastore::testing::{schema, tree};
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::path_text;
+use quorate_model::yang::tree::Tree;
 
 /// Applies edits, each written as `op path value insert point`, where the path begins below `/t:c`.
 fn apply(before: &Tree, edits: &[&str]) -> Result<Tree, String> {

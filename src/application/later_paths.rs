@@ -1,7 +1,7 @@
 //! Lets an application for new models attach while its cluster still serves the earlier ones.
 
-use crate::management::keyed_path::KeyedPath;
-use crate::yang::schema::Schema;
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::yang::schema::Schema;
 use serde_json::{Map, Value};
 
 /// The parameters of `attach` that list paths.
@@ -33,7 +33,7 @@ pub(crate) fn without_later_paths(params: &str, served: &Schema, offered: &Schem
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::yang::libyang::compile_for_test;
+    use quorate_model::yang::libyang::compile_for_test;
     use serde_json::json;
 
     #[track_caller]
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn amendments_and_state_lack_the_nodes_that_only_the_offered_models_have() {
         use crate::application::edits::{amendment, edit_of, parse_edits};
-        use crate::yang::{build::ParsedContent, tree::Seed};
+        use quorate_model::yang::{build::ParsedContent, tree::Seed};
         let [served, offered] = ["", "leaf b { type int8; }"].map(|more| {
             let leafs = format!("leaf a {{ type int8; }} {more}");
             let text = format!(

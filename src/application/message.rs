@@ -1,9 +1,9 @@
 //! The messages of JSON-RPC 2.0, one in each line.
 
-use crate::base::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
-use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use crate::yang::path_text;
-use crate::yang::schema::Schema;
+use crate::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
+use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -275,7 +275,7 @@ fn error_line(id: &str, error: &Value) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::{ApplicationError, ApplicationRequest, ReceivedMessage, ResponsePiece, parse};
-    use crate::base::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
+    use crate::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
 
     #[track_caller]
     fn check(members: &str, expected: Option<ReceivedMessage>) {

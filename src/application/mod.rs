@@ -9,6 +9,8 @@ pub(crate) mod copy;
 pub(crate) mod edits;
 #[cfg(test)]
 mod edits_tests;
+#[cfg(test)]
+mod fuzz;
 pub(crate) mod later_paths;
 pub(crate) mod message;
 pub(crate) mod offers;

@@ -1,16 +1,17 @@
 //! The state and the operations that an application offers in `attach`.
 
 use super::message::{invalid, parameters, printable};
-use crate::base::limits::{
+use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, OPERATION_DEADLINE_MS, OPERATION_DEADLINE_MS_MAX,
-    PARTICIPANT_DEADLINE_MS, PROVIDER_DEADLINE_MS, PROVIDER_PARALLEL_MAX, STATE_AGE_MS_MAX,
+    PROVIDER_DEADLINE_MS, PROVIDER_PARALLEL_MAX, STATE_AGE_MS_MAX,
 };
-use crate::management::access::{BASE_MODULE, NMDA_MODULE};
-use crate::management::error::RequestError;
-use crate::management::filter::demand::is_inside;
-use crate::management::keyed_path::{KeyedPath, is_data};
-use crate::management::operational::{cluster, monitoring};
-use crate::yang::schema::{ACCESS_CONTROL, NodeId, NodeKind, Schema};
+use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
+use quorate_model::management::access::{BASE_MODULE, NMDA_MODULE};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::filter::demand::is_inside;
+use quorate_model::management::keyed_path::{KeyedPath, is_data};
+use quorate_model::management::operational::{cluster, monitoring};
+use quorate_model::yang::schema::{ACCESS_CONTROL, NodeId, NodeKind, Schema};
 use serde::Deserialize;
 use std::ops::RangeInclusive;
 

@@ -1,21 +1,23 @@
 //! The requests with which an application reads and edits as a user.
 
 use super::message::{invalid, parameters, printable};
-use crate::base::ids::RequestDigest;
-use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
-use crate::base::time::Timestamp;
-use crate::datastore::edit::Edit;
-use crate::document::{Operations, read_text};
-use crate::management::error::RequestError;
-use crate::management::filter::Filter;
-use crate::management::filter::xpath::by_module_names;
-use crate::management::input::decoded::request_of_json;
-use crate::management::passwords::{CLEAR, with_prefixes};
-use crate::management::read::{Consistency, DataSource, Read};
-use crate::management::request::{ClientName, ConfigSource, Datastore, Request, TestOption};
-use crate::management::server::Server;
-use crate::yang::schema::Schema;
-use crate::yang::xpath::{Narrowing, Origins, RetrievalMode};
+use quorate_model::base::ids::RequestDigest;
+use quorate_model::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::document::{Operations, read_text};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::filter::Filter;
+use quorate_model::management::filter::xpath::by_module_names;
+use quorate_model::management::input::decoded::request_of_json;
+use quorate_model::management::passwords::{CLEAR, with_prefixes};
+use quorate_model::management::read::{Consistency, DataSource, Read};
+use quorate_model::management::request::{
+    ClientName, ConfigSource, Datastore, Request, TestOption,
+};
+use quorate_model::management::server::Server;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use sha2::{Digest as _, Sha256};

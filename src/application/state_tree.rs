@@ -1,12 +1,12 @@
 //! A tree with state of the device, which knows its size.
 
-use crate::datastore::choices::exclude_each_other;
-use crate::management::operational::device::DeviceMarks;
-use crate::management::path_edit::key_of;
-use crate::yang::path::InstanceStep;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::KeyPath;
-use crate::yang::tree::{Child, ChildRef, Container};
+use quorate_model::datastore::choices::exclude_each_other;
+use quorate_model::management::operational::device::DeviceMarks;
+use quorate_model::management::path_edit::key_of;
+use quorate_model::yang::path::InstanceStep;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::KeyPath;
+use quorate_model::yang::tree::{Child, ChildRef, Container};
 
 /// The memory of a container or entry without its values, roughly.
 const BYTES_PER_NODE: usize = 64;

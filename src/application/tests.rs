@@ -2,11 +2,11 @@
 
 use super::attach::Attach;
 use super::changes::{ChangeRequest, last_line};
-use crate::base::steps::Steps;
-use crate::yang::build::ParsedContent;
-use crate::yang::json::parse::JsonParser;
-use crate::yang::libyang::compile_for_test;
-use crate::yang::tree::{Seed, Tree};
+use quorate_model::base::steps::Steps;
+use quorate_model::yang::build::ParsedContent;
+use quorate_model::yang::json::parse::JsonParser;
+use quorate_model::yang::libyang::compile_for_test;
+use quorate_model::yang::tree::{Seed, Tree};
 use serde_json::{Value, json};
 
 const MODULE: &str = "module m { yang-version 1.1; namespace m; prefix m; container c { leaf name { type string; } \

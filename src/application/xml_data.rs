@@ -2,10 +2,10 @@
 //!
 //! Wrong names and values pass unchanged, so that the parser of JSON treats them like all others.
 
-use crate::xml::{ElementContent, Event, Reader, XmlError, is_white_space};
-use crate::yang::error::{DataError, DataErrorKind};
-use crate::yang::path::{InstancePath, Selector};
-use crate::yang::schema::{NodeId, NodeKind, Schema, Type};
+use quorate_model::xml::{ElementContent, Event, Reader, XmlError, is_white_space};
+use quorate_model::yang::error::{DataError, DataErrorKind};
+use quorate_model::yang::path::{InstancePath, Selector};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;

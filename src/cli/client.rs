@@ -1,11 +1,11 @@
 //! A NETCONF client for the agent's local socket. The `quorate cluster` commands use it.
 
-use crate::base::BASE_NAMESPACE;
-use crate::base::limits::MESSAGE_BYTES_MAX;
-use crate::netconf::framing::{Decoder, Encoder, Framing};
-use crate::netconf::hello::BASE_1_1;
-use crate::xml::{Event, Reader, Writer, XmlError};
 use anyhow::{Context, bail, ensure};
+use quorate_model::base::BASE_NAMESPACE;
+use quorate_model::xml::{Event, Reader, Writer, XmlError};
+use quorate_protocols::limits::MESSAGE_BYTES_MAX;
+use quorate_protocols::netconf::framing::{Decoder, Encoder, Framing};
+use quorate_protocols::netconf::hello::BASE_1_1;
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;

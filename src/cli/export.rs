@@ -1,12 +1,12 @@
 //! `quorate export`: writes the running configuration to a file.
 
 use super::shell::run_script;
-use crate::base::BASE_NAMESPACE;
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::runtime::random;
-use crate::shell::load::EXPORT_HEADING;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
+use quorate_model::base::BASE_NAMESPACE;
+use quorate_protocols::shell::load::EXPORT_HEADING;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;

@@ -3,9 +3,9 @@
 use super::client::NetconfClient;
 use super::cluster;
 use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
-use crate::management::alarms::APPLICATION_AWAITED;
 use anyhow::bail;
 use clap::Args;
+use quorate_model::management::alarms::APPLICATION_AWAITED;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -18,8 +18,8 @@ mod shell;
 mod verify;
 
 use crate::daemon;
-use crate::shell::words::printable;
 use clap::{CommandFactory, Parser, Subcommand};
+use quorate_protocols::shell::words::printable;
 use std::io::{self, Write};
 use std::process::ExitCode;
 

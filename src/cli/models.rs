@@ -3,8 +3,8 @@
 use super::run::ModelArguments;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::startup::review::{FindingKind, review};
-use crate::shell::words::printable;
 use clap::{Args, Subcommand};
+use quorate_protocols::shell::words::printable;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;

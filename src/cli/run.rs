@@ -1,7 +1,6 @@
 //! `quorate run`: runs the agent.
 
 use super::{one_line, with_causes};
-use crate::base::token::{JoinToken, TokenError};
 use crate::daemon;
 use crate::daemon::configuration::value::{
     FeatureChoice, HostPort, ListenChoice, LogFormat, LogLevel, ModuleChoice, NodeName, PeerListen,
@@ -12,6 +11,7 @@ use crate::daemon::embed::Agent;
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Args, Command, FromArgMatches};
+use quorate_model::base::token::{JoinToken, TokenError};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -356,7 +356,7 @@ mod tests {
     use super::{
         Args, Command, FromArgMatches, JoinToken, LogFormat, LogLevel, Overrides, RunArguments,
     };
-    use crate::base::ids::Digest;
+    use quorate_model::base::ids::Digest;
     use std::path::Path;
 
     fn parse(arguments: &str) -> Result<Overrides, String> {

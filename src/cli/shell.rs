@@ -1,10 +1,10 @@
 //! `quorate cli`: connects this terminal to the command line of the agent.
 
-use crate::base::screen::ScreenSize;
 use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
 use crate::runtime::connection::{ShellEnd, ShellRequest};
 use anyhow::Context;
 use clap::Args;
+use quorate_model::base::screen::ScreenSize;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{OptionalActions, Termios, isatty, tcgetattr, tcgetwinsize, tcsetattr};
 use std::io::{self, Read, Write};

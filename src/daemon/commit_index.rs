@@ -1,7 +1,7 @@
 //! Writes the commit index to a file of its own, on a thread of its own. No request waits for it.
 
-use crate::raft::LogPosition;
-use crate::storage::{Disk, write_commit_index};
+use quorate_cluster::raft::LogPosition;
+use quorate_cluster::storage::{Disk, write_commit_index};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 

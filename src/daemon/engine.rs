@@ -30,24 +30,23 @@ use super::recorder::RecordedAgent;
 use super::snapshots::Schedule;
 use super::space::Space;
 use super::spare::SpareSegments;
-use crate::agent::effects::ToPeer;
-use crate::agent::event::{End, ReplyTo, SessionEvent};
-use crate::agent::input::Input;
-use crate::agent::input::SnapshotContent;
-use crate::agent::member::overload::Measured;
-use crate::base::ids::Incarnation;
-use crate::base::limits::{
-    AGENT_BATCH_MAX, AGENT_QUEUE_MAX, AGENT_STACK_BYTES, PEER_BULK_EVENTS_MAX,
-};
-use crate::base::time::{Now, Timestamp};
-use crate::management::metrics::Durations;
-use crate::management::view::View;
+use crate::limits::{AGENT_BATCH_MAX, AGENT_QUEUE_MAX, PEER_BULK_EVENTS_MAX};
 use crate::peer::{LargeEntryPermit, PeerEvent, PeerEvents, PeerHandle, ReceivedSnapshot};
 use crate::runtime::clock;
 use crate::runtime::handle::{AgentHandle, AgentRequest, Pulse, ReadLease, ReplySender};
 use crate::service::events::EventStream;
-use crate::storage::{Disk, Log, LogError, WrittenLongRecord};
-use crate::yang::schema::Schema;
+use quorate_cluster::agent::effects::ToPeer;
+use quorate_cluster::agent::event::{End, ReplyTo, SessionEvent};
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::agent::input::SnapshotContent;
+use quorate_cluster::agent::member::overload::Measured;
+use quorate_cluster::storage::{Disk, Log, LogError, WrittenLongRecord};
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::limits::AGENT_STACK_BYTES;
+use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::management::metrics::Durations;
+use quorate_model::management::view::View;
+use quorate_model::yang::schema::Schema;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -61,7 +60,7 @@ pub(crate) enum EngineError {
     #[error("cannot write the log: {0}")]
     Log(#[from] LogError),
     #[error("cannot use the data directory: {0}")]
-    Disk(#[from] crate::storage::DiskError),
+    Disk(#[from] quorate_cluster::storage::DiskError),
     #[error("cannot start a thread for a snapshot: {0}")]
     Thread(#[from] std::io::Error),
     #[error("{0}")]

@@ -3,11 +3,12 @@
 //! The agent limits their number. An evaluation reads only the data that it was given, so it can be
 //! stopped at any step.
 
-use crate::agent::effects::StartedEvaluation;
-use crate::agent::evaluation::Outcome;
-use crate::agent::evaluation::queue::EvaluationId;
-use crate::base::limits::{AGENT_STACK_BYTES, EVALUATIONS_MAX};
-use crate::base::steps::{Steps, Stopped};
+use quorate_cluster::agent::effects::StartedEvaluation;
+use quorate_cluster::agent::evaluation::Outcome;
+use quorate_cluster::agent::evaluation::queue::EvaluationId;
+use quorate_cluster::limits::EVALUATIONS_MAX;
+use quorate_model::base::limits::AGENT_STACK_BYTES;
+use quorate_model::base::steps::{Steps, Stopped};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -106,8 +107,8 @@ impl Drop for EvaluationThreads {
 #[cfg(test)]
 mod tests {
     use super::{EvaluationThreads, Stopped};
-    use crate::agent::evaluation::queue::EvaluationId;
-    use crate::base::limits::EVALUATIONS_MAX;
+    use quorate_cluster::agent::evaluation::queue::EvaluationId;
+    use quorate_cluster::limits::EVALUATIONS_MAX;
 
     /// During the last attempt to evaluate a change, all other changes wait. So its end must be
     /// reported even if it got no thread.

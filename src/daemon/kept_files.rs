@@ -1,8 +1,8 @@
 //! Files with earlier configuration data, of which only the newest ones are kept. Their names consist
 //! of a prefix, a number that rises within the history of a cluster, and a rest.
 
-use crate::base::ids::Digest;
-use crate::storage::{Disk, DiskError};
+use quorate_cluster::storage::{Disk, DiskError};
+use quorate_model::base::ids::Digest;
 use sha2::{Digest as _, Sha256};
 
 /// The files of one kind.
@@ -63,8 +63,8 @@ pub(super) fn content_of_backup<'t>(text: &'t [u8], first_line: &str) -> Option<
 #[cfg(test)]
 mod tests {
     use super::{delete_oldest, kept_files};
-    use crate::storage::Disk;
-    use crate::storage::simulated_disk::SimulatedDisk;
+    use quorate_cluster::storage::Disk;
+    use quorate_cluster::storage::simulated_disk::SimulatedDisk;
 
     #[test]
     fn the_newest_files_are_kept_also_after_a_change_of_the_cluster() {

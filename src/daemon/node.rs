@@ -11,12 +11,9 @@ use super::startup::served::NodeModels;
 use super::startup::start::Started;
 use super::startup::users::UsersError;
 use super::startup::{seeds, start, users};
-use crate::base::limits::RESUME_FINISH_MS;
-use crate::datastore::store::Datastore;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
-use crate::management::server::Features;
-use crate::management::server::Server;
+use crate::limits::RESUME_FINISH_MS;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::memory;
@@ -27,6 +24,9 @@ use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use crate::service::computations;
 use anyhow::Context;
+use quorate_model::datastore::store::Datastore;
+use quorate_model::management::server::Features;
+use quorate_model::management::server::Server;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -257,7 +257,7 @@ fn server(models: &NodeModels, settings: &Settings) -> anyhow::Result<Arc<Server
         url: settings.datastores.url_dir.is_some(),
         writable_running: datastores.writable_running(),
     };
-    let capabilities = crate::netconf::hello::capabilities(schema, features);
+    let capabilities = quorate_protocols::netconf::hello::capabilities(schema, features);
     let server = Server::new(Arc::clone(schema), features, capabilities, streams, clock::wall());
     let listened = settings.http.iter().flat_map(|http| http.listen.iter());
     server.https_addresses.get_or_init(|| listened.map(ToString::to_string).collect());

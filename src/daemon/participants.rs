@@ -2,21 +2,21 @@
 //! only its own answers.
 
 use super::startup::start::Registered;
-use crate::agent::input::Input;
-use crate::api::change::{Change, Configuration};
-use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
-use crate::api::participant::{Alarm, Participant, Refusal};
-use crate::base::ids::Revision;
-use crate::base::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
-use crate::datastore::edit::Edit;
-use crate::document::read_fragment;
-use crate::management::passwords::PasswordLeafs;
+use crate::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
 use crate::runtime::clock;
 use crate::service::applications::record::{ApplicationRecord, CommitOutcome};
 use crate::service::applications::registry::Registry;
 use crate::service::auth::password::PasswordHash;
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
+use quorate_cluster::agent::input::Input;
+use quorate_model::api::change::{Author, Change, Configuration, new_change, new_configuration};
+use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+use quorate_model::api::participant::{Alarm, Participant, Refusal};
+use quorate_model::base::ids::Revision;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::document::read_fragment;
+use quorate_model::management::passwords::PasswordLeafs;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -342,18 +342,17 @@ impl Worker {
     }
 
     fn configuration(&self, tree: Tree, revision: Revision) -> Configuration {
-        Configuration { schema: Arc::clone(&self.schema), tree, revision }
+        new_configuration(&self.schema, tree, revision)
     }
 
     fn change(&self, change: Proposed, revision: Revision) -> Change {
         let before = Revision(revision.0.saturating_sub(1));
-        Change {
-            before: self.configuration(change.before, before),
-            after: self.configuration(change.after, revision),
-            user: change.user,
-            session: change.session,
-            is_provisional: change.is_provisional,
-        }
+        let Proposed { user, session, is_provisional, .. } = change;
+        new_change(
+            self.configuration(change.before, before),
+            self.configuration(change.after, revision),
+            Author { user, session, is_provisional },
+        )
     }
 }
 
@@ -370,12 +369,12 @@ fn yes_or_no(verdict: Option<Result<(), Refusal>>) -> HookAnswer {
 #[cfg(test)]
 mod tests {
     use super::{Input, ParticipantThreads, Registry};
-    use crate::api::change::{Change, Configuration};
-    use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
-    use crate::api::participant::{Alarm, Participant};
-    use crate::base::ids::Revision;
-    use crate::base::limits::PARTICIPANT_CALLS_MAX;
-    use crate::yang::tree::{Seed, Tree};
+    use crate::limits::PARTICIPANT_CALLS_MAX;
+    use quorate_model::api::change::{Change, Configuration};
+    use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+    use quorate_model::api::participant::{Alarm, Participant};
+    use quorate_model::base::ids::Revision;
+    use quorate_model::yang::tree::{Seed, Tree};
     use std::sync::mpsc::{Receiver, Sender, channel};
     use tokio::sync::mpsc;
 
@@ -402,14 +401,16 @@ mod tests {
     /// more changes than its queue can hold. Compares the calls that it answers with `answers`.
     #[track_caller]
     fn check(starts: &[u64], answers: &[u64]) {
-        let schema =
-            crate::yang::libyang::compile_for_test(&[("m", "module m { namespace m; prefix m; }")]);
+        let schema = quorate_model::yang::libyang::compile_for_test(&[(
+            "m",
+            "module m { namespace m; prefix m; }",
+        )]);
         let ((go, continued), (sender, calls)) = (channel(), channel());
         let (answer_sender, mut answered) = mpsc::channel(8);
         let slow =
             std::sync::Arc::new(std::sync::Mutex::new(Slow { go: continued, calls: sender }));
         let id = ParticipantId(0);
-        let registration = crate::api::participant::Registration::new("slow");
+        let registration = quorate_model::api::participant::Registration::new("slow");
         let mut participants = ParticipantThreads::start(
             vec![super::Registered { registration, participant: slow, has_pipeline: false }],
             &schema,

@@ -7,7 +7,7 @@ use super::linked::server::LinkedSocket;
 use super::node::RunningNode;
 use super::startup::served::NodeModels;
 use super::startup::start::Registered;
-use crate::base::limits::RESUME_WAIT_S;
+use crate::limits::RESUME_WAIT_S;
 use crate::runtime::clock;
 use crate::runtime::disk::{OpenError, RealDisk};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! The file `provisional`, with the change of node-local data that this member has made without a leader.
 
-use crate::storage::{Disk, DiskError, read_file, replace_file};
+use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 
 /// The name of the file in the data directory.
 const FILE: &str = "provisional";

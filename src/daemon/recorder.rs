@@ -1,20 +1,20 @@
 //! Records everything that the agent gets (`quorate run --record FILE`), so that a fault in the
 //! field can be repeated with `tools/simulate --replay FILE`.
 
-use crate::agent::Agent;
-use crate::agent::effects::Effects;
-use crate::agent::evaluation::Outcome;
-use crate::agent::evaluation::queue::EvaluationId;
-use crate::agent::input::SnapshotContent;
-use crate::agent::input::{AgentStart, Input};
-use crate::agent::recording::{self, Outline, Record, RecordingError};
-use crate::base::ids::Incarnation;
-use crate::base::limits::RECORDING_BYTES_MAX;
-use crate::base::steps::Stopped;
-use crate::base::time::Now;
-use crate::raft::LogPosition;
-use crate::yang::schema::Schema;
+use crate::limits::RECORDING_BYTES_MAX;
 use anyhow::Context;
+use quorate_cluster::agent::Agent;
+use quorate_cluster::agent::effects::Effects;
+use quorate_cluster::agent::evaluation::Outcome;
+use quorate_cluster::agent::evaluation::queue::EvaluationId;
+use quorate_cluster::agent::input::SnapshotContent;
+use quorate_cluster::agent::input::{AgentStart, Input};
+use quorate_cluster::agent::recording::{self, Outline, Record, RecordingError};
+use quorate_cluster::raft::LogPosition;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::steps::Stopped;
+use quorate_model::base::time::Now;
+use quorate_model::yang::schema::Schema;
 use std::fs::File;
 use std::io::{BufWriter, ErrorKind, Write};
 use std::ops::Deref;
@@ -169,18 +169,18 @@ impl Recorder {
 #[cfg(test)]
 mod tests {
     use super::{AgentStart, Input, Now, RecordedAgent, Recorder};
-    use crate::agent::event::{Client, ReplyTo, SessionEvent};
-    use crate::base::time::{Timestamp, WallTime};
-    use crate::management::test_server::schema;
-    use crate::management::view::Transport;
-    use crate::replay::{Replayed, replay};
+    use quorate_cluster::agent::event::{Client, ReplyTo, SessionEvent};
+    use quorate_cluster::replay::{Replayed, replay};
+    use quorate_model::base::time::{Timestamp, WallTime};
+    use quorate_model::management::test_server::schema;
+    use quorate_model::management::view::Transport;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::Arc;
 
     /// Lets an agent start, and opens a session.
     fn run(agent: &mut RecordedAgent) {
         let client = Client {
-            identity: crate::base::identity::Identity::of_user("ann"),
+            identity: quorate_model::base::identity::Identity::of_user("ann"),
             transport: Transport::Ssh,
             source_host: None,
             login_time: WallTime(1),

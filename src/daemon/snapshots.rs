@@ -1,16 +1,16 @@
 //! Decides when snapshots are taken, and writes them.
 
 use super::space::Space;
-use crate::base::ids::LogIndex;
-use crate::base::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
-use crate::base::time::Timestamp;
+use crate::limits::{SNAPSHOT_BYTES_PER_ENTRY, SNAPSHOT_ENTRIES};
 use crate::peer::snapshot_files::{make_room, write_snapshot};
-use crate::raft::SnapshotMeta;
-use crate::replication::snapshot::forget_revisions_beyond;
-use crate::replication::state::State;
 use crate::runtime::pace::Pace;
-use crate::storage::{Disk, SnapshotReader, verify_snapshot};
-use crate::yang::schema::Schema;
+use quorate_cluster::raft::SnapshotMeta;
+use quorate_cluster::replication::snapshot::forget_revisions_beyond;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{Disk, SnapshotReader, verify_snapshot};
+use quorate_model::base::ids::LogIndex;
+use quorate_model::base::time::Timestamp;
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 /// Milliseconds from a failed snapshot to the next attempt.

@@ -2,12 +2,14 @@
 //! limited to a part of the file system.
 
 use super::configuration::StorageSettings;
-use crate::base::limits::{
-    KEPT_DISK_PART, LOG_SEGMENT_BYTES_MAX, LOG_SEGMENT_BYTES_MIN, SNAPSHOT_LOG_BYTES_MAX,
-    SNAPSHOT_LOG_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX, STORAGE_RESERVE_BYTES_MIN,
+use crate::limits::{
+    KEPT_DISK_PART, LOG_SEGMENT_BYTES_MAX, SNAPSHOT_LOG_BYTES_MIN, STORAGE_RESERVE_BYTES_MAX,
+    STORAGE_RESERVE_BYTES_MIN,
 };
-use crate::replication::limits::KEPT_BYTES_MAX;
 use crate::runtime::memory;
+use quorate_cluster::limits::LOG_SEGMENT_BYTES_MIN;
+use quorate_cluster::replication::limits::KEPT_BYTES_MAX;
+use quorate_model::base::limits::SNAPSHOT_LOG_BYTES_MAX;
 
 /// The log grows by this many times the size of a snapshot before the next snapshot is taken. So
 /// most of the written bytes belong to the log, except for very large configurations, where a limit

@@ -2,8 +2,8 @@
 //! while the disk was full.
 
 use super::migration::former;
-use crate::storage::{Disk, LogOptions, Reserve, prepare_spare};
-use crate::yang::schema::Schema;
+use quorate_cluster::storage::{Disk, LogOptions, Reserve, prepare_spare};
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
@@ -64,8 +64,8 @@ impl SpareSegments {
 #[cfg(test)]
 mod tests {
     use super::{Disk, LogOptions, Reserve, SpareSegments, former};
-    use crate::management::test_server::schema;
-    use crate::storage::simulated_disk::SimulatedDisk;
+    use quorate_cluster::storage::simulated_disk::SimulatedDisk;
+    use quorate_model::management::test_server::schema;
     use std::sync::Arc;
 
     /// A node can start on a full disk without them.

@@ -1,16 +1,16 @@
 //! The agent's side of the connection to `quorate attend`.
 
-use crate::agent::event::EndCause;
-use crate::attend::FAREWELL;
-use crate::attend::fence::{FenceOrder, FenceResult, failure_line};
-use crate::attend::{AttendAnswer, AttendReport, AttendTrouble};
-use crate::base::limits::{
+use crate::limits::{
     ADDRESS_LAST_CALL_MS, ATTEND_FOLLOWER_REST_MS, ATTEND_FRESH_PERMIT_MS, ATTEND_HOLDER_REST_MS,
     ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS,
 };
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::attend::FAREWELL;
+use quorate_model::attend::fence::{FenceOrder, FenceResult, failure_line};
+use quorate_model::attend::{AttendAnswer, AttendReport, AttendTrouble};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;

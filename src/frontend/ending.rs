@@ -1,8 +1,8 @@
 //! The reasons for which a session ends itself.
 
-use crate::agent::event::EndCause;
 use crate::runtime::memory::unless_stalled;
 use crate::service::subscription::SubscriptionFailed;
+use quorate_cluster::agent::event::EndCause;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};

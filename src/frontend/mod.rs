@@ -17,11 +17,11 @@ mod tests;
 pub(crate) use self::http::web_service;
 pub(crate) use self::relayed::serve_relayed;
 
-use crate::agent::event::EndCause;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::service::ClientSession;
 use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;
+use quorate_cluster::agent::event::EndCause;
 
 /// Serves NETCONF, or the command line if the client asks for it.
 #[derive(Clone)]

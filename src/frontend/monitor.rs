@@ -4,10 +4,7 @@
 
 mod process;
 
-use crate::base::limits::{MONITOR_ALIVE_MS, MONITOR_CONNECTIONS_MAX, MONITOR_REQUEST_BYTES_MAX};
-use crate::management::alarms::alarms;
-use crate::management::health::{blocking_alarm, why_closed, why_no_changes};
-use crate::management::view::ClusterView;
+use crate::limits::{MONITOR_ALIVE_MS, MONITOR_CONNECTIONS_MAX, MONITOR_REQUEST_BYTES_MAX};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::{boxed, spawn_blocking};
 use crate::service::SessionService;
@@ -16,6 +13,9 @@ use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_model::management::alarms::alarms;
+use quorate_model::management::health::{blocking_alarm, why_closed, why_no_changes};
+use quorate_model::management::view::ClusterView;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

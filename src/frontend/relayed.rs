@@ -1,9 +1,9 @@
 //! Receives the requests that clients of other members have for this one (PROTOCOL E2).
 
-use crate::base::limits::{RELAY_MS, RELAYS_MAX};
 use crate::runtime::tasks::boxed;
 use crate::service::SessionService;
 use crate::service::relay::ArrivedRequest;
+use quorate_cluster::limits::{RELAY_MS, RELAYS_MAX};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;

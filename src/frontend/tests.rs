@@ -1,18 +1,18 @@
 //! A front end without NETCONF, on a real node. It needs nothing but `ClientSession`.
 
-use crate::agent::event::EndCause;
-use crate::base::identity::Identity;
-use crate::datastore::edit::DefaultOperation;
-use crate::document::{Operations, read_text};
-use crate::management::error::{ErrorTag, RequestError};
-use crate::management::notification::Subscribe;
-use crate::management::request::{MayEnd, Transaction, TransactionKind};
-use crate::management::view::Transport;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::service::subscription::{Notice, Subscription};
 use crate::service::write::requests::{Accepted, NotAccepted};
 use crate::service::{ClientSession, SessionService};
-use crate::yang::json::print::object_text;
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::base::identity::Identity;
+use quorate_model::datastore::edit::DefaultOperation;
+use quorate_model::document::{Operations, read_text};
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::notification::Subscribe;
+use quorate_model::management::request::{MayEnd, Transaction, TransactionKind};
+use quorate_model::management::view::Transport;
+use quorate_model::yang::json::print::object_text;
 use std::time::Duration;
 
 const MODEL: &str = "module lamp { namespace urn:lamp; prefix l;

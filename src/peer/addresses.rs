@@ -3,12 +3,13 @@
 //! They outlast a restart, because a node with a new address must call the others itself while DNS
 //! lags. They are only hints: a member must prove its key at any address.
 
-use crate::agent::effects::MemberList;
-use crate::base::ids::Incarnation;
-use crate::base::limits::{MEMBERS_MAX, PEER_OPENING_BYTES_MAX};
+use crate::limits::PEER_OPENING_BYTES_MAX;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
-use crate::storage::{Disk, read_file, replace_file};
+use quorate_cluster::agent::effects::MemberList;
+use quorate_cluster::storage::{Disk, read_file, replace_file};
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::limits::MEMBERS_MAX;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;

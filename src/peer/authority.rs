@@ -4,9 +4,9 @@
 //! the usual check of the name also checks the identity of the member (PROTOCOL F41). Certificates
 //! do not expire: the log decides who is a member, and the clock of a device may be wrong.
 
-use crate::base::ids::{ClusterId, Digest, Incarnation, Lineage};
-use crate::base::limits::FORMER_LINEAGES_MAX;
-use crate::replication::state::Authority;
+use crate::limits::FORMER_LINEAGES_MAX;
+use quorate_cluster::replication::state::Authority;
+use quorate_model::base::ids::{ClusterId, Digest, Incarnation, Lineage};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
@@ -371,7 +371,7 @@ mod tests {
         AuthorityError, Credentials, MemberKey, MemberName, Proof, create, fingerprint, key_digest,
         sign,
     };
-    use crate::base::ids::{ClusterId, Incarnation, Lineage};
+    use quorate_model::base::ids::{ClusterId, Incarnation, Lineage};
 
     const NAME: MemberName = MemberName {
         cluster: ClusterId(1),

@@ -9,17 +9,17 @@ use super::roster::Standing;
 use super::server::PeerContext;
 use super::tls::key_of;
 use super::{PeerEvent, meeting, models, snapshot};
-use crate::agent::effects::{MemberList, PeerAddress, SendSnapshot};
-use crate::base::ids::{Boot, Digest, Lineage};
-use crate::base::limits::{
+use crate::limits::{
     PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN,
     PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_YIELD_MS,
 };
-use crate::base::models::ServedModels;
-use crate::raft::Delivery;
-use crate::replication::message::{Lane, PeerMessage};
 use crate::runtime::random;
 use crate::runtime::shutdown::Shutdown;
+use quorate_cluster::agent::effects::{MemberList, PeerAddress, SendSnapshot};
+use quorate_cluster::raft::Delivery;
+use quorate_cluster::replication::message::{Lane, PeerMessage};
+use quorate_model::base::ids::{Boot, Digest, Lineage};
+use quorate_model::base::models::ServedModels;
 use rustix::net::sockopt;
 use std::io;
 use std::pin::pin;
@@ -507,8 +507,8 @@ fn pause_after(sending: Duration) -> Duration {
 
 async fn try_snapshot(
     shared: &PeerContext,
-    to: crate::base::ids::Incarnation,
-    index: crate::base::ids::LogIndex,
+    to: quorate_model::base::ids::Incarnation,
+    index: quorate_model::base::ids::LogIndex,
     frame: Vec<u8>,
 ) -> Result<(), String> {
     // This node leads and has applied its log, so there is only one record of each member.
@@ -526,7 +526,7 @@ async fn try_snapshot(
 #[cfg(test)]
 mod tests {
     use super::{RetryDelay, pause_after};
-    use crate::base::limits::{
+    use crate::limits::{
         PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_SNAPSHOT_PAUSE_MS_MAX,
         PEER_SNAPSHOT_PAUSE_MS_MIN,
     };

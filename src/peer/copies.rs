@@ -1,7 +1,7 @@
 //! Processes that run on a copy of a member's disk.
 
-use crate::base::ids::{Boot, Incarnation};
-use crate::base::limits::PEER_COPY_REFUSED_MS;
+use crate::limits::PEER_COPY_REFUSED_MS;
+use quorate_model::base::ids::{Boot, Incarnation};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::authority::{AuthorityError, Credentials, MemberKey, MemberName, Proof};
 use super::tls::Tls;
-use crate::replication::state::Authority;
 use crate::runtime::tasks::spawn_blocking;
-use crate::storage::{Disk, DiskError, read_file, replace_file};
+use quorate_cluster::replication::state::Authority;
+use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 use std::sync::Arc;
 use tokio::sync::watch;
 

@@ -9,9 +9,9 @@
 
 use super::PeerEvent;
 use super::link::{LinkIdentity, Links};
-use crate::agent::effects::MemberList;
-use crate::base::ids::{Digest, Incarnation};
-use crate::base::limits::PEER_DOUBT_MS;
+use crate::limits::PEER_DOUBT_MS;
+use quorate_cluster::agent::effects::MemberList;
+use quorate_model::base::ids::{Digest, Incarnation};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -159,9 +159,9 @@ impl Links {
 #[cfg(test)]
 mod tests {
     use super::{DOUBT_TIMEOUT, Opinion};
-    use crate::agent::effects::{MemberList, PeerAddress};
-    use crate::base::ids::{Digest, Incarnation, LogIndex};
-    use crate::base::level::OLDEST;
+    use quorate_cluster::agent::effects::{MemberList, PeerAddress};
+    use quorate_cluster::level::OLDEST;
+    use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
     use std::time::Duration;
 
     /// Members from this number on have no vote.

@@ -1,9 +1,9 @@
 //! The file `forks`, with what this node has taken along in each of its takeovers (PROTOCOL T8).
 
-use crate::agent::effects::PeerAddress;
-use crate::base::limits::{FORMER_LINEAGES_MAX, OPERATOR_FILE_BYTES_MAX};
-use crate::replication::fork::Fork;
-use crate::storage::{Disk, DiskError, Reserve, read_file, replace_file};
+use crate::limits::{FORMER_LINEAGES_MAX, OPERATOR_FILE_BYTES_MAX};
+use quorate_cluster::agent::effects::PeerAddress;
+use quorate_cluster::replication::fork::Fork;
+use quorate_cluster::storage::{Disk, DiskError, Reserve, read_file, replace_file};
 use serde::{Deserialize, Serialize};
 
 const FILE: &str = "forks";
@@ -52,9 +52,9 @@ pub(crate) fn record(disk: &dyn Disk, new: StoredFork) -> Result<(), DiskError> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::{Digest, Incarnation, Lineage, LogIndex, Term};
-    use crate::raft::LogPosition;
-    use crate::storage::simulated_disk::SimulatedDisk;
+    use quorate_cluster::raft::LogPosition;
+    use quorate_cluster::storage::simulated_disk::SimulatedDisk;
+    use quorate_model::base::ids::{Digest, Incarnation, Lineage, LogIndex, Term};
 
     fn fork(lineage: usize, term: u64) -> StoredFork {
         let fork = Fork {

@@ -3,15 +3,17 @@
 
 use super::frame::{FrameError, FrameHeader, attachment_header, header, read_body, read_header};
 use super::greeting::{ConnectionPurpose, Opening};
-use crate::agent::effects::MemberList;
-use crate::base::ids::{Boot, Digest, Incarnation, LogIndex, SessionId, SessionKey, Term, TxId};
-use crate::base::report::{MemberReport, ReportedAlarm};
-use crate::fuzz::{Chance, FuzzTarget, run};
-use crate::management::split::Side;
-use crate::raft::{LogPosition, MembershipChange};
-use crate::replication::entry::Entry;
-use crate::replication::message::{Lane, PeerMessage};
-use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
+use quorate_cluster::agent::effects::MemberList;
+use quorate_cluster::raft::{LogPosition, MembershipChange};
+use quorate_cluster::replication::entry::Entry;
+use quorate_cluster::replication::message::{Lane, PeerMessage};
+use quorate_cluster::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
+use quorate_model::base::ids::{
+    Boot, Digest, Incarnation, LogIndex, SessionId, SessionKey, Term, TxId,
+};
+use quorate_model::base::report::{MemberReport, ReportedAlarm};
+use quorate_model::fuzz::{Chance, FuzzTarget, run};
+use quorate_model::management::split::Side;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::runtime::Runtime;
@@ -116,8 +118,8 @@ fn peer() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let own = super::greeting::LocalMember {
         name: super::authority::MemberName {
-            cluster: crate::base::ids::ClusterId(1),
-            lineage: crate::base::ids::Lineage(2),
+            cluster: quorate_model::base::ids::ClusterId(1),
+            lineage: quorate_model::base::ids::Lineage(2),
             incarnation: Incarnation(3),
         },
         boot: Boot { counter: 3, nonce: 77 },

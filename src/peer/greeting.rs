@@ -2,14 +2,14 @@
 //! and shows whether the two can work together.
 
 use super::authority::MemberName;
-use crate::agent::effects::{MemberList, PeerAddress};
-use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
-use crate::base::level::{FeatureLevel, NEWEST, OLDEST};
-use crate::base::limits::STRANGER_NAME_CHARS_MAX;
-use crate::base::models::ServedModels;
-use crate::management::split::Side;
-use crate::replication::fork::Fork;
-use crate::replication::message::Lane;
+use crate::limits::STRANGER_NAME_CHARS_MAX;
+use quorate_cluster::agent::effects::{MemberList, PeerAddress};
+use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST};
+use quorate_cluster::replication::fork::Fork;
+use quorate_cluster::replication::message::Lane;
+use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
+use quorate_model::base::models::ServedModels;
+use quorate_model::management::split::Side;
 use serde::{Deserialize, Serialize};
 
 /// The first frame. It is encoded with postcard, so new fields and variants must be added at the
@@ -235,10 +235,10 @@ pub(super) fn brief(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{ConnectionPurpose, Greeting, LocalMember, PeerMismatch, one_line};
-    use crate::agent::effects::MemberList;
-    use crate::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
-    use crate::base::level::FeatureLevel;
     use crate::peer::authority::MemberName;
+    use quorate_cluster::agent::effects::MemberList;
+    use quorate_cluster::level::FeatureLevel;
+    use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 
     fn own(incarnation: u64) -> LocalMember {
         LocalMember {
@@ -273,7 +273,7 @@ mod tests {
     #[test]
     fn a_program_that_does_not_support_the_level_in_force_is_refused() {
         let members =
-            MemberList { level: crate::base::level::NEWEST.next(), ..MemberList::default() };
+            MemberList { level: quorate_cluster::level::NEWEST.next(), ..MemberList::default() };
         let greeting = own(1).greeting(Incarnation(2), ConnectionPurpose::Snapshot, members);
         let greeting = Greeting { feature_level: FeatureLevel(9), ..greeting };
         let refused = own(2).check(&greeting);

@@ -12,17 +12,17 @@ use super::rest::{Pings, RestingLinks};
 use super::roster::Roster;
 use super::work::Work;
 use super::{PeerEvent, PeerEventSender};
-use crate::agent::effects::{MemberList, ToPeer};
-use crate::base::ids::{Boot, Digest, Incarnation};
-use crate::base::limits::{
+use crate::limits::{
     PEER_BULK_BYTES_MAX, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS, PEER_PROMPT_BYTES_MAX,
     PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
 };
-use crate::replication::message::{Lane, MessageError, PeerMessage};
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::memory;
 use crate::runtime::tasks::Tasks;
+use quorate_cluster::agent::effects::{MemberList, ToPeer};
+use quorate_cluster::replication::message::{Lane, MessageError, PeerMessage};
+use quorate_model::base::ids::{Boot, Digest, Incarnation};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

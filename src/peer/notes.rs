@@ -1,7 +1,7 @@
 //! Remembers the last problem with each member, so that it is logged once and not at each attempt.
 
-use crate::base::ids::Incarnation;
-use crate::base::limits::PEER_NOTES_MAX;
+use crate::limits::PEER_NOTES_MAX;
+use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeMap;
 
 /// The last problem with each member.
@@ -42,8 +42,8 @@ impl Notes {
 #[cfg(test)]
 mod tests {
     use super::Notes;
-    use crate::base::ids::Incarnation;
-    use crate::base::limits::PEER_NOTES_MAX;
+    use crate::limits::PEER_NOTES_MAX;
+    use quorate_model::base::ids::Incarnation;
 
     /// Members join and leave for years. The notes about current members are kept.
     #[test]

@@ -1,6 +1,6 @@
 //! The messages that wait to be sent on one connection, with a limit in bytes.
 
-use crate::raft::EntryPayload;
+use quorate_cluster::raft::EntryPayload;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -140,7 +140,7 @@ impl QueuedMessages {
 #[cfg(test)]
 mod tests {
     use super::{Parcel, Pushed, SendQueue};
-    use crate::raft::EntryPayload;
+    use quorate_cluster::raft::EntryPayload;
 
     async fn take(queue: &SendQueue, bytes: usize) -> Vec<Vec<u8>> {
         queue.ready().await;

@@ -1,7 +1,7 @@
 //! Links without signs of life (PROTOCOL G4). They cost no timers and no messages while they are idle.
 
-use crate::base::ids::Incarnation;
-use crate::replication::message::Lane;
+use quorate_cluster::replication::message::Lane;
+use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};

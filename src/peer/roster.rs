@@ -11,9 +11,9 @@
 //! log. So a list from a removed member does no harm: it can hide neither a member, nor the list of
 //! another member.
 
-use crate::agent::effects::{MemberList, PeerAddress};
-use crate::base::ids::{Digest, Incarnation};
-use crate::base::limits::MEMBERS_MAX;
+use quorate_cluster::agent::effects::{MemberList, PeerAddress};
+use quorate_model::base::ids::{Digest, Incarnation};
+use quorate_model::base::limits::MEMBERS_MAX;
 use std::collections::BTreeMap;
 use tokio::sync::watch;
 
@@ -173,10 +173,10 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::{Roster, Standing};
-    use crate::agent::effects::{MemberList, PeerAddress};
-    use crate::base::ids::{Digest, Incarnation, LogIndex};
-    use crate::base::level::OLDEST;
-    use crate::base::limits::MEMBERS_MAX;
+    use quorate_cluster::agent::effects::{MemberList, PeerAddress};
+    use quorate_cluster::level::OLDEST;
+    use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
+    use quorate_model::base::limits::MEMBERS_MAX;
 
     fn list(at: u64, members: &[(u64, u8)]) -> MemberList {
         let member = |(incarnation, key): &(u64, u8)| PeerAddress {

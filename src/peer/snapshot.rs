@@ -6,17 +6,17 @@
 
 use super::frame::{self, FrameError};
 use super::{PeerEvent, PeerEventSender};
-use crate::base::ids::{Incarnation, LogIndex};
-use crate::base::limits::{
+use crate::limits::{
     PEER_SNAPSHOT_FRAME_BYTES_MAX, PEER_SNAPSHOT_PIECES_MAX, PEER_SNAPSHOT_STALL_S,
 };
 use crate::peer::snapshot_files::{make_room, write_snapshot};
-use crate::raft::SnapshotMeta;
-use crate::replication::snapshot::SnapshotDecoder;
-use crate::replication::state::State;
 use crate::runtime::tasks::spawn_blocking;
-use crate::storage::{Disk, Reserve, SnapshotReader, SnapshotWriter};
-use crate::yang::schema::Schema;
+use quorate_cluster::raft::SnapshotMeta;
+use quorate_cluster::replication::snapshot::SnapshotDecoder;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{Disk, Reserve, SnapshotReader, SnapshotWriter};
+use quorate_model::base::ids::{Incarnation, LogIndex};
+use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Writes the replicated state to a snapshot file.
 
-use crate::raft::SnapshotMeta;
-use crate::replication::snapshot::encode;
-use crate::replication::state::State;
-use crate::storage::{Disk, Reserve, SnapshotWriter};
-use crate::yang::schema::Schema;
+use quorate_cluster::raft::SnapshotMeta;
+use quorate_cluster::replication::snapshot::encode;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{Disk, Reserve, SnapshotWriter};
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 /// The maximum size of the data in a snapshot file that are not part of the state.

@@ -2,7 +2,7 @@
 //! authority.
 
 use super::authority::{Credentials, MemberName, fingerprint};
-use crate::base::ids::Digest;
+use quorate_model::base::ids::Digest;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
     Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,

@@ -6,7 +6,7 @@
 //! long: computations, and long writes. If the disk does not even complete a short write, another
 //! leader must be elected.
 
-use crate::base::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS};
+use crate::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS};
 use crate::runtime::clock;
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,16 +1,16 @@
-//! Holds the connections of all listeners, and closes them when `crate::admission` decides so.
+//! Holds the connections of all listeners, and closes them when `quorate_model::admission` decides so.
 
 use super::clock;
 use super::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
 use super::shutdown::{self, Shutdown, ShutdownSender};
-use crate::admission::connections::{Close, ConnectionId, Connections, Listener};
-use crate::admission::memory::{HolderId, MemoryBudget, Owner, Received, Refuse};
-use crate::admission::pool::HandshakeProgress;
-use crate::admission::sessions::{Priority, SessionLimiter};
-use crate::admission::{Episode, Limits, Source};
-use crate::agent::event::EndCause;
-use crate::base::limits::RECEIVED_FREE_BYTES;
-use crate::management::view::Transport;
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::admission::connections::{Close, ConnectionId, Connections, Listener};
+use quorate_model::admission::memory::{HolderId, MemoryBudget, Owner, Received, Refuse};
+use quorate_model::admission::pool::HandshakeProgress;
+use quorate_model::admission::sessions::{Priority, SessionLimiter};
+use quorate_model::admission::{Episode, Limits, Source};
+use quorate_model::base::limits::RECEIVED_FREE_BYTES;
+use quorate_model::management::view::Transport;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -3,12 +3,12 @@
 
 use super::rare_line::RareLine;
 use super::{clock, lock};
-use crate::base::limits::{FAILED_LOGINS_LOGGED, STRANGER_NAME_CHARS_MAX};
-use crate::management::alarms::NodeAlarm;
-use crate::management::alarms::syslog::syslog_failed;
-use crate::management::audit::AUDIT;
-use crate::management::view::Transport;
+use crate::limits::{FAILED_LOGINS_LOGGED, STRANGER_NAME_CHARS_MAX};
 use portable_atomic::AtomicU64;
+use quorate_model::management::alarms::NodeAlarm;
+use quorate_model::management::alarms::syslog::syslog_failed;
+use quorate_model::management::audit::AUDIT;
+use quorate_model::management::view::Transport;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

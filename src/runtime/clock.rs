@@ -1,6 +1,6 @@
 //! Reads the clocks.
 
-use crate::base::time::{EventTime, Timestamp, WallTime};
+use quorate_model::base::time::{EventTime, Timestamp, WallTime};
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

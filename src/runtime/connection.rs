@@ -1,13 +1,13 @@
 //! The interface between the transports and the sessions that they carry.
 
 use super::login::{CertifiedUser, Login};
-use crate::admission::memory::Owner;
-use crate::agent::event::EndCause;
-use crate::base::identity::Identity;
-use crate::base::ids::SessionId;
-use crate::base::screen::ScreenSize;
-use crate::management::view::Transport;
-use crate::notification::event::EventSession;
+use quorate_cluster::agent::event::EndCause;
+use quorate_cluster::notification::event::EventSession;
+use quorate_model::admission::memory::Owner;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::SessionId;
+use quorate_model::base::screen::ScreenSize;
+use quorate_model::management::view::Transport;
 use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::io;

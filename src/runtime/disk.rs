@@ -4,11 +4,11 @@ pub(crate) mod backup;
 pub(crate) mod read_only;
 mod shelf;
 
-use crate::base::advice::shell_operand;
-use crate::base::limits::KEPT_DISK_PART;
-use crate::base::shelf::Shelving;
+use crate::limits::KEPT_DISK_PART;
 use crate::runtime::{memory, pace};
-use crate::storage::{Cipher, Disk, DiskError};
+use quorate_cluster::shelf::Shelving;
+use quorate_cluster::storage::{Cipher, Disk, DiskError};
+use quorate_model::base::advice::shell_operand;
 use rustix::fs::{Advice, FallocateFlags, FlockOperation, OFlags};
 use std::collections::BTreeMap;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -353,7 +353,7 @@ fn write_holder(lock: &mut File) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::{OpenError, RealDisk};
-    use crate::storage::{Disk, DiskError};
+    use quorate_cluster::storage::{Disk, DiskError};
     use std::os::unix::fs::PermissionsExt;
     use std::sync::atomic::{AtomicBool, Ordering};
 

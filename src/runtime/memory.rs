@@ -1,12 +1,12 @@
 //! The memory budget of this process, and how much of it is in use.
 
 use super::{allocator, clock};
-use crate::base::limits::{
+use crate::limits::{
     FRUGAL_BUDGET_MAX, GIVE_BACK_PAUSE_MS, MEMORY_AFTER_MODELS, MEMORY_OF_PROGRAM,
     MEMORY_USABLE_MIN, TIGHT_STALL_MS,
 };
-use crate::base::memory::MemoryShares;
 use portable_atomic::{AtomicU64, Ordering};
+use quorate_model::base::memory::MemoryShares;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};

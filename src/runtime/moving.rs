@@ -1,7 +1,7 @@
 //! Ends the connections to a virtual address before it moves to another machine (PROTOCOL VA6). Afterwards, their
 //! clients could not be told, and their locks would stay until TCP gives up.
 
-use crate::base::limits::ADDRESS_FAREWELL_MS;
+use crate::limits::ADDRESS_FAREWELL_MS;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Reads the small text files of the operator: settings and keys.
 
-use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
-use crate::base::text;
+use crate::limits::OPERATOR_FILE_BYTES_MAX;
+use quorate_model::base::text;
 use std::fs::File;
 use std::io::{self, Read};
 

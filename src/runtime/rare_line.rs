@@ -1,7 +1,7 @@
 //! Limits how often log lines are written that any stranger can cause.
 
-use crate::base::limits::STRANGER_LINE_MS;
-use crate::base::time::Timestamp;
+use crate::limits::STRANGER_LINE_MS;
+use quorate_model::base::time::Timestamp;
 use std::sync::{Mutex, PoisonError};
 
 /// One kind of log line. Counts the suppressed lines. The next line that is written states their
@@ -57,8 +57,8 @@ impl RareLine {
 #[cfg(test)]
 mod tests {
     use super::RareLine;
-    use crate::base::limits::STRANGER_LINE_MS;
-    use crate::base::time::Timestamp;
+    use crate::limits::STRANGER_LINE_MS;
+    use quorate_model::base::time::Timestamp;
 
     #[test]
     fn log_lines_that_any_node_can_cause_are_limited() {

@@ -3,8 +3,8 @@
 use super::disk::RealDisk;
 use super::disk::read_only::ReadOnlyDisk;
 use super::{operator_file, random};
-use crate::storage::{Cipher, StorageKey};
 use anyhow::Context;
+use quorate_cluster::storage::{Cipher, StorageKey};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;

@@ -4,26 +4,7 @@
 use super::computations::memory_shortage;
 use super::revocation::is_release;
 use super::{ClientSession, SessionService};
-use crate::base::identity::Identity;
-use crate::base::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
-use crate::base::steps::{Steps, Stopped};
-use crate::base::time::Timestamp;
-use crate::datastore::partial_locks::PartialStep;
-use crate::management::access::{
-    BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE, check_operation, operation_denied,
-    operation_node,
-};
-use crate::management::audit::AUDIT;
-use crate::management::call::Call;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::input::invalid_value;
-use crate::management::request::{ConfigSource, Datastore, Request};
-use crate::management::view::{View, count};
-use crate::nacm::classes::UserClasses;
-use crate::nacm::configuration::Nacm;
-use crate::nacm::readable::Readable;
-use crate::nacm::rights::{Rights, UserClass};
-use crate::nacm::write::WriteDenied;
+use crate::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
 use crate::runtime::lock;
@@ -31,9 +12,28 @@ use crate::runtime::memory;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::write::resources::for_writer;
-use crate::yang::path::InstancePath;
-use crate::yang::schema::NodeId;
-use crate::yang::tree::{Container, Tree};
+use quorate_model::base::identity::Identity;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::management::access::{
+    BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE, check_operation, operation_denied,
+    operation_node,
+};
+use quorate_model::management::audit::AUDIT;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::input::invalid_value;
+use quorate_model::management::request::{ConfigSource, Datastore, Request};
+use quorate_model::management::view::{View, count};
+use quorate_model::nacm::classes::UserClasses;
+use quorate_model::nacm::configuration::Nacm;
+use quorate_model::nacm::readable::Readable;
+use quorate_model::nacm::rights::{Rights, UserClass};
+use quorate_model::nacm::write::WriteDenied;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::{Container, Tree};
 use smol_str::SmolStr;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -2,20 +2,20 @@
 //! the other members.
 
 use super::SessionService;
-use crate::agent::event::SessionEvent;
-use crate::agent::sharing::ShareRequest;
-use crate::base::limits::{ALARM_LOOK_MS, REPORT_LOOK_MS};
-use crate::base::report::ReportedAlarm;
-use crate::base::time::Now;
-use crate::management::alarms::tracker::{AlarmChange, AlarmTracker, DatedAlarm};
-use crate::management::alarms::transports::{TransportSource, TransportState};
-use crate::management::alarms::{AlarmSeverity, NodeAlarm, alarms, rank};
-use crate::management::operational::ietf_alarms;
-use crate::management::view::{ApplicationState, ClusterState};
-use crate::notification::event::StreamEvent;
+use crate::limits::{ALARM_LOOK_MS, REPORT_LOOK_MS};
 use crate::runtime::audit::syslog_alarms;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::{clock, lock};
+use quorate_cluster::agent::event::SessionEvent;
+use quorate_cluster::agent::sharing::ShareRequest;
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_model::base::report::ReportedAlarm;
+use quorate_model::base::time::Now;
+use quorate_model::management::alarms::tracker::{AlarmChange, AlarmTracker, DatedAlarm};
+use quorate_model::management::alarms::transports::{TransportSource, TransportState};
+use quorate_model::management::alarms::{AlarmSeverity, NodeAlarm, alarms, rank};
+use quorate_model::management::operational::ietf_alarms;
+use quorate_model::management::view::{ApplicationState, ClusterState};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;

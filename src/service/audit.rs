@@ -2,21 +2,21 @@
 //! it knows the paths, and because the commit goes on if the session ends.
 
 use super::ClientSession;
-use crate::agent::event::EndCause;
-use crate::base::limits::AUDIT_TEXT_BYTES_MAX;
-use crate::base::models::OnLoss;
-use crate::datastore::layout::DataClass;
-use crate::management::audit::trace::TraceText;
-use crate::management::audit::{AUDIT, MASK, TRACE, beginning, masked_path};
-use crate::management::call::Call;
-use crate::management::error::{ErrorTag, RequestError};
-use crate::management::read::Read;
-use crate::management::request::{
-    ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
-};
 use crate::runtime::audit::is_traced;
 use crate::service::write::requests::{Accepted, NotAccepted};
 use crate::service::write::transfers::names_file;
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::base::limits::AUDIT_TEXT_BYTES_MAX;
+use quorate_model::base::models::OnLoss;
+use quorate_model::datastore::layout::DataClass;
+use quorate_model::management::audit::trace::TraceText;
+use quorate_model::management::audit::{AUDIT, MASK, TRACE, beginning, masked_path};
+use quorate_model::management::call::Call;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::read::Read;
+use quorate_model::management::request::{
+    ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
+};
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 

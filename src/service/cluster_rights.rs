@@ -6,13 +6,13 @@
 use super::ClientSession;
 use super::access::Authorized;
 use super::read::get_changes;
-use crate::management::access::{operation_denied, operation_node};
-use crate::management::error::RequestError;
-use crate::management::operational::cluster::MODULE;
-use crate::management::request::ClusterRequest;
-use crate::management::view::View;
-use crate::nacm::configuration::Nacm;
-use crate::nacm::grants::is_granted_by_name;
+use quorate_model::management::access::{operation_denied, operation_node};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::operational::cluster::MODULE;
+use quorate_model::management::request::ClusterRequest;
+use quorate_model::management::view::View;
+use quorate_model::nacm::configuration::Nacm;
+use quorate_model::nacm::grants::is_granted_by_name;
 
 const ROLLBACK: &str = "rollback-to-revision";
 

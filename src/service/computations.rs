@@ -8,16 +8,16 @@
 //! threads limits how many filters use memory at the same time.
 
 use super::fair_queue::{FairQueue, QueueFull, QueuePermit};
-use crate::base::limits::{
+use crate::limits::{
     COSTLY_FILTERS_MAX, FILTER_CLOCK_BUDGETS, FILTER_CLOCK_MS_MIN, FILTERS_WAITING_MAX,
     MEDIUM_FILTER_MS, MESSAGES_PARSED_MAX, SHORT_FILTER_STEPS,
 };
-use crate::base::steps::{Steps, Stopped};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use crate::runtime::memory;
 use crate::runtime::priority;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Checks that keep the node-local data of one member from reaching another one by accident.
 
 use super::ClientSession;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::request::ViewScope;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::request::ViewScope;
 
 impl ClientSession {
     /// Returns the member that an export names, or `None` if all data are shared.

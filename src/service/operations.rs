@@ -4,23 +4,25 @@ use super::ClientSession;
 use crate::application::calls::{
     Caller, call_parameters, is_stored, missing_instance, output_of, stored_part,
 };
-use crate::base::steps::{Steps, Stopped};
-use crate::management::access::conceal;
-use crate::management::call::Call;
-use crate::management::error::RequestError;
-use crate::management::filter::demand::{Demand, is_inside};
-use crate::management::operational::device::{DeviceReport, WantedConfiguration, joined, overlaid};
-use crate::management::read::Consistency;
-use crate::management::view::View;
-use crate::nacm::rights::Rights;
-use crate::push::operation::SubscriptionOperation;
-use crate::push::parameters::Parameters;
 use crate::service::device::handler::no_handler;
 use crate::service::own_password;
 use crate::service::read::get_changes;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, Tree};
-use crate::yang::validate::operation::parameter_reads;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::management::access::conceal;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::filter::demand::{Demand, is_inside};
+use quorate_model::management::operational::device::{
+    DeviceReport, WantedConfiguration, joined, overlaid,
+};
+use quorate_model::management::read::Consistency;
+use quorate_model::management::view::View;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, Tree};
+use quorate_model::yang::validate::operation::parameter_reads;
+use quorate_protocols::push::operation::SubscriptionOperation;
+use quorate_protocols::push::parameters::Parameters;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 

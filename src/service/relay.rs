@@ -2,15 +2,15 @@
 //! the access rules, in a session of the same client.
 
 use super::{ClientSession, SessionService, not_ready};
-use crate::agent::event::{Answer, SessionEvent};
-use crate::agent::sharing::{Asker, ShareAnswer, ShareRequest};
-use crate::base::limits::RELAY_MS;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::view::Transport;
-use crate::replication::shared::{RelayedReply, RelayedRequest};
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::login::Login;
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_cluster::agent::sharing::{Asker, ShareAnswer, ShareRequest};
+use quorate_cluster::limits::RELAY_MS;
+use quorate_cluster::replication::shared::{RelayedReply, RelayedRequest};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::view::Transport;
 use std::time::Duration;
 use tokio::time::timeout;
 

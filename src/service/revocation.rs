@@ -4,18 +4,18 @@
 //! idle ones.
 
 use super::{ClientSession, SessionService};
-use crate::agent::event::EndCause;
-use crate::agent::takeover::with_takeover_advice;
-use crate::base::ids::Revision;
-use crate::base::limits::{ACCESS_CHECK_MS, DOUBTFUL_CHECKS_MAX, LAST_REPLY_MS};
-use crate::base::time::Timestamp;
-use crate::management::access::{check_operation, operation_denied};
-use crate::management::alarms::transports::{TransportSource, TransportState};
-use crate::management::error::RequestError;
+use crate::limits::{ACCESS_CHECK_MS, DOUBTFUL_CHECKS_MAX, LAST_REPLY_MS};
 use crate::runtime::handle::LeftBehind;
 use crate::runtime::login::LoginState;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::disk_full;
+use quorate_cluster::agent::event::EndCause;
+use quorate_cluster::agent::takeover::with_takeover_advice;
+use quorate_model::base::ids::Revision;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::access::{check_operation, operation_denied};
+use quorate_model::management::alarms::transports::{TransportSource, TransportState};
+use quorate_model::management::error::RequestError;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

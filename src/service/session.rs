@@ -2,18 +2,18 @@
 
 use super::revocation::AccessWatch;
 use super::{SessionService, not_ready};
-use crate::agent::event::{Answer, Client, EndCause, SessionEvent};
-use crate::base::ids::{SessionId, SessionKey};
-use crate::base::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
-use crate::base::steps::{Steps, Stopped};
-use crate::management::error::RequestError;
-use crate::management::view::Counters;
-use crate::nacm::rights::Rights;
+use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::admission::{MemoryAccount, MemoryReservation};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
-use crate::yang::schema::Schema;
-use crate::yang::tree::Seed;
+use quorate_cluster::agent::event::{Answer, Client, EndCause, SessionEvent};
+use quorate_model::base::ids::{SessionId, SessionKey};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::view::Counters;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Seed;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;

@@ -1,14 +1,14 @@
 //! The state of this node, for monitors and prompts. None of it is configuration data.
 
 use super::SessionService;
-use crate::agent::event::{Answer, SessionEvent};
-use crate::attend::AttendReport;
-use crate::attend::fence::FenceOrder;
-use crate::base::host_keys::HostKeys;
-use crate::management::error::RequestError;
-use crate::management::metrics::{MetricKind, MetricsPage, add_state};
-use crate::management::view::{ClusterView, View};
 use crate::runtime::audit::{LOST_BY_LIMIT, LOST_BY_STDERR, LOST_BY_SYSLOG};
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_model::attend::AttendReport;
+use quorate_model::attend::fence::FenceOrder;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::metrics::{MetricKind, MetricsPage, add_state};
+use quorate_model::management::view::{ClusterView, View};
 use std::sync::Arc;
 use std::time::Duration;
 

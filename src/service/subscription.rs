@@ -1,26 +1,27 @@
 //! A subscription to the events of this node (RFC 5277).
 
-use crate::base::limits::{EVENT_TURN_MS, SHORT_FILTER_ELEMENTS, SHORT_MESSAGE_BYTES};
-use crate::base::steps::Steps;
-use crate::base::time::EventTime;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::filter::event::EventFilter;
-use crate::management::notification::{
-    MODULE, OPERATION, STREAM, Subscribe, bad_time, notification_at,
-};
-use crate::management::streams::EventSelection;
-use crate::management::view::count;
-use crate::nacm::rights::Rights;
-use crate::notification::event::StreamEvent;
-use crate::notification::shown::{EventDelivery, ShownEvent};
+use crate::limits::EVENT_TURN_MS;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::computations::{FilterError, filter_failed};
 use crate::service::events::StreamBusy;
 use crate::service::events::reader::{EventReader, EventsLost, ReplayStart, SharedRecord};
 use crate::service::revocation::StreamPermit;
-use crate::yang::schema::Schema;
-use crate::yang::xpath::EvaluationError;
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_cluster::notification::shown::{EventDelivery, ShownEvent};
+use quorate_model::base::limits::{SHORT_FILTER_ELEMENTS, SHORT_MESSAGE_BYTES};
+use quorate_model::base::steps::Steps;
+use quorate_model::base::time::EventTime;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::filter::event::EventFilter;
+use quorate_model::management::notification::{
+    MODULE, OPERATION, STREAM, Subscribe, bad_time, notification_at,
+};
+use quorate_model::management::streams::EventSelection;
+use quorate_model::management::view::count;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::xpath::EvaluationError;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,17 +2,17 @@
 
 use super::ClientSession;
 use super::operations::CheckedConfiguration;
-use crate::agent::event::{Answer, SessionEvent};
 use crate::application::accounts::AccountRules;
 use crate::application::calls::checked_event;
-use crate::datastore::edit::Edit;
-use crate::management::call::Call;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::filter::demand::Demand;
-use crate::notification::event::StreamEvent;
 use crate::service::write::requests::first_error;
-use crate::yang::tree::Tree;
-use crate::yang::validate::operation::parameter_reads;
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::filter::demand::Demand;
+use quorate_model::yang::tree::Tree;
+use quorate_model::yang::validate::operation::parameter_reads;
 use std::sync::Arc;
 use std::time::Duration;
 

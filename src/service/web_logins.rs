@@ -1,14 +1,14 @@
 //! The key for the cookies of the web page, and the end of its logins (PROTOCOL H2, H3).
 
 use super::{ClientSession, SessionService};
-use crate::agent::event::{Answer, SessionEvent};
-use crate::base::time::WallTime;
-use crate::base::web_logins::{CookieKeyState, CookieSecret, WebLoginId};
-use crate::management::error::RequestError;
-use crate::replication::limits::SIGN_OUTS;
-use crate::replication::web_logins::WebLoginChange;
 use crate::runtime::{clock, lock, random};
 use crate::service::write::requests::first_error;
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_cluster::replication::limits::SIGN_OUTS;
+use quorate_cluster::replication::web_logins::WebLoginChange;
+use quorate_model::base::time::WallTime;
+use quorate_model::base::web_logins::{CookieKeyState, CookieSecret, WebLoginId};
+use quorate_model::management::error::RequestError;
 use sha2::{Digest as _, Sha256};
 
 /// The time between two checks for a withdrawn key.

@@ -3,9 +3,9 @@
 use super::device::NetworkDevice;
 use super::listener::{Protocol, Surroundings};
 use super::stream::Stream;
-use crate::base::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
-use crate::base::time::WallTime;
+use crate::limits::{CALL_HOME_CONNECT_S, CALL_HOME_PAUSE_S_MAX};
 use crate::runtime::{clock, random};
+use quorate_model::base::time::WallTime;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;

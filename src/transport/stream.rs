@@ -1,6 +1,6 @@
 //! A TCP connection that can be closed while another task reads and writes it.
 
-use crate::base::limits::{SESSION_END_TIMEOUT_S, SSH_DEAD_PEER_S, SSH_KEEPALIVE_S};
+use crate::limits::{SESSION_END_TIMEOUT_S, SSH_DEAD_PEER_S, SSH_KEEPALIVE_S};
 use rustix::net::sockopt::{self, set_tcp_quickack};
 use rustix::net::{Shutdown, shutdown};
 use std::io::{self, IoSlice};

@@ -7,7 +7,7 @@ use self::send_queue::SendQueue;
 use super::tls::known_time::LastKnownTime;
 use super::tls::receiver::ReceiverVerifier;
 use super::tls::trust::ClientTrust;
-use crate::base::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
+use crate::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
 use crate::runtime::clock;
 use crate::service::auth::certificates::{CredentialError, certificates, private_key};
 use rustix::net::sockopt;

@@ -3,15 +3,15 @@
 //! The client is the account that owns the other end of the connection, with the rights that it has on
 //! the local socket. The header line of the client names a user, too, but proves nothing.
 
-use crate::base::identity::Identity;
-use crate::base::limits::{TCP_HEADER_BYTES_MAX, TCP_HEADER_TIMEOUT_S, TCP_WAITING_MAX};
-use crate::management::view::Transport;
+use crate::limits::{TCP_HEADER_BYTES_MAX, TCP_HEADER_TIMEOUT_S, TCP_WAITING_MAX};
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::auth::local_accounts::{LocalAccounts, LocalClient};
+use quorate_model::base::identity::Identity;
+use quorate_model::management::view::Transport;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};

@@ -1,11 +1,11 @@
 //! A local socket. The operating system tells which user the client runs as.
 
-use crate::management::view::Transport;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks;
 use crate::service::auth::local_accounts::{LocalAccounts, group_id};
+use quorate_model::management::view::Transport;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
@@ -217,12 +217,12 @@ fn remove(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::{UnixError, UnixServer};
-    use crate::agent::event::EndCause;
-    use crate::management::view::Transport;
     use crate::runtime::admission::AdmissionControl;
     use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
     use crate::runtime::shutdown;
     use crate::service::auth::local_accounts::identity_of;
+    use quorate_cluster::agent::event::EndCause;
+    use quorate_model::management::view::Transport;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
     use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
 """The part of tools/bench that measures only the data tree, and compares it with plain maps and
-with the machine (src/measure.rs).
+with the machine (src/model/measure.rs).
 """
 import json
 import os

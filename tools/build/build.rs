@@ -1,19 +1,9 @@
-//! The build script. It generates the messages of gNMI, and warns if russh lacks its patch.
+//! The build script. It warns if russh lacks its patch.
 
 use std::path::Path;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     check_patch(&std::env::var("CARGO_MANIFEST_DIR")?);
-
-    println!("cargo::rerun-if-changed=yang/gnmi");
-    #[cfg(feature = "gnmi")]
-    {
-        let mut compiler = protox::Compiler::new(["yang/gnmi"])?;
-        compiler.include_imports(true).open_file("gnmi1/gnmi.proto")?;
-        let descriptors = Path::new(&std::env::var("OUT_DIR")?).join("gnmi.bin");
-        std::fs::write(descriptors, compiler.encode_file_descriptor_set())?;
-        prost_build::Config::new().btree_map(["."]).compile_fds(compiler.file_descriptor_set())?;
-    }
     Ok(())
 }
 

@@ -1,8 +1,8 @@
-//! Repeats a recording of a real agent (`src/replay.rs`). `tools/simulate --replay FILE` builds and
+//! Repeats a recording of a real agent (`src/cluster/replay.rs`). `tools/simulate --replay FILE` builds and
 //! starts this program.
 #![allow(clippy::print_stdout, reason = "a tool may print")]
 
-use quorate::replay::{ReplayTrace, Replayed, replay};
+use quorate_cluster::replay::{ReplayTrace, Replayed, replay};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

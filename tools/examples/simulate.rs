@@ -1,7 +1,9 @@
-//! Simulates clusters from seeds (`src/sim`). `tools/simulate` builds and starts this program.
+//! Simulates clusters from seeds (`src/cluster/sim`). `tools/simulate` builds and starts this program.
 #![allow(clippy::print_stdout, clippy::expect_used, reason = "a tool may print and panic")]
 
-use quorate::sim::{Counts, Model, Options, Report, Sink, planted_names, scenario_names, simulate};
+use quorate_cluster::sim::{
+    Counts, Model, Options, Report, Sink, planted_names, scenario_names, simulate,
+};
 use std::num::NonZero;
 use std::ops::Range;
 use std::process::ExitCode;

@@ -1,9 +1,9 @@
 //! Checks rules of this repository that the compiler does not know: dependencies between modules,
 //! words that some modules must not use, the length of files, and citations.
 //!
-//! A *room* is a top-level module of `src`. A *door* is a dependency that a room may have on
-//! another room. `ROOMS` is the complete list of doors; `src/ARCHITECTURE.md` gives the reasons. A
-//! violation fails the test, with file and line.
+//! A *module* is a top-level module of one of the crates in `src`. `MODULES` is the complete list of
+//! their dependencies; `src/ARCHITECTURE.md` gives the reasons. A violation fails the test, with
+//! file and line.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -15,220 +15,22 @@
 
 #[path = "tidy/citations.rs"]
 mod citations;
+#[path = "tidy/modules.rs"]
+mod modules;
 #[path = "tidy/scanner.rs"]
 mod scanner;
 
 use citations::{cited_documents, cited_labels, defined_labels};
+use modules::{COMMON, CRATES, Kind, MODULES, Module};
 use scanner::{blank, code_and_comments};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The kind of a room.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// Makes decisions. Uses no clock, random numbers, sockets, files, or order of a hash table.
-    Pure,
-    /// Does I/O, and decides as little as possible.
-    Shell,
-}
-
-/// A room, with the rooms on which it may depend.
-struct Room {
-    name: &'static str,
-    kind: Kind,
-    doors: &'static [&'static str],
-}
-
-const fn pure(name: &'static str, doors: &'static [&'static str]) -> Room {
-    Room { name, kind: Kind::Pure, doors }
-}
-
-const fn shell(name: &'static str, doors: &'static [&'static str]) -> Room {
-    Room { name, kind: Kind::Shell, doors }
-}
-
-const ROOMS: &[Room] = &[
-    pure("base", &[]),
-    pure("admission", &["base"]),
-    pure("attend", &["base"]),
-    pure("xml", &["base"]),
-    pure("yang", &["base", "xml"]),
-    pure("datastore", &["base", "yang"]),
-    pure("nacm", &["base", "yang", "datastore"]),
-    pure("management", &["base", "attend", "yang", "datastore", "nacm"]),
-    pure("document", &["base", "xml", "yang", "datastore", "management"]),
-    pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
-    pure("restconf", &["base", "xml", "yang", "datastore", "management", "document"]),
-    pure("push", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
-    pure("gnmi", &["base", "yang", "datastore", "management", "push"]),
-    pure("raft", &["base"]),
-    pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
-    pure("notification", &["base", "yang", "datastore", "nacm", "management", "replication"]),
-    pure("storage", &["base", "raft"]),
-    pure("api", &["base", "yang", "datastore"]),
-    pure(
-        "application",
-        &[
-            "base",
-            "xml",
-            "yang",
-            "datastore",
-            "nacm",
-            "management",
-            "document",
-            "notification",
-            "api",
-        ],
-    ),
-    pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
-    pure(
-        "agent",
-        &[
-            "base",
-            "attend",
-            "yang",
-            "datastore",
-            "nacm",
-            "management",
-            "raft",
-            "replication",
-            "notification",
-            "api",
-        ],
-    ),
-    pure(
-        "sim",
-        &[
-            "base",
-            "attend",
-            "yang",
-            "datastore",
-            "management",
-            "document",
-            "raft",
-            "replication",
-            "notification",
-            "storage",
-            "api",
-            "agent",
-        ],
-    ),
-    // Only for the repetition of recordings.
-    pure("replay", &["base", "yang", "agent"]),
-    // Programs that do not use the library.
-    shell("bin", &[]),
-    // Only for measurements.
-    shell("measure", &["base", "yang"]),
-    // Only for tests.
-    shell("fuzz", &["yang", "datastore", "management", "document", "netconf"]),
-    shell("runtime", &["base", "admission", "management", "notification", "storage", "agent"]),
-    shell(
-        "peer",
-        &[
-            "base",
-            "admission",
-            "yang",
-            "management",
-            "raft",
-            "replication",
-            "storage",
-            "agent",
-            "runtime",
-        ],
-    ),
-    shell(
-        "service",
-        &[
-            "base",
-            "admission",
-            "attend",
-            "xml",
-            "yang",
-            "datastore",
-            "nacm",
-            "management",
-            "document",
-            "push",
-            "replication",
-            "notification",
-            "storage",
-            "api",
-            "application",
-            "shell",
-            "agent",
-            "runtime",
-            "peer",
-        ],
-    ),
-    shell("transport", &["base", "admission", "yang", "management", "agent", "runtime", "service"]),
-    shell(
-        "frontend",
-        &[
-            "base",
-            "attend",
-            "yang",
-            "datastore",
-            "management",
-            "document",
-            "netconf",
-            "restconf",
-            "push",
-            "gnmi",
-            "notification",
-            "application",
-            "shell",
-            "agent",
-            "runtime",
-            "service",
-        ],
-    ),
-    shell(
-        "daemon",
-        &[
-            "base",
-            "admission",
-            "xml",
-            "yang",
-            "datastore",
-            "nacm",
-            "management",
-            "netconf",
-            "raft",
-            "replication",
-            "notification",
-            "storage",
-            "api",
-            "application",
-            "agent",
-            "document",
-            "runtime",
-            "peer",
-            "service",
-            "transport",
-            "frontend",
-        ],
-    ),
-    shell(
-        "cli",
-        &[
-            "base",
-            "attend",
-            "shell",
-            "xml",
-            "management",
-            "netconf",
-            "runtime",
-            "service",
-            "daemon",
-        ],
-    ),
-];
-
 /// The roles of the agent. The files of a role name neither another role nor `Agent`.
 const ROLES: &[&str] = &["leader", "member", "session"];
 
-/// The modules in `src/frontend`. A room with the same name belongs to that front end.
+/// The modules in `src/frontend`. A module with the same name belongs to that front end.
 const FRONT_ENDS: &[&str] = &["application", "attend", "http", "monitor", "netconf", "shell"];
 
 /// The ways to the agent and to its data that have no access control.
@@ -237,7 +39,7 @@ const UNCHECKED_WAYS: &[&str] = &["AgentHandle", "SessionEvent", "View", "Input"
 /// Dependencies of single files that are not in the table, each with its reason.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[];
 
-/// Words that a pure room must not use, because it receives time, random numbers and bytes as
+/// Words that a pure module must not use, because it receives time, random numbers and bytes as
 /// arguments.
 const SHELL_WORDS: &[&str] = &[
     "tokio",
@@ -260,29 +62,29 @@ const SHELL_WORDS: &[&str] = &[
     "eprintln",
 ];
 
-/// Files of pure rooms that may use such a word, each with its reason.
+/// Files of pure modules that may use such a word, each with its reason.
 const WORD_EXCEPTIONS: &[(&str, &str, &str)] = &[(
-    "src/yang/libyang/catalog.rs",
+    "src/model/yang/libyang/catalog.rs",
     "std::fs",
     "models are read once, before the agent exists, and libyang requests imports in a callback",
 )];
 
 /// Words that only some files may use, with these files.
 const OWNED_WORDS: &[(&str, &[&str])] = &[
-    ("yang2", &["src/yang/libyang.rs", "src/yang/libyang/"]),
-    ("libyang2_sys", &["src/yang/libyang.rs", "src/yang/libyang/"]),
+    ("yang2", &["src/model/yang/libyang.rs", "src/model/yang/libyang/"]),
+    ("libyang2_sys", &["src/model/yang/libyang.rs", "src/model/yang/libyang/"]),
     (
         "unsafe",
         &[
-            "src/yang/libyang.rs",
-            "src/yang/libyang/",
+            "src/model/yang/libyang.rs",
+            "src/model/yang/libyang/",
             "src/bin/quorate-pam/libpam.rs",
             "src/runtime/allocator.rs",
             "src/runtime/plugin_files.rs",
         ],
     ),
-    ("::raft", &["src/raft/"]),
-    ("quick_xml", &["src/xml/"]),
+    ("::raft", &["src/cluster/raft/"]),
+    ("quick_xml", &["src/model/xml/"]),
     // The configuration checks the keys of users when it is read.
     ("russh", &["src/transport/", "src/service/auth/", "src/daemon/configuration/"]),
     ("rustls", &["src/peer/", "src/transport/", "src/service/auth/"]),
@@ -291,10 +93,16 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
 ];
 
 /// The document that defines the labels in comments.
-const PROTOCOL: &str = "src/replication/PROTOCOL.md";
+const PROTOCOL: &str = "src/cluster/replication/PROTOCOL.md";
 
 /// Names of documents that are not in the repository, if they do not look like file names.
 const FOREIGN_DOCUMENTS: &[&str] = &["DESIGN"];
+
+/// The attributes of items that only tests have.
+const TEST_MARKS: &[&str] = &["#[cfg(test)]", "#[cfg(all(test"];
+
+/// The attribute of items that the tests of other crates have, too.
+const FIXTURE_MARK: &str = "#[cfg(any(test, feature = \"testing\"))]";
 
 /// Words that mark unfinished work.
 const UNFINISHED: &[&str] = &["TODO", "FIXME", "XXX", "todo!", "unimplemented!"];
@@ -319,19 +127,19 @@ struct Source {
 }
 
 #[test]
-fn rooms_depend_only_on_the_rooms_in_the_table() {
+fn modules_depend_only_on_the_modules_in_the_table() {
     let mut faults = Vec::new();
     for source in sources("src") {
-        let Some(room) = room_of(&source.path) else { continue };
+        let Some(module) = module_of(&source.path) else { continue };
         for (number, line) in source.shipped_lines() {
-            for named in rooms_named(line) {
-                let known = ROOMS.iter().any(|room| room.name == named);
-                let own = named == room.name;
-                let door = room.doors.contains(&named.as_str());
-                if known && !own && !door && !excepted(EXCEPTIONS, &source.path, &named) {
+            for named in modules_named(line) {
+                let known = MODULES.iter().any(|module| module.name == named);
+                let own = named == module.name || COMMON.contains(&named.as_str());
+                let is_permitted = module.dependencies.contains(&named.as_str());
+                if known && !own && !is_permitted && !excepted(EXCEPTIONS, &source.path, &named) {
                     faults.push(format!(
                         "{}:{number}: {} must not use {named}",
-                        source.path, room.name
+                        source.path, module.name
                     ));
                 }
             }
@@ -349,7 +157,7 @@ fn a_role_of_the_agent_knows_no_other_role() {
         let paths = names.flat_map(|name| [format!("agent::{name}"), format!("super::{name}")]);
         let words: Vec<String> = paths.chain(["impl Agent".to_owned()]).collect();
 
-        for source in sources(&format!("src/agent/{role}")) {
+        for source in sources(&format!("src/cluster/agent/{role}")) {
             for (number, line) in source.shipped_lines() {
                 for word in words.iter().filter(|word| contains_word(line, word)) {
                     faults.push(format!("{}:{number}: {role} must not use {word}", source.path));
@@ -366,7 +174,10 @@ fn front_ends_use_the_session_and_no_other_front_end() {
     let all = sources("src/frontend").into_iter().chain(sources("src/transport"));
     for source in all.filter(|source| source.path != "src/frontend/mod.rs") {
         let is_other = |name: &&&str| !source.path.starts_with(&format!("src/frontend/{name}"));
-        let paths = |name| ["crate", "frontend", "super"].map(|above| format!("{above}::{name}"));
+        let paths = |name| {
+            ["crate", "quorate_model", "quorate_protocols", "frontend", "super"]
+                .map(|above| format!("{above}::{name}"))
+        };
         let others = FRONT_ENDS.iter().filter(is_other).flat_map(paths);
         for word in others.chain(UNCHECKED_WAYS.iter().map(ToString::to_string)) {
             for (number, _) in source.shipped_lines().filter(|(_, line)| contains_word(line, &word))
@@ -379,31 +190,32 @@ fn front_ends_use_the_session_and_no_other_front_end() {
 }
 
 #[test]
-fn every_room_is_in_the_table() {
+fn every_module_is_in_the_table() {
     let mut faults = Vec::new();
     for source in sources("src") {
-        let part = source.path.split('/').nth(1).unwrap();
-        let is_root = ["lib.rs", "main.rs"].contains(&part);
-        let name = part.trim_end_matches(".rs");
-        if !is_root && !ROOMS.iter().any(|room| room.name == name) {
-            faults.push(format!("{}:1: {name} is not in the table of rooms", source.path));
+        let name = top_name(&source.path);
+        let is_root = ["build", "lib", "main"].contains(&name);
+        if !is_root && !MODULES.iter().any(|module| module.name == name) {
+            faults.push(format!("{}:1: {name} is not in the table of modules", source.path));
         }
     }
     check_no_faults(&faults);
 }
 
 #[test]
-fn pure_rooms_do_no_io() {
+fn pure_modules_do_no_io() {
     let mut faults = Vec::new();
     for source in sources("src") {
-        if room_of(&source.path).is_none_or(|room| room.kind == Kind::Shell) {
+        if module_of(&source.path).is_none_or(|module| module.kind == Kind::Shell) {
             continue;
         }
         for (number, line) in source.shipped_lines() {
             for word in SHELL_WORDS {
                 if contains_word(line, word) && !excepted(WORD_EXCEPTIONS, &source.path, word) {
-                    faults
-                        .push(format!("{}:{number}: a pure room must not use {word}", source.path));
+                    faults.push(format!(
+                        "{}:{number}: a pure module must not use {word}",
+                        source.path
+                    ));
                 }
             }
         }
@@ -480,7 +292,8 @@ fn files_and_lines_are_not_too_long() {
 #[test]
 fn the_fields_of_a_role_are_private() {
     for role in ROLES {
-        let text = fs::read_to_string(format!("src/agent/{role}/mod.rs")).expect("a role");
+        let text = fs::read_to_string(root().join(format!("src/cluster/agent/{role}/mod.rs")))
+            .expect("a role");
         let (_, rest) = text.split_once("Role {\n").expect("the struct of the role");
         let mut fields = rest.lines().take_while(|line| *line != "}");
         assert_eq!(fields.find(|line| line.starts_with("    pub")), None, "in the role {role}");
@@ -491,10 +304,28 @@ fn the_fields_of_a_role_are_private() {
 #[test]
 fn the_replicated_state_depends_on_no_tuning_value() {
     let mut faults = Vec::new();
-    for source in sources("src/replication") {
-        for (number, _) in source.shipped_lines().filter(|(_, line)| line.contains("base::limits"))
-        {
+    for source in sources("src/cluster/replication") {
+        for (number, _) in source.shipped_lines().filter(|(_, line)| {
+            line.contains("base::limits")
+                || line.contains("crate::limits") && !line.ends_with("::LOW_LIMITS;")
+        }) {
             faults.push(format!("{}:{number}: use replication/limits.rs instead", source.path));
+        }
+    }
+    check_no_faults(&faults);
+}
+
+/// Otherwise, the target of a log line would begin with the name of the crate.
+#[test]
+fn the_cluster_states_the_target_of_each_log_line() {
+    let mut faults = Vec::new();
+    for source in sources("src/cluster") {
+        for (number, line) in source.shipped_lines() {
+            let logs = line.contains("tracing::") && !line.contains("tracing::field");
+            let mut call = source.code.iter().skip(number - 1).take(2);
+            if logs && !call.any(|line| line.contains("target:")) {
+                faults.push(format!("{}:{number}: use crate::logging instead", source.path));
+            }
         }
     }
     check_no_faults(&faults);
@@ -563,14 +394,21 @@ fn excepted(exceptions: &[(&str, &str, &str)], path: &str, word: &str) -> bool {
     exceptions.iter().any(|(file, allowed, _)| *file == path && *allowed == word)
 }
 
-/// Returns the room of a file. `lib.rs` and `main.rs` belong to no room.
-fn room_of(path: &str) -> Option<&'static Room> {
-    let name = path.split('/').nth(1)?.trim_end_matches(".rs");
-    ROOMS.iter().find(|room| room.name == name)
+/// Returns the name of the top-level module of a file, or that of a file such as `lib.rs`.
+fn top_name(path: &str) -> &str {
+    let mut names = path.split('/').skip(1);
+    let name = names.find(|name| !CRATES.contains(name)).expect("a file in src");
+    name.trim_end_matches(".rs")
 }
 
-/// Returns the names that follow `crate::` in a line, also in groups.
-fn rooms_named(line: &str) -> Vec<String> {
+/// Returns the module of a file. `lib.rs` and `main.rs` belong to no module.
+fn module_of(path: &str) -> Option<&'static Module> {
+    MODULES.iter().find(|module| module.name == top_name(path))
+}
+
+/// Returns the names that follow one of our crates in a line, also in groups.
+fn modules_named(line: &str) -> Vec<String> {
+    let line = as_one_crate(line);
     let mut named = Vec::new();
     for (at, _) in line.match_indices("crate::") {
         let before = line[..at].chars().next_back();
@@ -600,6 +438,16 @@ fn rooms_named(line: &str) -> Vec<String> {
     named.iter().map(|path| first_name(path.trim())).filter(|name| !name.is_empty()).collect()
 }
 
+/// Replaces the names of our crates with `crate`.
+fn as_one_crate(line: &str) -> String {
+    if !line.contains("quorate_") {
+        return line.to_owned();
+    }
+    CRATES
+        .iter()
+        .fold(line.to_owned(), |line, name| line.replace(&format!("quorate_{name}::"), "crate::"))
+}
+
 fn first_name(path: &str) -> String {
     path.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
 }
@@ -619,7 +467,7 @@ fn places<'a>(line: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a 
         let after = line[at + word.len()..].chars().next();
         let begins = !word.starts_with(part) || before.is_none_or(|c| !part(c));
         let ends = !word.ends_with(part) || after.is_none_or(|c| !part(c));
-        // `::raft` is the crate, and `crate::raft` is the room.
+        // `::raft` is the crate, and `crate::raft` is the module.
         let path = word.starts_with("::") && before.is_some_and(part);
         begins && ends && !path
     })
@@ -628,6 +476,7 @@ fn places<'a>(line: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a 
 impl Source {
     fn read(root: &Path, file: &Path) -> Self {
         let text = fs::read_to_string(file).expect("a source file");
+        let text = text.replace(FIXTURE_MARK, "#[cfg(test)]");
         let path = file.strip_prefix(root).expect("below the root");
         let path = path.to_str().expect("UTF-8").replace('\\', "/");
         let raw: Vec<String> = text.lines().map(str::to_owned).collect();
@@ -679,7 +528,7 @@ fn test_lines(code: &[String]) -> Vec<bool> {
     let mut test = vec![false; code.len()];
     let mut at = 0;
     while at < code.len() {
-        if !code[at].contains("#[cfg(test)]") && !code[at].contains("#[cfg(all(test") {
+        if !TEST_MARKS.iter().any(|mark| code[at].contains(mark)) {
             at += 1;
             continue;
         }
@@ -701,9 +550,14 @@ fn test_lines(code: &[String]) -> Vec<bool> {
     test
 }
 
+/// Returns the root of the repository.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("tools/lints")
+}
+
 /// Returns all Rust files below a directory of the repository, in order.
 fn sources(directory: &str) -> Vec<Source> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = root();
     let is_rust = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "rs");
     let files = files(&[directory]).into_iter().filter(is_rust);
     let mut sources: Vec<Source> = files.map(|file| Source::read(root, &file)).collect();
@@ -714,7 +568,7 @@ fn sources(directory: &str) -> Vec<Source> {
 /// Returns the comments of all Rust files and the complete text of all other files at these places
 /// of the repository, with their paths.
 fn prose(places: &[&str]) -> Vec<(String, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = root();
     let read = |file: PathBuf| {
         // A file that is not UTF-8 is not a text, and cites nothing.
         let text = fs::read_to_string(&file).ok()?;
@@ -727,7 +581,7 @@ fn prose(places: &[&str]) -> Vec<(String, String)> {
 
 /// Returns all files at these places of the repository, in order.
 fn files(places: &[&str]) -> BTreeSet<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = root();
     let mut files = BTreeSet::new();
     let mut open: Vec<PathBuf> = places.iter().map(|place| root.join(place)).collect();
     while let Some(path) = open.pop() {
@@ -748,7 +602,8 @@ fn the_scanner_separates_code_from_text() {
     let code = blank(text);
     assert!(!code.contains("io"), "{code}");
     assert!(code.contains("crate::base::X") && code.contains("&'a str"), "{code}");
-    assert_eq!(rooms_named("use crate::{base::ids, yang::{tree, path}};"), ["base", "yang"]);
+    assert_eq!(modules_named("use quorate_cluster::raft::Role;"), ["raft"]);
+    assert_eq!(modules_named("use crate::{base::ids, yang::{tree, path}};"), ["base", "yang"]);
     assert!(
         contains_word("use ::raft::Config;", "::raft")
             && !contains_word("crate::raft::Node", "::raft")

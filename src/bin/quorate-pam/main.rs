@@ -6,9 +6,6 @@ mod arguments;
 mod connection;
 mod libpam;
 mod settings;
-#[expect(dead_code, reason = "this program only decodes its settings")]
-#[path = "../../base/text.rs"]
-mod text;
 mod worker;
 
 use arguments::PamArguments;

@@ -1,7 +1,7 @@
 //! The configuration file. `conf/pam.toml` explains its settings.
 
-use crate::text::decode;
 use anyhow::{Context, Result, ensure};
+use quorate_model::base::text::decode;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -2,14 +2,14 @@
 
 mod process;
 
-use crate::attend::packets::VirtualAddress;
-use crate::base::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX};
 use crate::cli::attend::process::{AttendSettings, FenceSettings, attend};
 use crate::daemon::configuration::value::{LogFormat, LogLevel};
 use crate::daemon::configuration::{DEFAULT_SOCKET, LogSettings, socket_beside};
 use crate::daemon::logging;
 use crate::daemon::readiness::{SignalMeaning, Signals};
+use crate::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX};
 use clap::Args;
+use quorate_model::attend::packets::VirtualAddress;
 use std::path::PathBuf;
 use std::process::ExitCode;
 

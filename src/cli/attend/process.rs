@@ -1,6 +1,6 @@
 //! The process `quorate attend`. Each message to or from the agent is one line of JSON.
 
-use crate::attend::{AttendAnswer, AttendReport, AttendTrouble, FAREWELL};
+use quorate_model::attend::{AttendAnswer, AttendReport, AttendTrouble, FAREWELL};
 mod fence;
 mod gate;
 mod network;
@@ -11,15 +11,14 @@ pub(crate) use self::fence::FenceSettings;
 use self::fence::FenceRunner;
 use self::gate::KernelGates;
 use self::network::AddressedNetwork;
-use crate::attend::holder::{AddressHolder, AddressStep};
-use crate::attend::hooks::HookQueue;
-use crate::attend::packets::VirtualAddress;
-use crate::attend::probation::Probation;
-use crate::base::limits::{
-    ATTEND_FOLLOWER_REST_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_REPORT_MS, ATTEND_SILENCE_MS,
-};
-use crate::base::time::Timestamp;
+use crate::limits::{ATTEND_FOLLOWER_REST_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
 use crate::runtime::clock;
+use quorate_cluster::limits::ATTEND_REPORT_MS;
+use quorate_model::attend::holder::{AddressHolder, AddressStep};
+use quorate_model::attend::hooks::HookQueue;
+use quorate_model::attend::packets::VirtualAddress;
+use quorate_model::attend::probation::Probation;
+use quorate_model::base::time::Timestamp;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::path::PathBuf;

@@ -8,7 +8,7 @@ use super::state::{
     AckDegradedStatus, BlockerStatus, ClusterStatus, ConfirmedCommitStatus, LockStatus,
     MemberStatus, WaitStatus,
 };
-use crate::base::advice::LISTEN_LINE;
+use quorate_model::base::advice::LISTEN_LINE;
 use std::fmt;
 
 /// The effect of a problem on clients of this node. The worst severity determines the exit status

@@ -3,7 +3,7 @@
 use super::advice::{Line, Severity};
 use super::state::ClusterStatus;
 use crate::cli::client::XmlElement;
-use crate::management::alarms::{duration, rank};
+use quorate_model::management::alarms::{duration, rank};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

@@ -1,10 +1,10 @@
 //! `quorate applications`: lists the applications of this node.
 
 use super::state::{self, ClusterStatus};
-use crate::base::table::Table;
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use clap::Args;
+use quorate_model::base::table::Table;
 use serde::Serialize;
 use std::io::{self, Write};
 use std::path::PathBuf;

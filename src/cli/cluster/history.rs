@@ -1,8 +1,8 @@
 //! `quorate cluster history`: lists the commits, newest first.
 
 use super::state;
-use crate::base::table::Table;
 use crate::cli::client::{NetconfClient, XmlElement};
+use quorate_model::base::table::Table;
 use serde::Serialize;
 
 /// An entry of `commit-history`.

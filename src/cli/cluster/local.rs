@@ -3,15 +3,15 @@
 use super::advice::{Line, Severity};
 use super::state::{self, ClusterStatus};
 use super::{CommandOutput, call};
-use crate::base::BASE_NAMESPACE;
-use crate::base::advice::{shell_flag, shell_operand};
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::cli::file::read_text;
-use crate::management::export_mark::{marked_member, xml_mark};
-use crate::management::operational::cluster::NAMESPACE;
-use crate::shell::words::{printable, printable_xml};
-use crate::xml::Writer;
 use clap::{Args, Subcommand};
+use quorate_model::base::BASE_NAMESPACE;
+use quorate_model::base::advice::{shell_flag, shell_operand};
+use quorate_model::management::export_mark::{marked_member, xml_mark};
+use quorate_model::management::operational::cluster::NAMESPACE;
+use quorate_model::xml::Writer;
+use quorate_protocols::shell::words::{printable, printable_xml};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

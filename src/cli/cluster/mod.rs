@@ -20,14 +20,14 @@ pub(super) use self::planned_stop::check_planned_stop;
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
 use self::state::ClusterStatus;
 use super::client::{NetconfClient, XmlElement};
-use crate::base::advice::{shell_operand, shell_word};
-use crate::base::limits::{JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S};
-use crate::base::policy::Policy;
 use crate::daemon::configuration::DEFAULT_SOCKET;
-use crate::management::operational::cluster::NAMESPACE;
 use anyhow::Context;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
+use quorate_model::base::advice::{shell_operand, shell_word};
+use quorate_model::base::limits::{JOIN_TOKEN_DEFAULT_S, JOIN_TOKEN_MAX_S};
+use quorate_model::base::policy::Policy;
+use quorate_model::management::operational::cluster::NAMESPACE;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -540,7 +540,7 @@ fn time(seconds: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::{outcome, seconds, time};
-    use crate::base::limits::JOIN_TOKEN_DEFAULT_S;
+    use quorate_model::base::limits::JOIN_TOKEN_DEFAULT_S;
 
     #[test]
     fn times_are_parsed_and_printed() {

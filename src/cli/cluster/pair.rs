@@ -1,11 +1,11 @@
 //! The container `pair`, and `quorate cluster test-fence`.
 
 use super::{CommandOutput, call, state};
-use crate::base::limits::FENCE_TIMEOUT_S_MAX;
 use crate::cli::client::{NetconfClient, XmlElement};
-use crate::management::pair::{failover_line, role_line};
+use crate::limits::FENCE_TIMEOUT_S_MAX;
 use anyhow::Context;
 use clap::Args;
+use quorate_model::management::pair::{failover_line, role_line};
 use serde::Serialize;
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::state::{self, ClusterStatus};
 use super::status::why_not_serving;
-use crate::base::policy::Policy;
 use crate::cli::client::NetconfClient;
-use crate::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING};
 use anyhow::{bail, ensure};
+use quorate_model::base::policy::Policy;
+use quorate_model::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING};
 
 /// Fails with the reason, unless clients can change the configuration after a stop of this node.
 pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::Result<()> {

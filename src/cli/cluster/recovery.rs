@@ -2,8 +2,8 @@
 
 use super::state::{ClusterStatus, status};
 use super::{CommandOutput, LeafValues, call};
-use crate::base::limits::{COMMAND_NOTICE_MS, COMMAND_WAIT_S};
 use crate::cli::client::{AgentRefusal, NetconfClient, XmlElement};
+use crate::limits::{COMMAND_NOTICE_MS, COMMAND_WAIT_S};
 use crate::runtime::clock;
 use anyhow::Context;
 use clap::Args;

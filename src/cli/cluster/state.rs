@@ -4,10 +4,10 @@ use super::alarms::AlarmStatus;
 use super::applications::ApplicationStatus;
 use super::local::NodeLocalStatus;
 use super::pair::PairStatus;
-use crate::base::level::PAIRS;
 use crate::cli::client::{NetconfClient, XmlElement};
-use crate::management::operational::cluster::NAMESPACE;
 use anyhow::Context;
+use quorate_cluster::level::PAIRS;
+use quorate_model::management::operational::cluster::NAMESPACE;
 use serde::Serialize;
 use std::fmt;
 

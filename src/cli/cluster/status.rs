@@ -4,9 +4,11 @@ use super::advice::{Severity, advice};
 use super::alarms::AlarmStatus;
 use super::pair::PairStatus;
 use super::state::{self, ClusterStatus, MemberStatus};
-use crate::base::table::Table;
 use crate::cli::client::NetconfClient;
-use crate::management::alarms::{FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration};
+use quorate_model::base::table::Table;
+use quorate_model::management::alarms::{
+    FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration,
+};
 
 /// Returns the state as a page of text or as JSON, and the exit status.
 pub(super) fn text(client: &mut NetconfClient, json: bool) -> anyhow::Result<(String, u8)> {

@@ -2,11 +2,11 @@
 
 use super::file::{ApplicationsTable, RequiredTable};
 use super::value::UnixListen;
-use crate::api::hook::{RequiredApplication, registered_paths};
 use crate::application::accounts::{AccountRules, Requirement};
 use crate::application::attach::{check_name, configuration_path};
-use crate::base::limits::APPLICATION_CONNECTIONS_MAX;
-use crate::yang::schema::Schema;
+use crate::limits::APPLICATION_CONNECTIONS_MAX;
+use quorate_model::api::hook::{RequiredApplication, registered_paths};
+use quorate_model::yang::schema::Schema;
 use std::collections::BTreeSet;
 
 /// The settings for applications.

@@ -4,12 +4,12 @@ use super::value::{
     Bounded, FeatureChoice, HashValue, HostPort, KeyValue, ListenChoice, ListenList, LogFormat,
     LogLevel, Mode, ModuleChoice, NodeName, PeerListen, RunningAccessChoice, UnixListen,
 };
-use crate::base::limits::MEMORY_MIB_MIN;
-use crate::base::limits::ROUND_TRIP_MS;
-use crate::management::read::Consistency;
+use crate::limits::MEMORY_MIB_MIN;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::transport::device::NetworkDevice;
+use quorate_model::base::limits::ROUND_TRIP_MS;
+use quorate_model::management::read::Consistency;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 
 use super::file::ConfigurationFile;
 use super::value::Bounded;
-use crate::base::limits::{BANNER_BYTES_MAX, LOCKOUT_S};
+use crate::limits::{BANNER_BYTES_MAX, LOCKOUT_S};
 use crate::service::auth::policy::LoginPolicy;
 use serde::Deserialize;
 

@@ -21,21 +21,24 @@ use self::value::{
     FeatureChoice, HostPort, ListenChoice, ListenList, LogFormat, LogLevel, Mode, ModuleChoice,
     NodeName, PeerListen, UnixListen,
 };
-use crate::base::limits::{
-    DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, READ_WAIT_MS, RECEIVED_BYTES_MAX,
-    ROUND_TRIP_MS, SESSION_LEASE_S, SESSIONS_MAX, SSH_AUTH_ATTEMPTS_MAX, SSH_AUTH_TIMEOUT_S,
-    SSH_UNAUTHENTICATED_MAX,
+use crate::limits::{
+    DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, SSH_AUTH_ATTEMPTS_MAX,
+    SSH_AUTH_TIMEOUT_S,
 };
-use crate::base::token::JoinToken;
-use crate::management::read::Consistency;
 use crate::peer::authority::fingerprint;
-use crate::replication::message::CommonSettings;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::service::auth::authorized_keys::AuthorizedKey;
 use crate::service::auth::password::PasswordHash;
 use crate::service::auth::policy::LoginPolicy;
 use crate::service::write::startup::STARTUP_NEEDS_SINGLE;
+use quorate_cluster::limits::{READ_WAIT_MS, SESSION_LEASE_S};
+use quorate_cluster::replication::message::CommonSettings;
+use quorate_model::base::limits::{
+    RECEIVED_BYTES_MAX, ROUND_TRIP_MS, SESSIONS_MAX, SSH_UNAUTHENTICATED_MAX,
+};
+use quorate_model::base::token::JoinToken;
+use quorate_model::management::read::Consistency;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -1,11 +1,12 @@
 //! The settings with which a cluster forms by itself.
 
 use super::{Overrides, file, list, read};
-use crate::base::limits::{LEARNER_TIMEOUT_S, MEMBERS_MAX, SEED_SECRET_BYTES_MIN};
+use crate::limits::{LEARNER_TIMEOUT_S, SEED_SECRET_BYTES_MIN};
 use crate::peer::authority::fingerprint;
 use crate::peer::seeds::ClusterSecret;
 use crate::runtime::host::has_dual_stack;
 use anyhow::Context;
+use quorate_model::base::limits::MEMBERS_MAX;
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;

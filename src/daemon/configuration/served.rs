@@ -4,7 +4,7 @@ use super::Settings;
 use crate::application::attach::configuration_path;
 use crate::daemon::startup::served::NodeModels;
 use crate::daemon::startup::server_models;
-use crate::management::streams::EventPattern;
+use quorate_model::management::streams::EventPattern;
 
 /// The setting `model-switch`. Without it, a single node uses new models at its start, whatever is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]

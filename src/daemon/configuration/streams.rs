@@ -1,9 +1,9 @@
 //! The settings for named event streams.
 
 use super::Settings;
-use crate::management::streams::{EventPattern, EventSelection, NamedStream, Streams};
-use crate::yang::schema::Schema;
 use anyhow::{anyhow, ensure};
+use quorate_model::management::streams::{EventPattern, EventSelection, NamedStream, Streams};
+use quorate_model::yang::schema::Schema;
 use serde::Deserialize;
 
 /// One `[[streams]]` table.

@@ -5,11 +5,11 @@ use super::value::{
     HashValue, KeyValue, LogFormat, LogLevel, Mode, RunningAccessChoice, UnixListen,
 };
 use super::{ClusterSettings, Join, LocalData, Overrides, Settings, SettingsError};
-use crate::base::ids::Digest;
-use crate::base::token::JoinToken;
-use crate::management::read::Consistency;
 use crate::service::MinorityReads;
 use crate::service::auth::password::PasswordHash;
+use quorate_model::base::ids::Digest;
+use quorate_model::base::token::JoinToken;
+use quorate_model::management::read::Consistency;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};

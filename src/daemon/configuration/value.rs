@@ -1,8 +1,8 @@
 //! Types for single values of the configuration. They check the value when it is read.
 
-use crate::base::limits::NODE_NAME_BYTES_MAX;
 use crate::service::auth::authorized_keys;
 use crate::service::auth::password::{PasswordHash, PasswordHashError};
+use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;

@@ -6,16 +6,16 @@
 //! by the same size.
 
 use super::{Engine, EngineError, now};
-use crate::agent::input::Input;
-use crate::base::ids::{LogIndex, Revision};
-use crate::base::limits::{LOG_LAST_BYTES, SHORT_ENTRY_BYTES, STORAGE_LAST_BYTES, STORAGE_WAIT_MS};
-use crate::base::time::{Now, Timestamp};
 use crate::daemon::space::Space;
-use crate::replication::message::Room;
+use crate::limits::{LOG_LAST_BYTES, SHORT_ENTRY_BYTES, STORAGE_LAST_BYTES, STORAGE_WAIT_MS};
 use crate::runtime::clock;
-use crate::storage::{
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::replication::message::Room;
+use quorate_cluster::storage::{
     Disk, DiskError, LogError, Reserve, passing_snapshot_bytes, prune_snapshots, snapshots_before,
 };
+use quorate_model::base::ids::{LogIndex, Revision};
+use quorate_model::base::time::{Now, Timestamp};
 
 /// The time for which plenty of free space is not measured again. One commit takes several batches.
 const MEASUREMENT_HOLDS_MS: u64 = 3;
@@ -301,7 +301,7 @@ mod tests {
         Disk, LogIndex, Reserve, Revision, STORAGE_WAIT_MS, Space, Timestamp, Usage,
         has_enough_space,
     };
-    use crate::storage::simulated_disk::SimulatedDisk;
+    use quorate_cluster::storage::simulated_disk::SimulatedDisk;
 
     const SPACE: Space = Space {
         log_bytes: 64_000,

@@ -1,11 +1,12 @@
 //! Shutdown of the engine.
 
 use super::{Engine, EngineError, Inbox};
-use crate::agent::input::Input;
-use crate::base::limits::{GIVE_UP_VOTE_MS, HAND_OVER_MS};
-use crate::base::time::Now;
 use crate::daemon::migration::handover::EndedAgent;
+use crate::limits::HAND_OVER_MS;
 use crate::runtime::clock;
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::limits::GIVE_UP_VOTE_MS;
+use quorate_model::base::time::Now;
 use std::sync::Arc;
 
 impl Engine {

@@ -1,24 +1,24 @@
 //! Carries out the effects of the agent.
 
 use super::{Engine, EngineError, now, u64_of};
-use crate::agent::effects::{
+use crate::daemon::migration::set_aside::forget_served_again;
+use crate::daemon::recovery::{diverged, rejoin};
+use quorate_cluster::agent::effects::{
     DivergedData, Environment, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin,
     SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,
 };
-use crate::agent::evaluation::queue::EvaluationId;
-use crate::agent::event::{Answer, End, ReplyTo};
-use crate::agent::input::Input;
-use crate::agent::takeover::takeover_advice;
-use crate::api::hook::HookCall;
-use crate::base::ids::Incarnation;
-use crate::daemon::migration::set_aside::forget_served_again;
-use crate::daemon::recovery::{diverged, rejoin};
-use crate::management::view::{NodePhase, View};
-use crate::notification::event::StreamEvent;
-use crate::notification::feed::FeedItem;
-use crate::raft::{LogPosition, ReadyNumber};
-use crate::replication::message::Lane;
-use crate::replication::state::{Authority, State};
+use quorate_cluster::agent::evaluation::queue::EvaluationId;
+use quorate_cluster::agent::event::{Answer, End, ReplyTo};
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::agent::takeover::takeover_advice;
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_cluster::notification::feed::FeedItem;
+use quorate_cluster::raft::{LogPosition, ReadyNumber};
+use quorate_cluster::replication::message::Lane;
+use quorate_cluster::replication::state::{Authority, State};
+use quorate_model::api::hook::HookCall;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::management::view::{NodePhase, View};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -4,13 +4,14 @@
 //! cost more than it gains, so the agent's thread waits itself.
 
 use super::{Engine, EngineError, now};
-use crate::agent::input::Input;
-use crate::agent::member::overload::Measured;
-use crate::base::limits::{FAST_FLUSH_US, SLOW_DISK_MS};
-use crate::base::time::Timestamp;
-use crate::raft::ReadyNumber;
+use crate::limits::FAST_FLUSH_US;
 use crate::runtime::clock;
-use crate::storage::{DiskError, LogError, UnsyncedRecord};
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::agent::member::overload::Measured;
+use quorate_cluster::raft::ReadyNumber;
+use quorate_cluster::storage::{DiskError, LogError, UnsyncedRecord};
+use quorate_model::base::limits::SLOW_DISK_MS;
+use quorate_model::base::time::Timestamp;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::mpsc;

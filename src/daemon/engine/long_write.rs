@@ -1,10 +1,10 @@
 //! Long writes to the log, on a thread of their own.
 
 use super::{Engine, EngineError, now, u64_of};
-use crate::agent::effects::Persist;
-use crate::agent::input::Input;
-use crate::raft::ReadyNumber;
-use crate::storage::{LogError, LongRecord, WrittenLongRecord};
+use quorate_cluster::agent::effects::Persist;
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::raft::ReadyNumber;
+use quorate_cluster::storage::{LogError, LongRecord, WrittenLongRecord};
 use std::thread::JoinHandle;
 use tokio::sync::mpsc;
 

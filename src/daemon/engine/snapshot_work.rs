@@ -1,15 +1,15 @@
 //! Snapshots in the background: writing them, checking received ones, and deleting old ones.
 
 use super::{Engine, EngineError, now};
-use crate::agent::effects::SnapshotPurpose;
-use crate::agent::input::Input;
-use crate::agent::input::SnapshotContent;
-use crate::base::ids::LogIndex;
-use crate::base::limits::RESUME_LOG_BYTES;
 use crate::daemon::snapshots::{self, CleanUp};
-use crate::raft::SnapshotMeta;
+use crate::limits::RESUME_LOG_BYTES;
 use crate::runtime::clock;
-use crate::storage::{delete_snapshots, snapshots_before, verify_snapshot};
+use quorate_cluster::agent::effects::SnapshotPurpose;
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::agent::input::SnapshotContent;
+use quorate_cluster::raft::SnapshotMeta;
+use quorate_cluster::storage::{delete_snapshots, snapshots_before, verify_snapshot};
+use quorate_model::base::ids::LogIndex;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 

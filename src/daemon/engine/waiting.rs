@@ -1,8 +1,8 @@
 //! Waiting for events.
 
 use super::SnapshotOutcome;
-use crate::base::time::Timestamp;
 use crate::runtime::clock;
+use quorate_model::base::time::Timestamp;
 use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::thread::{self, Thread};

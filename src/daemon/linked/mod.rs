@@ -3,7 +3,7 @@
 
 pub(super) mod server;
 
-use crate::base::limits::{
+use crate::limits::{
     APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX, APPLICATION_TEXT_CHARS_MAX,
 };
 use anyhow::Context;
@@ -49,9 +49,9 @@ impl LinkedAgent for Connector {
 
 #[cfg(test)]
 mod fuzz {
-    use crate::fuzz::{Chance, FuzzTarget, run};
     use quorate_client::Entry;
     use quorate_client::protocol::Message;
+    use quorate_model::fuzz::{Chance, FuzzTarget, run};
 
     const LINES: [&str; 5] = [
         r#"{"id":1,"result":{"data":{}}}"#,

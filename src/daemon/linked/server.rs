@@ -1,13 +1,13 @@
 //! The agent's side of the connections of linked applications.
 
 use super::Connector;
-use crate::base::limits::APPLICATION_CONNECTIONS_MAX;
 use crate::frontend::application::ApplicationService;
-use crate::management::view::Transport;
+use crate::limits::APPLICATION_CONNECTIONS_MAX;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
 use crate::service::auth::local_accounts::identity_of;
+use quorate_model::management::view::Transport;
 use rustix::process::{getegid, geteuid};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Counts the warnings and errors of each place in the code, so that none of them floods the log.
 
-use crate::base::limits::{REPEATED_LINES_MAX, STRANGER_LINE_MS};
-use crate::base::time::Timestamp;
+use crate::limits::{REPEATED_LINES_MAX, STRANGER_LINE_MS};
+use quorate_model::base::time::Timestamp;
 
 /// The places that have written a line in the last `STRANGER_LINE_MS`.
 pub(super) struct RepeatedLines<Place>(Vec<RepetitionPeriod<Place>>);

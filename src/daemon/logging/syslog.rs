@@ -1,15 +1,15 @@
 //! Passes audit lines to syslog. Each receiver has a queue and a thread, so nobody waits for it.
 
-use crate::base::limits::{
+use crate::daemon::configuration::audit::AuditSettings;
+use crate::limits::{
     SYSLOG_BATCH_BYTES, SYSLOG_FLUSH_MS, SYSLOG_LINE_BYTES_MAX, SYSLOG_QUEUE_MAX,
     SYSLOG_REPEATED_BYTES_MAX, SYSLOG_RETRY_MS, SYSLOG_SENDS_MAX,
 };
-use crate::daemon::configuration::audit::AuditSettings;
-use crate::management::audit::{AUDIT, beginning};
 use crate::runtime::audit::{LOST_BY_SYSLOG, SYSLOG_FAULTS};
 use crate::runtime::{clock, host, lock};
 use crate::transport::syslog::{SyslogAddress, SyslogConnection};
 use portable_atomic::{AtomicU64, Ordering};
+use quorate_model::management::audit::{AUDIT, beginning};
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
 use std::io;

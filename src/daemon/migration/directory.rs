@@ -10,22 +10,24 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-use super::misfits::misfits;
-use crate::agent::input::SnapshotContent;
-use crate::base::ids::{Incarnation, LogIndex, Revision, Term};
-use crate::base::level::OLDEST;
 use crate::daemon::configuration::Join;
 use crate::daemon::recovery::rejoin;
 use crate::daemon::recovery::takeover::write_first;
 use crate::daemon::startup::member::replaces_data;
 use crate::daemon::startup::replay::recovered_state;
 use crate::daemon::startup::start::FOUNDER;
-use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
-use crate::replication::state::State;
-use crate::storage::{Disk, IDENTITY_FILE, IdentityError, MemberIdentity, SnapshotReader, verify};
-use crate::yang::schema::Schema;
-use crate::yang::tree::{Seed, Tree};
 use anyhow::Context;
+use quorate_cluster::agent::input::SnapshotContent;
+use quorate_cluster::level::OLDEST;
+use quorate_cluster::misfits::misfits;
+use quorate_cluster::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{
+    Disk, IDENTITY_FILE, IdentityError, MemberIdentity, SnapshotReader, verify,
+};
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Seed, Tree};
 use std::sync::Arc;
 
 /// The reason why a member does not start. Format 2 does not have the keys of the members, so they

@@ -2,16 +2,16 @@
 
 use super::conversion::ModelChange;
 use super::handover::Handover;
-use crate::agent::input::Input;
-use crate::base::ids::{Lineage, Revision};
-use crate::base::limits::AGENT_STACK_BYTES;
-use crate::base::models::DryRunResult;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::initial::read_initial;
-use crate::replication::state::State;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
-use crate::storage::Disk;
-use crate::yang::schema::Schema;
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::Disk;
+use quorate_model::base::ids::{Lineage, Revision};
+use quorate_model::base::limits::AGENT_STACK_BYTES;
+use quorate_model::base::models::DryRunResult;
+use quorate_model::yang::schema::Schema;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::mpsc;

@@ -1,8 +1,8 @@
 //! Converts the data directory to the key in the settings, before anything else reads it.
 
 use crate::daemon::configuration::Settings;
-use crate::storage::{Disk, ENCRYPTION_FILE, apply_key, undecryptable_files};
 use anyhow::Context;
+use quorate_cluster::storage::{Disk, ENCRYPTION_FILE, apply_key, undecryptable_files};
 use std::sync::Arc;
 
 /// Encrypts or decrypts the data directory, or changes its key, if the settings ask for that.

@@ -5,10 +5,10 @@
 //! has replaced the model files. Therefore each start saves the texts of its models beside the
 //! data, and a later start with other models reads the data with them.
 
-use crate::base::ids::Digest;
-use crate::storage::{Disk, DiskError, Reserve, replace_file};
-use crate::yang::libyang::ModelTexts;
-use crate::yang::schema::Schema;
+use quorate_cluster::storage::{Disk, DiskError, Reserve, replace_file};
+use quorate_model::base::ids::Digest;
+use quorate_model::yang::libyang::ModelTexts;
+use quorate_model::yang::schema::Schema;
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
@@ -160,8 +160,8 @@ pub(in crate::daemon) fn forget_others(disk: &dyn Disk, needed: &[Digest]) -> an
 #[cfg(test)]
 mod tests {
     use super::{Disk, file_of, save_texts, save_texts_with};
-    use crate::management::test_server::schema;
-    use crate::storage::simulated_disk::SimulatedDisk;
+    use quorate_cluster::storage::simulated_disk::SimulatedDisk;
+    use quorate_model::management::test_server::schema;
 
     #[test]
     fn texts_are_written_again_only_if_they_are_damaged() {

@@ -1,11 +1,11 @@
 //! The data that stay in the process while its node starts again with other models.
 
 use super::conversion::prepared::PreparedConversion;
-use crate::agent::KeptAcrossSwitch;
 use crate::application::copy::refitted_copy;
-use crate::base::ids::LogIndex;
-use crate::replication::state::State;
-use crate::yang::schema::Schema;
+use quorate_cluster::agent::KeptAcrossSwitch;
+use quorate_cluster::replication::state::State;
+use quorate_model::base::ids::LogIndex;
+use quorate_model::yang::schema::Schema;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The place for these data. Clones share it.

@@ -7,5 +7,4 @@ pub(super) mod dry_run;
 pub(super) mod encryption;
 pub(super) mod former;
 pub(super) mod handover;
-pub(crate) mod misfits;
 pub(super) mod set_aside;

@@ -1,11 +1,11 @@
 //! The files with the parts of a configuration that did not fit new models.
 
-use crate::base::ids::Digest;
 use crate::daemon::kept_files::kept_files;
-use crate::datastore::running::Running;
-use crate::document::Misfit;
-use crate::storage::{Disk, DiskError, read_file};
-use crate::yang::schema::Schema;
+use quorate_cluster::storage::{Disk, DiskError, read_file};
+use quorate_model::base::ids::Digest;
+use quorate_model::datastore::running::Running;
+use quorate_model::document::Misfit;
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 /// The beginning of their names.
@@ -91,7 +91,7 @@ pub(super) fn without_values(reason: &str) -> String {
 /// Returns the content of a file with the parts that did not fit, and their paths.
 pub(in crate::daemon) fn set_aside(misfits: &[Misfit]) -> Vec<u8> {
     let mut text = Vec::new();
-    let mut writer = crate::xml::Writer::new(&mut text);
+    let mut writer = quorate_model::xml::Writer::new(&mut text);
     writer.start("set-aside");
     for Misfit { path, reason, namespace, prefixes, xml } in misfits {
         writer.text("\n").start("part").attribute("path", path).attribute("reason", reason);

@@ -4,11 +4,11 @@ use crate::daemon::migration::former;
 use crate::runtime::disk::backup::BackupWriter;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::random;
-use crate::storage::{
+use anyhow::Context;
+use quorate_cluster::storage::{
     ENCRYPTION_FILE, IDENTITY_FILE, IdentityError, MemberIdentity, empty_log, snapshot_index,
     verify,
 };
-use anyhow::Context;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File};

@@ -1,12 +1,12 @@
 //! Saves the data of a member that has diverged, for an analysis of the cause.
 
-use crate::agent::effects::DivergedData;
-use crate::base::limits::DIVERGED_FILES_MAX;
 use crate::daemon::kept_files::FileSeries;
 use crate::daemon::kept_files::delete_oldest;
-use crate::document::write_document;
-use crate::storage::{Disk, DiskError, replace_file};
-use crate::yang::schema::Schema;
+use crate::limits::DIVERGED_FILES_MAX;
+use quorate_cluster::agent::effects::DivergedData;
+use quorate_cluster::storage::{Disk, DiskError, replace_file};
+use quorate_model::document::write_document;
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 /// The beginning of the file names. The index of the log entry follows.
@@ -45,12 +45,12 @@ fn write(data: &DivergedData, disk: &dyn Disk, schema: &Arc<Schema>) -> Result<S
 #[cfg(test)]
 mod tests {
     use super::write;
-    use crate::agent::effects::DivergedData;
-    use crate::base::ids::{Digest, LogIndex, Revision};
-    use crate::management::test_server::schema;
     use crate::runtime::disk::RealDisk;
-    use crate::storage::Disk;
-    use crate::yang::tree::{Seed, Tree};
+    use quorate_cluster::agent::effects::DivergedData;
+    use quorate_cluster::storage::Disk;
+    use quorate_model::base::ids::{Digest, LogIndex, Revision};
+    use quorate_model::management::test_server::schema;
+    use quorate_model::yang::tree::{Seed, Tree};
 
     #[test]
     fn diverged_data_are_saved_and_the_oldest_file_is_deleted() {
@@ -72,6 +72,6 @@ mod tests {
         assert_eq!(files, ["diverged-10.xml", "diverged-11.xml"]);
         let text = std::fs::read_to_string(directory.path().join("diverged-11.xml")).unwrap();
         assert!(text.contains("log entry 11, revision 3"), "{text}");
-        assert!(crate::document::read_document(text.as_bytes(), &schema()).is_ok());
+        assert!(quorate_model::document::read_document(text.as_bytes(), &schema()).is_ok());
     }
 }

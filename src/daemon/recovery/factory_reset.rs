@@ -1,10 +1,10 @@
 //! Deletes everything that an agent has stored in its data directory.
 
 use super::next_start;
-use crate::agent::effects::NextStart;
 use crate::daemon::configuration::Settings;
 use crate::runtime::disk::RealDisk;
-use crate::storage::{Disk, Reserve};
+use quorate_cluster::agent::effects::NextStart;
+use quorate_cluster::storage::{Disk, Reserve};
 use std::path::Path;
 
 /// The beginnings of the names of the agent's files. Other files are not ours to delete.

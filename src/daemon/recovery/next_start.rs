@@ -2,10 +2,10 @@
 //! when that is complete, so a crash in between only makes the following start do it again. After the
 //! takeover of another member, it stays until the node has joined again.
 
-use crate::agent::effects::NextStart;
 use crate::daemon::migration::former::replace_file_with_reserve;
-use crate::storage::{Disk, DiskError, read_file};
 use anyhow::Context;
+use quorate_cluster::agent::effects::NextStart;
+use quorate_cluster::storage::{Disk, DiskError, read_file};
 
 /// The name of the file in the data directory.
 pub(in crate::daemon) const FILE: &str = "next-start";

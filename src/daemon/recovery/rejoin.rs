@@ -4,10 +4,10 @@
 //! The first line is the incarnation that is given up, the second line is the token. Each further
 //! line is the address of a member. Without any, the node joins only by a command.
 
-use crate::agent::effects::Rejoin;
-use crate::base::ids::Incarnation;
-use crate::base::limits::OPERATOR_FILE_BYTES_MAX;
-use crate::storage::{Disk, DiskError, read_file, replace_file};
+use crate::limits::OPERATOR_FILE_BYTES_MAX;
+use quorate_cluster::agent::effects::Rejoin;
+use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
+use quorate_model::base::ids::Incarnation;
 
 /// The name of the file in the data directory.
 const FILE: &str = "rejoin";
@@ -54,11 +54,11 @@ pub(in crate::daemon) fn forget(disk: &dyn Disk) -> Result<(), DiskError> {
 #[cfg(test)]
 mod tests {
     use super::{forget, read, write};
-    use crate::agent::effects::Rejoin;
-    use crate::base::ids::{Digest, Incarnation};
-    use crate::base::token::JoinToken;
     use crate::runtime::disk::RealDisk;
-    use crate::storage::replace_file;
+    use quorate_cluster::agent::effects::Rejoin;
+    use quorate_cluster::storage::replace_file;
+    use quorate_model::base::ids::{Digest, Incarnation};
+    use quorate_model::base::token::JoinToken;
 
     #[test]
     fn the_file_is_read_back_until_it_is_deleted() {

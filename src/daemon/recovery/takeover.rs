@@ -2,13 +2,6 @@
 //! after a restore in an empty one (PROTOCOL T5).
 
 use super::next_start;
-use crate::agent::effects::NextStart;
-use crate::agent::input::SnapshotContent;
-use crate::agent::replay::replay;
-use crate::agent::takeover::{first_snapshot, fork_of};
-use crate::base::advice::superseded;
-use crate::base::ids::{Boot, Lineage, Revision};
-use crate::base::rules::Rules;
 use crate::daemon::configuration::Settings;
 use crate::daemon::engine::EngineError;
 use crate::daemon::migration::directory;
@@ -22,17 +15,24 @@ use crate::daemon::startup::trial::Remember;
 use crate::peer::authority::MemberKey;
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
-use crate::raft::{RecoveredLog, SnapshotMeta};
-use crate::replication::state::State;
-use crate::replication::takeover::Takeover;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::{clock, random};
-use crate::storage::{
+use anyhow::Context;
+use quorate_cluster::agent::effects::NextStart;
+use quorate_cluster::agent::input::SnapshotContent;
+use quorate_cluster::agent::replay::replay;
+use quorate_cluster::agent::takeover::{first_snapshot, fork_of};
+use quorate_cluster::raft::{RecoveredLog, SnapshotMeta};
+use quorate_cluster::replication::state::State;
+use quorate_cluster::replication::takeover::Takeover;
+use quorate_cluster::rules::Rules;
+use quorate_cluster::storage::{
     Disk, LogOptions, MemberIdentity, apply_key, erase, recover, snapshot_index, verify,
     verify_snapshot,
 };
-use crate::yang::schema::Schema;
-use anyhow::Context;
+use quorate_model::base::advice::superseded;
+use quorate_model::base::ids::{Boot, Lineage, Revision};
+use quorate_model::yang::schema::Schema;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::sync::Arc;
@@ -227,10 +227,10 @@ fn new_lineage() -> std::io::Result<Lineage> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::ids::{ClusterId, Incarnation, LogIndex, Term};
-    use crate::base::time::WallTime;
-    use crate::raft::{EntryKind, LogEntry, LogWrite};
-    use crate::storage::simulated_disk::SimulatedDisk;
+    use quorate_cluster::raft::{EntryKind, LogEntry, LogWrite};
+    use quorate_cluster::storage::simulated_disk::SimulatedDisk;
+    use quorate_model::base::ids::{ClusterId, Incarnation, LogIndex, Term};
+    use quorate_model::base::time::WallTime;
 
     #[test]
     fn a_takeover_is_cancelled_if_the_log_cannot_be_applied() {
@@ -265,7 +265,7 @@ mod tests {
         };
         next_start::write(&*disk, &NextStart::TakeOver(takeover)).unwrap();
 
-        let schema = crate::yang::libyang::compile_for_test(&[]);
+        let schema = quorate_model::yang::libyang::compile_for_test(&[]);
         let error = format!("{:#}", complete(&disk, &schema).unwrap_err());
         assert!(error.contains("log entry 1") && error.contains("Nothing was changed"), "{error}");
         complete(&disk, &schema).unwrap();

@@ -3,37 +3,37 @@
 
 use super::next_start;
 use super::rejoin;
-use crate::agent::effects::NextStart;
-use crate::agent::member::start::WAY_OUT;
-use crate::base::advice::EVENTS_UNREADABLE;
-use crate::base::advice::{MEMBER_FILE_MISSING, superseded};
-use crate::base::ids::{Digest, Incarnation, Revision};
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::migration::directory;
 use crate::daemon::migration::former;
-use crate::daemon::migration::misfits::misfits;
-use crate::daemon::migration::misfits::misfits_of_text;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
 use crate::daemon::startup::replay::last_state;
 use crate::daemon::startup::start::{datastores, is_alone, without_credentials};
 use crate::daemon::startup::trial;
 use crate::daemon::startup::trial::Remember;
-use crate::datastore::running::Running;
-use crate::document::write_document;
 use crate::peer::read_credentials;
-use crate::replication::models::renumbered;
-use crate::replication::state::State;
 use crate::runtime::disk::OpenError;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::service::write::startup::STARTUP_FILE;
-use crate::storage::{
+use anyhow::Context;
+use quorate_cluster::agent::effects::NextStart;
+use quorate_cluster::agent::member::start::WAY_OUT;
+use quorate_cluster::misfits::misfits;
+use quorate_cluster::misfits::misfits_of_text;
+use quorate_cluster::replication::models::renumbered;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{
     Disk, MemberIdentity, SnapshotReader, Verified, undecryptable_files, verify as verify_storage,
     verify_events,
 };
-use crate::yang::schema::Schema;
-use crate::yang::tree::{ChildRef, Container, Tree};
-use anyhow::Context;
+use quorate_model::base::advice::EVENTS_UNREADABLE;
+use quorate_model::base::advice::{MEMBER_FILE_MISSING, superseded};
+use quorate_model::base::ids::{Digest, Incarnation, Revision};
+use quorate_model::datastore::running::Running;
+use quorate_model::document::write_document;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{ChildRef, Container, Tree};
 use serde::Serialize;
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;

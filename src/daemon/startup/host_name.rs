@@ -3,9 +3,9 @@
 
 use crate::daemon::configuration::Settings;
 use crate::peer::read_credentials;
-use crate::storage::{Disk, read_file, replace_file};
-use crate::yang::path_text::parse_schema_path;
-use crate::yang::schema::Schema;
+use quorate_cluster::storage::{Disk, read_file, replace_file};
+use quorate_model::yang::path_text::parse_schema_path;
+use quorate_model::yang::schema::Schema;
 
 /// The name of the file in the data directory.
 const FILE: &str = "host-name";

@@ -1,15 +1,15 @@
 //! Reads the files of `initial-config`.
 
-use crate::base::text::decode;
 use crate::daemon::configuration::Settings;
-use crate::datastore::apply::apply_edit;
-use crate::datastore::edit::{DefaultOperation, Edit};
-use crate::document::{Operations, confd, read_text};
-use crate::management::passwords::PasswordLeafs;
 use crate::service::auth::password::PasswordHash;
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
 use anyhow::{Context, anyhow};
+use quorate_model::base::text::decode;
+use quorate_model::datastore::apply::apply_edit;
+use quorate_model::datastore::edit::{DefaultOperation, Edit};
+use quorate_model::document::{Operations, confd, read_text};
+use quorate_model::management::passwords::PasswordLeafs;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use std::path::Path;
 
 /// Returns the edit that has the data of all files, or `None` if there are no files.

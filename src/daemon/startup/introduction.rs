@@ -2,9 +2,9 @@
 //! accepts no other members until its log contains the member list, which can take longer than one
 //! boot. Therefore the list is kept in a file.
 
-use crate::agent::effects::MemberList;
-use crate::base::limits::PEER_OPENING_BYTES_MAX;
-use crate::storage::{Disk, DiskError, read_file, replace_file};
+use crate::limits::PEER_OPENING_BYTES_MAX;
+use quorate_cluster::agent::effects::MemberList;
+use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 
 /// The name of the file in the data directory.
 const FILE: &str = "introduction";
@@ -44,11 +44,11 @@ pub(in crate::daemon) fn read(disk: &dyn Disk) -> Result<MemberList, DiskError> 
 #[cfg(test)]
 mod tests {
     use super::{read, write};
-    use crate::agent::effects::{MemberList, PeerAddress};
-    use crate::base::ids::{Digest, Incarnation, LogIndex};
-    use crate::base::level::OLDEST;
     use crate::runtime::disk::RealDisk;
-    use crate::storage::replace_file;
+    use quorate_cluster::agent::effects::{MemberList, PeerAddress};
+    use quorate_cluster::level::OLDEST;
+    use quorate_cluster::storage::replace_file;
+    use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
 
     #[test]
     fn the_member_list_is_read_back_from_the_file() {

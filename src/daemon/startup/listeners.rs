@@ -1,10 +1,6 @@
 //! Opens the transports for clients: SSH, TLS and the local socket.
 
 use super::{stores, users};
-use crate::admission::Limits;
-use crate::admission::connections::ConnectionLimits;
-use crate::base::host_keys::HostKeys;
-use crate::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX};
 use crate::daemon::configuration::value::{ListenChoice, UnixListen};
 use crate::daemon::configuration::{SessionSettings, Settings, socket_beside};
 use crate::frontend::NetconfOrShell;
@@ -12,7 +8,6 @@ use crate::frontend::application::ApplicationService;
 use crate::frontend::attend::AttendService;
 use crate::frontend::netconf::probe::ProbeService;
 use crate::frontend::shell::local::LocalShell;
-use crate::management::server::Server;
 use crate::runtime::admission::{AdmissionControl, LimitedService};
 use crate::runtime::descriptors;
 use crate::runtime::handle::AgentHandle;
@@ -35,6 +30,11 @@ use crate::transport::tls::files::TlsFiles;
 use crate::transport::tls::known_time::LastKnownTime;
 use crate::transport::unix::UnixServer;
 use anyhow::Context;
+use quorate_model::admission::Limits;
+use quorate_model::admission::connections::ConnectionLimits;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX};
+use quorate_model::management::server::Server;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::AsFd;
 use std::path::PathBuf;

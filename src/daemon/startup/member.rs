@@ -6,28 +6,28 @@ use super::introduction;
 use super::replay::last_state;
 use super::seeds::SeedOutcome;
 use super::start::FOUNDER;
-use crate::agent::effects::{MemberList, NextStart, Rejoin};
-use crate::base::advice::LISTEN_LINE;
-use crate::base::ids::{Boot, ClusterId, Digest, Lineage, Revision};
-use crate::base::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
-use crate::base::token::JoinToken;
 use crate::daemon::configuration::{Join, LocalData, Settings};
 use crate::daemon::kept_files::FileSeries;
 use crate::daemon::kept_files::delete_oldest;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::{next_start, rejoin};
-use crate::document::write_document;
+use crate::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
 use crate::peer::authority::{Credentials, MemberName, fingerprint};
 use crate::peer::join::{JoinSettings, Joined, join};
 use crate::peer::{read_credentials, write_credentials};
-use crate::replication::state::State;
 use crate::runtime::{clock, random};
-use crate::storage::{
+use anyhow::Context;
+use quorate_cluster::agent::effects::{MemberList, NextStart, Rejoin};
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{
     Disk, DiskError, IdentityError, LogOptions, MemberIdentity, Reserve, erase, read_file, recover,
     replace_file,
 };
-use crate::yang::schema::Schema;
-use anyhow::Context;
+use quorate_model::base::advice::LISTEN_LINE;
+use quorate_model::base::ids::{Boot, ClusterId, Digest, Lineage, Revision};
+use quorate_model::base::token::JoinToken;
+use quorate_model::document::write_document;
+use quorate_model::yang::schema::Schema;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

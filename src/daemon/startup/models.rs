@@ -2,25 +2,25 @@
 //! needs.
 
 use super::push_models;
-use crate::base::limits::VALIDATION_STEPS_MAX;
-use crate::base::steps::Steps;
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
-use crate::datastore::layout::Layout;
-use crate::datastore::store::{Datastore, Datastores};
-use crate::management::operational::ietf_alarms;
-use crate::yang::error::DataError;
-use crate::yang::libyang::CompileOptions;
-use crate::yang::libyang::library::{ListedModule, read_library};
-use crate::yang::libyang::selection::{is_excluded, name_matches};
-use crate::yang::mounts::{self, MountChoice};
-use crate::yang::path_text;
-use crate::yang::schema::Schema;
-use crate::yang::schema::is_lacking;
-use crate::yang::tree::DiffBase;
-use crate::yang::tree::Tree;
-use crate::yang::validate::rules::ValidationRules;
-use crate::yang::validate::{Before, Index, TreeBefore, settle};
+use quorate_model::base::limits::VALIDATION_STEPS_MAX;
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::layout::Layout;
+use quorate_model::datastore::store::{Datastore, Datastores};
+use quorate_model::management::operational::ietf_alarms;
+use quorate_model::yang::error::DataError;
+use quorate_model::yang::libyang::CompileOptions;
+use quorate_model::yang::libyang::library::{ListedModule, read_library};
+use quorate_model::yang::libyang::selection::{is_excluded, name_matches};
+use quorate_model::yang::mounts::{self, MountChoice};
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::schema::is_lacking;
+use quorate_model::yang::tree::DiffBase;
+use quorate_model::yang::tree::Tree;
+use quorate_model::yang::validate::rules::ValidationRules;
+use quorate_model::yang::validate::{Before, Index, TreeBefore, settle};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -308,7 +308,7 @@ fn netconf_features(datastores: Datastores) -> Vec<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::{CompileOptions, OWN_MODULES, SOURCES};
-    use crate::yang::libyang::compile;
+    use quorate_model::yang::libyang::compile;
 
     /// The `schema-id` also covers the numbers of the configuration nodes.
     #[test]

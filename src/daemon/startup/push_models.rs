@@ -1,8 +1,8 @@
 //! The modules of subscriptions. Deviations remove their configuration, so that members with and without them have
 //! the same `schema-id`.
 
-use crate::yang::libyang::{CompileError, CompileOptions, ModelTexts, compile};
-use crate::yang::schema::{SUBSCRIPTIONS, Schema, YANG_PUSH};
+use quorate_model::yang::libyang::{CompileError, CompileOptions, ModelTexts, compile};
+use quorate_model::yang::schema::{SUBSCRIPTIONS, Schema, YANG_PUSH};
 
 const DEVIATIONS: &str = "quorate-subscriptions";
 const OVER_RESTCONF: &str = "ietf-restconf-subscribed-notifications";

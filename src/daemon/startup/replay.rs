@@ -1,13 +1,13 @@
 //! Computes the replicated state from the snapshot and the log of a data directory.
 
-use crate::agent::member::start::WAY_OUT;
-use crate::agent::replay::replay;
-use crate::raft::RecoveredLog;
-use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
-use crate::replication::state::State;
-use crate::storage::{Disk, MemberIdentity, SnapshotReader};
-use crate::yang::schema::Schema;
-use crate::yang::tree::{Seed, Tree};
+use quorate_cluster::agent::member::start::WAY_OUT;
+use quorate_cluster::agent::replay::replay;
+use quorate_cluster::raft::RecoveredLog;
+use quorate_cluster::replication::snapshot::{SnapshotDecoder, SnapshotError};
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::{Disk, MemberIdentity, SnapshotReader};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Seed, Tree};
 use std::sync::Arc;
 
 /// Returns the state in the snapshot, or an empty state if there is no snapshot. The log continues

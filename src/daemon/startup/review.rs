@@ -4,11 +4,11 @@ use super::trial::{self, Remember};
 use super::{check, models, start};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
-use crate::daemon::migration::misfits::misfits_of_text;
-use crate::yang::libyang::CompileError;
-use crate::yang::libyang::examination::{Examination, examine};
-use crate::yang::schema::Schema;
 use anyhow::{Context, ensure};
+use quorate_cluster::misfits::misfits_of_text;
+use quorate_model::yang::libyang::CompileError;
+use quorate_model::yang::libyang::examination::{Examination, examine};
+use quorate_model::yang::schema::Schema;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ fn misfits_in(
         .transpose()?;
     let text = bytes
         .as_deref()
-        .and_then(|it| crate::base::text::decode(it).ok())
+        .and_then(|it| quorate_model::base::text::decode(it).ok())
         .filter(|it| !it.contains('\0'));
     let Some(text) = text else {
         let report = check::stored(data, schema, &settings.storage_keys)?;

@@ -3,19 +3,19 @@
 
 use super::models;
 use super::start::{datastores, is_alone};
-use crate::agent::ModelParameters;
-use crate::agent::effects::ModelsNote;
-use crate::base::ids::{Digest, LogIndex};
-use crate::base::limits::OFFER_NAMES_MAX;
-use crate::base::models::{ModelOffer, OnLoss, ServedModels};
 use crate::daemon::configuration::Settings;
 use crate::daemon::migration::former::{self, replace_file_with_reserve};
 use crate::daemon::migration::handover::Handover;
-use crate::replication::entry::{Body, Entry};
-use crate::replication::snapshot::schema_id_of;
-use crate::storage::{Disk, DiskError, MemberIdentity, SnapshotReader, verify};
-use crate::yang::schema::{Module, Schema};
-use crate::yang::validate::rules::ValidationRules;
+use crate::limits::OFFER_NAMES_MAX;
+use quorate_cluster::agent::ModelParameters;
+use quorate_cluster::agent::effects::ModelsNote;
+use quorate_cluster::replication::entry::{Body, Entry};
+use quorate_cluster::replication::snapshot::schema_id_of;
+use quorate_cluster::storage::{Disk, DiskError, MemberIdentity, SnapshotReader, verify};
+use quorate_model::base::ids::{Digest, LogIndex};
+use quorate_model::base::models::{ModelOffer, OnLoss, ServedModels};
+use quorate_model::yang::schema::{Module, Schema};
+use quorate_model::yang::validate::rules::ValidationRules;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

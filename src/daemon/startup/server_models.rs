@@ -1,8 +1,8 @@
 //! The modules that the settings `netconf-server` and `[http]` add.
 
-use crate::yang::libyang::CompileOptions;
-use crate::yang::libyang::library::ListedModule;
-use crate::yang::schema::Schema;
+use quorate_model::yang::libyang::CompileOptions;
+use quorate_model::yang::libyang::library::ListedModule;
+use quorate_model::yang::schema::Schema;
 
 /// The implemented modules, with the features that the agent has.
 const MODULES: [(&str, &[&str]); 6] = [

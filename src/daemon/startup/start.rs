@@ -7,20 +7,6 @@ use super::member::{self, MembershipSetup, name_of, read_identity};
 use super::replay::recovered_state;
 use super::served::NodeModels;
 use super::stores;
-use crate::agent::effects::MemberList;
-use crate::agent::input::AgentStart;
-use crate::agent::member::participants::LocalParticipant;
-use crate::agent::{ModelParameters, Parameters};
-use crate::api::hook::ParticipantId;
-use crate::api::participant::Registration;
-use crate::base::advice::EVENTS_UNREADABLE;
-use crate::base::advice::{LISTEN_LINE, MEMBER_FILE_MISSING};
-use crate::base::host_keys::HostKeys;
-use crate::base::ids::{Incarnation, LogIndex};
-use crate::base::level;
-use crate::base::limits::{EVALUATION_STEPS_AT_ONCE, PARTICIPANTS_MAX};
-use crate::base::rules::Rules;
-use crate::base::timing::Timing;
 use crate::daemon::configuration::served::ModelSwitch;
 use crate::daemon::configuration::{Settings, StartupChoice, value};
 use crate::daemon::engine;
@@ -28,31 +14,46 @@ use crate::daemon::engine::{Parts, RunningEngine, Usage};
 use crate::daemon::migration::conversion::prepared::{StartData, StartTerms};
 use crate::daemon::migration::dry_run::DryRunner;
 use crate::daemon::migration::handover::HandoverContent;
-use crate::daemon::migration::misfits::misfits;
 use crate::daemon::migration::{conversion, directory, former};
 use crate::daemon::participants::{ParticipantThreads, SharedParticipant};
 use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
 use crate::daemon::space::Space;
-use crate::datastore::store::{Datastores, Presence, RunningAccess};
-use crate::management::view::View;
 use crate::peer;
 use crate::peer::authority::{Credentials, MemberKey, Proof};
 use crate::peer::{LocalMember, PeerServer, PeerSettings};
-use crate::raft::{EntryKind, RaftConfig, RecoveredLog};
-use crate::replication::message::Room;
-use crate::replication::state::State;
 use crate::runtime::clock;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
 use crate::service::applications::registry::Registry;
 use crate::service::events::{EventStream, EventWriter};
-use crate::storage::EventLog;
-use crate::storage::{Disk, LogOptions, MemberIdentity, Recovered, Reserve, recover};
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
 use anyhow::Context;
+use quorate_cluster::agent::effects::MemberList;
+use quorate_cluster::agent::input::AgentStart;
+use quorate_cluster::agent::member::participants::LocalParticipant;
+use quorate_cluster::agent::{ModelParameters, Parameters};
+use quorate_cluster::level;
+use quorate_cluster::limits::PARTICIPANTS_MAX;
+use quorate_cluster::misfits::misfits;
+use quorate_cluster::raft::{EntryKind, RaftConfig, RecoveredLog};
+use quorate_cluster::replication::message::Room;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::rules::Rules;
+use quorate_cluster::storage::EventLog;
+use quorate_cluster::storage::{Disk, LogOptions, MemberIdentity, Recovered, Reserve, recover};
+use quorate_model::api::hook::ParticipantId;
+use quorate_model::api::participant::Registration;
+use quorate_model::base::advice::EVENTS_UNREADABLE;
+use quorate_model::base::advice::{LISTEN_LINE, MEMBER_FILE_MISSING};
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::ids::{Incarnation, LogIndex};
+use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;
+use quorate_model::base::timing::Timing;
+use quorate_model::datastore::store::{Datastores, Presence, RunningAccess};
+use quorate_model::management::view::View;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpSocket;
@@ -494,7 +495,7 @@ pub(in crate::daemon) fn check_first_configuration(settings: &Settings) -> anyho
 fn for_served(all: &Registered, served: &Schema) -> Option<Registered> {
     let mut kept = all.clone();
     let paths = &mut kept.registration.paths;
-    paths.retain(|it| crate::yang::path_text::parse_schema_path(served, it).is_some());
+    paths.retain(|it| quorate_model::yang::path_text::parse_schema_path(served, it).is_some());
     (all.registration.paths.is_empty() || !paths.is_empty()).then_some(kept)
 }
 
@@ -508,7 +509,7 @@ fn register(schema: &Schema, participants: &[Registered]) -> anyhow::Result<Vec<
     numbered
         .map(|(Registered { registration, has_pipeline, .. }, number)| {
             let path = |text: &String| {
-                crate::yang::path_text::parse_schema_path(schema, text).with_context(|| {
+                quorate_model::yang::path_text::parse_schema_path(schema, text).with_context(|| {
                     let name = &registration.name;
                     format!(
                         "participant {name} is registered for {text}, which is not a data node of \

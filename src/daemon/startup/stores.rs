@@ -1,15 +1,15 @@
 //! Prepares startup and the directory for `<url>`.
 
 use crate::daemon::configuration::{Settings, StartupChoice};
-use crate::datastore::edit::Edit;
-use crate::management::passwords::PasswordLeafs;
 use crate::runtime::plain_files::PlainFiles;
 use crate::service::auth::password::PasswordHash;
 use crate::service::auth::private_keys::KeyLeafs;
 use crate::service::write::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
-use crate::yang::schema::Schema;
-use crate::yang::tree::Seed;
 use anyhow::{Context, anyhow, ensure};
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::passwords::PasswordLeafs;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Seed;
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 

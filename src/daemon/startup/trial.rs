@@ -10,11 +10,11 @@
 
 use super::{models, start};
 use crate::daemon::configuration::Settings;
-use crate::yang::libyang::CompileError;
-use crate::yang::libyang::{
+use anyhow::Context;
+use quorate_model::yang::libyang::CompileError;
+use quorate_model::yang::libyang::{
     CompilationRecord, CompileOptions, compile, compile_and_record, features_off,
 };
-use anyhow::Context;
 use rustix::process::Signal;
 use std::fs::OpenOptions;
 use std::io::{BufWriter, Write};
@@ -246,7 +246,7 @@ pub(crate) fn run_child() -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::{Feature, TrialOutcome, compile_in_child, crashing_module, needed_features};
-    use crate::yang::libyang::CompileOptions;
+    use quorate_model::yang::libyang::CompileOptions;
     use std::process::Command;
 
     #[test]

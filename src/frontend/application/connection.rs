@@ -4,17 +4,14 @@ use super::ApplicationService;
 use super::input::MessageReader;
 use super::listening::Listening;
 use super::requests::{ApplicationUser, is_for_agent, restate};
-use crate::agent::event::EndCause;
 use crate::application::attach::{Attach, ChangePhase, welcome};
 use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
-use crate::base::level::AMENDMENTS;
-use crate::base::limits::{
+use crate::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,
 };
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
 use crate::service::applications::follower::Follower;
@@ -25,6 +22,9 @@ use crate::service::applications::record::ApplicationRecord;
 use crate::service::applications::registry::Enrolment;
 use crate::service::device::{Offered, UnconfirmedPush};
 use crate::service::{ClientSession, SessionService};
+use quorate_cluster::agent::event::EndCause;
+use quorate_cluster::level::AMENDMENTS;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Reads the messages of an application.
 
 use crate::application::message::{self, ConnectionFault, ReceivedMessage};
-use crate::base::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
+use crate::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
 use crate::runtime::admission::MemoryAccount;
 use crate::service::computations::Computations;
 use std::sync::Arc;

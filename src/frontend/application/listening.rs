@@ -2,15 +2,15 @@
 
 use super::connection::Parting;
 use crate::application::message::{self, invalid, printable};
-use crate::management::error::RequestError;
-use crate::management::streams::{EventPattern, EventSelection};
-use crate::notification::shown::ShownEvent;
 use crate::service::ClientSession;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::subscription::{Notice, SubscriptionFailed, SubscriptionStart};
-use crate::yang::json::print::object_text;
-use crate::yang::path_text;
-use crate::yang::schema::Schema;
+use quorate_cluster::notification::shown::ShownEvent;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::streams::{EventPattern, EventSelection};
+use quorate_model::yang::json::print::object_text;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::Schema;
 use serde_json::json;
 use std::sync::Arc;
 

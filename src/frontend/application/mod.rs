@@ -7,11 +7,9 @@ mod requests;
 
 use self::connection::{ApplicationConnection, Parting};
 use self::input::MessageReader;
-use crate::agent::event::EndCause;
 use crate::application::accounts::AccountRules;
 use crate::application::message;
-use crate::base::identity::Identity;
-use crate::base::limits::{
+use crate::limits::{
     APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS, APPLICATION_USER_CONNECTIONS_MAX,
 };
@@ -21,6 +19,8 @@ use crate::runtime::lock;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
 use crate::service::applications::output::{QueuedMessage, write_messages};
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::base::identity::Identity;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;

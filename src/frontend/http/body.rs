@@ -2,10 +2,7 @@
 
 use super::READ_TIMEOUT;
 use super::sessions::SessionLease;
-use crate::base::limits::{HTTP_BODY_RATE_MIN, MESSAGE_BYTES_MAX, RECEIVED_FREE_BYTES};
-use crate::management::error::{ErrorTag, RequestError};
-use crate::restconf::fault::HttpFault;
-use crate::restconf::print::BodyPieces;
+use crate::limits::HTTP_BODY_RATE_MIN;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::memory::unless_stalled;
@@ -13,6 +10,11 @@ use crate::runtime::memory::{SHORTAGE, is_frugal};
 use crate::service::ClientSession;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use quorate_model::base::limits::RECEIVED_FREE_BYTES;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_protocols::limits::MESSAGE_BYTES_MAX;
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::print::BodyPieces;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;

@@ -4,15 +4,15 @@ use super::WebClient;
 use super::exchange::header;
 use super::login::{Authenticated, ProvenUser, is_from_page, refuse_other_sites};
 use super::reply::HttpReply;
-use crate::management::error::ErrorTag;
-use crate::management::view::Transport;
-use crate::restconf::fault::HttpFault;
 use crate::runtime::audit::LoginLine;
 use crate::runtime::clock;
 use crate::runtime::login::LoginState;
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::tickets::LoginTicket;
 use hyper::http::request::Parts;
+use quorate_model::management::error::ErrorTag;
+use quorate_model::management::view::Transport;
+use quorate_protocols::restconf::fault::HttpFault;
 use ring::hmac;
 
 const COOKIE: &str = "__Host-quorate=";

@@ -1,15 +1,6 @@
 //! A request that has arrived whole.
 
 use super::subscriptions::WebSubscriptions;
-use crate::base::ids::RequestDigest;
-use crate::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
-use crate::base::text::decode;
-use crate::management::passwords::{CLEAR, with_prefixes};
-use crate::management::request::ClientName;
-use crate::restconf::body::{DataBody, with_advice};
-use crate::restconf::fault::HttpFault;
-use crate::restconf::media::{BodyType, Encoding};
-use crate::restconf::query::Query;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use crate::service::ClientSession;
@@ -19,6 +10,15 @@ use bytes::Bytes;
 use hyper::Method;
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
+use quorate_model::base::ids::RequestDigest;
+use quorate_model::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
+use quorate_model::base::text::decode;
+use quorate_model::management::passwords::{CLEAR, with_prefixes};
+use quorate_model::management::request::ClientName;
+use quorate_protocols::restconf::body::{DataBody, with_advice};
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::media::{BodyType, Encoding};
+use quorate_protocols::restconf::query::Query;
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use std::sync::Arc;

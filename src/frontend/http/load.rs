@@ -2,18 +2,18 @@
 
 use super::exchange::{Exchange, reply_encoding};
 use super::reply::HttpReply;
-use crate::base::limits::{IMPORT_BYTES_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
-use crate::management::request::{RevisionName, ViewScope};
-use crate::restconf::commit_options::CommitOptions;
-use crate::restconf::fault::HttpFault;
-use crate::restconf::print::{BodyPieces, ShownData};
-use crate::restconf::query::Query;
+use crate::limits::{IMPORT_BYTES_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::service::write::candidate::{LoadError, LoadedText, PrivateCandidate};
 use crate::service::write::candidate::{LoadMode, LoadedPart};
 use crate::service::write::conflict;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::service::write::resources::plain_commit;
-use crate::yang::path::InstancePath;
+use quorate_model::management::request::{RevisionName, ViewScope};
+use quorate_model::yang::path::InstancePath;
+use quorate_protocols::restconf::commit_options::CommitOptions;
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::print::{BodyPieces, ShownData};
+use quorate_protocols::restconf::query::Query;
 
 const MODES: [(&str, LoadMode); 2] = [("merge", LoadMode::Merge), ("override", LoadMode::Override)];
 

@@ -24,11 +24,10 @@ mod writes;
 use self::login::Logins;
 use self::sessions::SessionPool;
 use self::subscriptions::WebSubscriptions;
-use crate::base::limits::{
+use crate::limits::{
     DRAIN_TIMEOUT_S, HTTP_CANCELLED_MAX, HTTP_HEAD_BYTES_MAX, HTTP_IDLE_S, HTTP_PATIENCE_S,
     HTTP_REQUESTS_MAX, HTTP_SEND_BUFFER_BYTES,
 };
-use crate::base::time::Timestamp;
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace, InSession};
 use crate::runtime::connection::{WebConnection, WebService};
 use crate::runtime::login::CertifiedUser;
@@ -38,6 +37,7 @@ use crate::service::auth::accounts::Accounts;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use quorate_model::base::time::Timestamp;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -2,22 +2,22 @@
 
 use super::exchange::{Exchange, reply_encoding};
 use super::reply::HttpReply;
-use crate::management::call::Call;
-use crate::management::error::ErrorTag;
-use crate::management::input::decoded::Invocation;
-use crate::management::request::{ClusterRequest, Request};
-use crate::restconf::compare::{comparison, json_output, xml_output};
-use crate::restconf::fault::HttpFault;
-use crate::restconf::media::Encoding;
-use crate::restconf::operation::{invocation, own_output, status_without_output};
-use crate::restconf::print::{BodyPieces, ShownData};
-use crate::restconf::query::Query;
 use crate::service::publisher::dynamic::own_operation;
 use crate::service::read::compare::ComparedData;
 use crate::service::write::requests::{Accepted, NotAccepted};
-use crate::yang::path::InstancePath;
-use crate::yang::schema::NodeId;
-use crate::yang::tree::Container;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::ErrorTag;
+use quorate_model::management::input::decoded::Invocation;
+use quorate_model::management::request::{ClusterRequest, Request};
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::Container;
+use quorate_protocols::restconf::compare::{comparison, json_output, xml_output};
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::media::Encoding;
+use quorate_protocols::restconf::operation::{invocation, own_output, status_without_output};
+use quorate_protocols::restconf::print::{BodyPieces, ShownData};
+use quorate_protocols::restconf::query::Query;
 use std::sync::Arc;
 
 /// The result of an operation that has succeeded.

@@ -2,11 +2,11 @@
 
 use super::exchange::header;
 use super::reply::HttpReply;
-use crate::base::time::EventTime;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::restconf::media::Encoding;
 use crate::service::write::resources::ResourceVersion;
 use hyper::http::request::Parts;
+use quorate_model::base::time::EventTime;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_protocols::restconf::media::Encoding;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The conditions in the head of a request.

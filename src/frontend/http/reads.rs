@@ -3,26 +3,28 @@
 use super::exchange::{Exchange, reply_encoding};
 use super::preconditions::Preconditions;
 use super::reply::HttpReply;
-use crate::base::limits::SHORT_FILTER_ELEMENTS;
-use crate::document::patch::resource_path;
-use crate::management::compare::provenance_at;
-use crate::management::instances::{content_at, instance_steps, part_of};
-use crate::management::path_edit::{key_of, key_path};
-use crate::management::read::{DataSource, ReadOutput};
-use crate::management::request::ViewScope;
-use crate::restconf::fault::HttpFault;
-use crate::restconf::page::{CutPage, ListPage, shortened_content, with_short_sublists};
-use crate::restconf::print::{BodyPieces, ShownData};
-use crate::restconf::query::Query;
-use crate::restconf::search::search_values;
-use crate::restconf::selection::DataSelection;
-use crate::restconf::uri::{DataResource, last_node, whole_list};
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::resources::ResourceVersion;
-use crate::yang::path::{InstancePath, InstanceStep};
-use crate::yang::schema::{NodeId, NodeKind, Schema};
-use crate::yang::tree::{Child, Container};
-use crate::yang::xpath::Origins;
+use quorate_model::base::limits::SHORT_FILTER_ELEMENTS;
+use quorate_model::document::patch::resource_path;
+use quorate_model::management::compare::provenance_at;
+use quorate_model::management::instances::{content_at, instance_steps, part_of};
+use quorate_model::management::path_edit::{key_of, key_path};
+use quorate_model::management::read::{DataSource, ReadOutput};
+use quorate_model::management::request::ViewScope;
+use quorate_model::yang::path::{InstancePath, InstanceStep};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::tree::{Child, Container};
+use quorate_model::yang::xpath::Origins;
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::page::{
+    CutPage, ListPage, shortened_content, with_short_sublists,
+};
+use quorate_protocols::restconf::print::{BodyPieces, ShownData};
+use quorate_protocols::restconf::query::Query;
+use quorate_protocols::restconf::search::search_values;
+use quorate_protocols::restconf::selection::DataSelection;
+use quorate_protocols::restconf::uri::{DataResource, last_node, whole_list};
 use std::sync::Arc;
 
 /// The result of one read.

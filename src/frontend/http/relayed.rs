@@ -3,13 +3,13 @@
 use super::exchange::{Exchange, header};
 use super::reply::HttpReply;
 use super::subscriptions::WebSubscriptions;
-use crate::base::limits::{RELAYED_REPLY_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
-use crate::management::error::ErrorTag;
-use crate::restconf::fault::HttpFault;
 use crate::service::ClientSession;
 use crate::service::relay::{RelayKind, RelayedMessage};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, Request};
+use quorate_model::management::error::ErrorTag;
+use quorate_protocols::limits::{RELAYED_REPLY_BYTES_MAX, RELAYED_REQUEST_BYTES_MAX};
+use quorate_protocols::restconf::fault::HttpFault;
 use serde::{Deserialize, Serialize};
 
 /// The beginning of our messages. No message of NETCONF has it.

@@ -2,16 +2,16 @@
 
 use super::exchange::reply_encoding;
 use super::subscriptions::WebSubscription;
-use crate::management::notification::Subscribe;
-use crate::restconf::fault::HttpFault;
-use crate::restconf::media::{Encoding, PATCH_TYPES};
-use crate::restconf::print::BodyPieces;
 use crate::service::write::requests::Accepted;
-use crate::yang::schema::Schema;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use percent_encoding::{CONTROLS, utf8_percent_encode};
+use quorate_model::management::notification::Subscribe;
+use quorate_model::yang::schema::Schema;
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
+use quorate_protocols::restconf::print::BodyPieces;
 use std::borrow::Cow;
 
 /// A reply that is not sent yet.

@@ -2,19 +2,19 @@
 
 use super::exchange::{Exchange, header, reply_encoding};
 use super::reply::{HttpReply, ReplyEvents};
-use crate::management::compare;
-use crate::management::error::ErrorTag;
-use crate::management::read::{Read, ReadOutput, SchemaFormat};
-use crate::restconf::ROOT;
-use crate::restconf::api::api_body;
-use crate::restconf::describe::{describe, operations, search};
-use crate::restconf::fault::HttpFault;
-use crate::restconf::media::{Encoding, PATCH_TYPES};
-use crate::restconf::query::Query;
-use crate::restconf::uri::Resource;
 use crate::service::read::reads::ReadOptions;
-use crate::yang::schema::NodeId;
 use hyper::Method;
+use quorate_model::management::compare;
+use quorate_model::management::error::ErrorTag;
+use quorate_model::management::read::{Read, ReadOutput, SchemaFormat};
+use quorate_model::yang::schema::NodeId;
+use quorate_protocols::restconf::ROOT;
+use quorate_protocols::restconf::api::api_body;
+use quorate_protocols::restconf::describe::{describe, operations, search};
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
+use quorate_protocols::restconf::query::Query;
+use quorate_protocols::restconf::uri::Resource;
 use std::sync::Arc;
 
 /// The media ranges that include server-sent events.

@@ -5,13 +5,8 @@ use super::exchange::{Exchange, header, request_target};
 use super::reply::{HttpReply, ReplyEvents};
 use super::sessions::SessionLease;
 use super::{WebClient, login, page, streams};
-use crate::base::limits::{HTTP_HEAD_BYTES_MAX, MESSAGE_BYTES_MAX, OPERATION_INPUT_BYTES_MAX};
-use crate::management::error::{ErrorTag, RequestError};
-use crate::restconf::ROOT;
-use crate::restconf::fault::HttpFault;
-use crate::restconf::uri::Resource;
+use crate::limits::HTTP_HEAD_BYTES_MAX;
 use crate::service::ClientSession;
-use crate::yang::path::InstancePath;
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use hyper::header::{
@@ -19,6 +14,13 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
+use quorate_model::base::limits::OPERATION_INPUT_BYTES_MAX;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::yang::path::InstancePath;
+use quorate_protocols::limits::MESSAGE_BYTES_MAX;
+use quorate_protocols::restconf::ROOT;
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::uri::Resource;
 
 /// The `Content-Security-Policy` of the web page.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \

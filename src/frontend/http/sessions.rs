@@ -1,14 +1,14 @@
 //! The sessions of one connection. Each open request has one of its own, so requests count against
 //! the limits on sessions.
 
-use crate::base::limits::HTTP_STREAMS_MAX;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::restconf::fault::HttpFault;
+use crate::limits::HTTP_STREAMS_MAX;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
 use crate::runtime::lock;
 use crate::runtime::tasks::boxed;
 use crate::service::{ClientSession, SessionService};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_protocols::restconf::fault::HttpFault;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

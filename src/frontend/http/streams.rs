@@ -2,16 +2,16 @@
 
 use super::body::{BodySender, ClientGone, ReplyBody};
 use super::sessions::SessionLease;
-use crate::base::limits::HTTP_KEEPALIVE_S;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::notification::Subscribe;
-use crate::restconf::event::{empty_event, event};
-use crate::restconf::media::Encoding;
+use crate::limits::HTTP_KEEPALIVE_S;
 use crate::runtime::clock;
 use crate::runtime::tasks::boxed;
 use crate::service::ClientSession;
 use crate::service::subscription::{Notice, Subscription, SubscriptionFailed};
 use bytes::Bytes;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::notification::Subscribe;
+use quorate_protocols::restconf::event::{empty_event, event};
+use quorate_protocols::restconf::media::Encoding;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;

@@ -3,22 +3,6 @@
 use super::exchange::{Exchange, reply_encoding};
 use super::preconditions::Preconditions;
 use super::reply::HttpReply;
-use crate::base::compact::Compact;
-use crate::datastore::apply::tree_of;
-use crate::datastore::edit::{Edit, EditOperation};
-use crate::document::patch::resource_path;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::export_mark::marked_in_request;
-use crate::management::path_edit::key_path;
-use crate::management::read::{Read, ReadOutput};
-use crate::management::request::{ConfigSource, Datastore, Request};
-use crate::restconf::body::DataBody;
-use crate::restconf::commit_options::CommitOptions;
-use crate::restconf::edit::{EntryPlace, TargetEdit, is_plain_value};
-use crate::restconf::fault::HttpFault;
-use crate::restconf::patch::{ParsedPatch, PatchEdits, PatchFault, YangPatch};
-use crate::restconf::query::Query;
-use crate::restconf::uri::{DataResource, whole_list};
 use crate::runtime::random;
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::requests::RequestOptions;
@@ -26,10 +10,26 @@ use crate::service::write::resources::{
     EditBase, EditRefusal, EditedResource, Precondition, ResourceEdit, ResourceVersion,
     plain_commit,
 };
-use crate::yang::path::{InstancePath, InstanceStep};
-use crate::yang::tree::Tree;
-use crate::yang::xpath::RetrievalMode;
 use hyper::Method;
+use quorate_model::base::compact::Compact;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::edit::{Edit, EditOperation};
+use quorate_model::document::patch::resource_path;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::export_mark::marked_in_request;
+use quorate_model::management::path_edit::key_path;
+use quorate_model::management::read::{Read, ReadOutput};
+use quorate_model::management::request::{ConfigSource, Datastore, Request};
+use quorate_model::yang::path::{InstancePath, InstanceStep};
+use quorate_model::yang::tree::Tree;
+use quorate_model::yang::xpath::RetrievalMode;
+use quorate_protocols::restconf::body::DataBody;
+use quorate_protocols::restconf::commit_options::CommitOptions;
+use quorate_protocols::restconf::edit::{EntryPlace, TargetEdit, is_plain_value};
+use quorate_protocols::restconf::fault::HttpFault;
+use quorate_protocols::restconf::patch::{ParsedPatch, PatchEdits, PatchFault, YangPatch};
+use quorate_protocols::restconf::query::Query;
+use quorate_protocols::restconf::uri::{DataResource, whole_list};
 
 /// The parts of an edit that are not in its body.
 struct EditHead {

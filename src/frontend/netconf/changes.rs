@@ -1,22 +1,22 @@
 //! Requests that change or lock data, with their transaction ids, and the operations that a session prepares itself.
 
 use super::Conversation;
-use crate::base::limits::PRIVATE_CANDIDATE_BYTES_MAX;
-use crate::datastore::ages::{ClientEtags, Etag};
 use crate::frontend::ending::Ending;
-use crate::management::compare::Compare;
-use crate::management::error::RequestError;
-use crate::management::etags::UNKNOWN;
-use crate::management::read::DataSource;
-use crate::management::request::{Datastore, Request, TestOption, UrlRequest};
-use crate::netconf::compare::differences;
-use crate::netconf::partial_lock::granted;
-use crate::netconf::rpc::PreparedOperation;
-use crate::netconf::txid::TxidWishes;
+use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::service::read::compare::ComparedData;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::yang::tree::Tree;
+use quorate_model::datastore::ages::{ClientEtags, Etag};
+use quorate_model::management::compare::Compare;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::etags::UNKNOWN;
+use quorate_model::management::read::DataSource;
+use quorate_model::management::request::{Datastore, Request, TestOption, UrlRequest};
+use quorate_model::yang::tree::Tree;
+use quorate_protocols::netconf::compare::differences;
+use quorate_protocols::netconf::partial_lock::granted;
+use quorate_protocols::netconf::rpc::PreparedOperation;
+use quorate_protocols::netconf::txid::TxidWishes;
 use std::sync::Arc;
 
 /// The effect of a request on the transaction ids that the next commit of its session checks.

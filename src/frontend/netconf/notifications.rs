@@ -2,15 +2,15 @@
 
 use super::Conversation;
 use crate::frontend::ending::Ending;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::notification::Subscribe;
-use crate::netconf::notification::{
+use crate::service::subscription::Notice;
+use quorate_cluster::notification::shown::ShownEvent;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::notification::Subscribe;
+use quorate_model::yang::print::print_all;
+use quorate_model::yang::schema::Schema;
+use quorate_protocols::netconf::notification::{
     EVENTS_MISSING, NOTIFICATION_COMPLETE, REPLAY_COMPLETE, message,
 };
-use crate::notification::shown::ShownEvent;
-use crate::service::subscription::Notice;
-use crate::yang::print::print_all;
-use crate::yang::schema::Schema;
 use std::sync::Arc;
 
 impl Conversation<'_> {

@@ -1,9 +1,9 @@
 //! The socket for `quorate health`. Its sessions only read, and leave no trace, so that a check
 //! writes nothing to the flash.
 
-use crate::agent::event::EndCause;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::service::{ClientSession, SessionService};
+use quorate_cluster::agent::event::EndCause;
 
 /// Serves NETCONF to root and to the account of the agent, which can read all files anyway.
 #[derive(Clone)]

@@ -1,15 +1,15 @@
 //! Dynamic subscriptions over NETCONF (RFC 8640).
 
 use super::Conversation;
-use crate::base::limits::REPLY_CHUNK_BYTES;
 use crate::frontend::ending::Ending;
-use crate::management::call::Call;
-use crate::management::error::RequestError;
-use crate::push::messages::PushMessage;
-use crate::push::operation::SubscriptionOperation;
 use crate::service::publisher::dynamic::Operated;
-use crate::yang::print::print_all;
-use crate::yang::tree::Tree;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::print::print_all;
+use quorate_model::yang::tree::Tree;
+use quorate_protocols::limits::REPLY_CHUNK_BYTES;
+use quorate_protocols::push::messages::PushMessage;
+use quorate_protocols::push::operation::SubscriptionOperation;
 
 /// Returns the error of RFC 8640, 3.
 pub(super) fn of_both_kinds() -> RequestError {

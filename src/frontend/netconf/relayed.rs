@@ -1,11 +1,11 @@
 //! Carries out the requests that clients of other members have for this one (PROTOCOL E2).
 
-use crate::management::error::RequestError;
-use crate::netconf::relayed::RelayedRpc;
-use crate::netconf::rpc::Operation;
 use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::relay::RelayedMessage;
+use quorate_model::management::error::RequestError;
+use quorate_protocols::netconf::relayed::RelayedRpc;
+use quorate_protocols::netconf::rpc::Operation;
 use std::sync::Arc;
 
 /// Returns the reply to an `<rpc>`.

@@ -1,18 +1,6 @@
 //! Tests sessions over an in-memory transport. Each test answers in place of the agent.
 
-use crate::admission::Limits;
-use crate::admission::memory::Owner;
-use crate::agent::effects::Lease;
-use crate::agent::event::{Answer, End, EndCause, SessionEvent};
-use crate::base::identity::Identity;
-use crate::base::ids::{Incarnation, SessionId, SessionKey};
-use crate::base::limits::READ_WAITS_FOR_LEADER;
-use crate::base::time::Timestamp;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::read::Consistency;
-use crate::management::request::{ClusterRequest, Request};
-use crate::management::test_server::{ALL_FEATURES, server, view};
-use crate::management::view::{ClusterState, ClusterView, NodePhase, Transport, View};
+use crate::limits::READ_WAITS_FOR_LEADER;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
@@ -21,6 +9,18 @@ use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
 use crate::service::computations::Computations;
 use crate::service::{MinorityReads, ReadPolicy, SessionLimits, SessionService};
+use quorate_cluster::agent::effects::Lease;
+use quorate_cluster::agent::event::{Answer, End, EndCause, SessionEvent};
+use quorate_model::admission::Limits;
+use quorate_model::admission::memory::Owner;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{Incarnation, SessionId, SessionKey};
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::read::Consistency;
+use quorate_model::management::request::{ClusterRequest, Request};
+use quorate_model::management::test_server::{ALL_FEATURES, server, view};
+use quorate_model::management::view::{ClusterState, ClusterView, NodePhase, Transport, View};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};

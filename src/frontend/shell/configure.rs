@@ -2,22 +2,22 @@
 
 use super::console::Typed;
 use super::{ShellResult, ShellSession, ShellStop};
-use crate::base::limits::SHELL_EDITS_BYTES_MAX;
-use crate::base::time::WallTime;
 use crate::frontend::ending::Ending;
-use crate::management::error::{ErrorTag, RequestError};
-use crate::management::request::{
-    Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
-    ViewScope,
-};
-use crate::management::view::PendingCommit;
+use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::runtime::{clock, random};
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::NOT_SAVED;
-use crate::shell::NOTHING_TO_COMMIT;
-use crate::shell::words::quoted;
-use crate::shell::{ShellFault, junos};
-use crate::yang::path::InstancePath;
+use quorate_model::base::time::WallTime;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::request::{
+    Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
+    ViewScope,
+};
+use quorate_model::management::view::PendingCommit;
+use quorate_model::yang::path::InstancePath;
+use quorate_protocols::shell::NOTHING_TO_COMMIT;
+use quorate_protocols::shell::words::quoted;
+use quorate_protocols::shell::{ShellFault, junos};
 
 /// The family of the persist-ids of the command line.
 const FAMILY: &str = "cli";

@@ -1,18 +1,17 @@
 //! The input and the output of a command line, with or without a terminal.
 
-use crate::base::limits::{
-    REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX, SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS,
-};
-use crate::base::screen::ScreenSize;
-use crate::base::text::{decode, is_utf16, utf8_or_latin1};
 use crate::frontend::ending::{Ending, write_all};
+use crate::limits::{SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
 use crate::runtime::admission::MemoryAccount;
 use crate::service::ClientSession;
-use crate::shell::keys::{KeyDecoder, TerminalKey};
-use crate::shell::line::{LineEditor, width};
-use crate::shell::pipes::Pipes;
-use crate::shell::show::Lines;
-use crate::shell::words::printable;
+use quorate_model::base::screen::ScreenSize;
+use quorate_model::base::text::{decode, is_utf16, utf8_or_latin1};
+use quorate_protocols::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX};
+use quorate_protocols::shell::keys::{KeyDecoder, TerminalKey};
+use quorate_protocols::shell::line::{LineEditor, width};
+use quorate_protocols::shell::pipes::Pipes;
+use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::words::printable;
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use super::console::Typed;
 use super::{ShellResult, ShellSession};
-use crate::base::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
+use crate::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::runtime::memory;
 use crate::service::write::candidate::LoadedText;
-use crate::shell::ShellFault;
-use crate::shell::command::{LoadMode, LoadedPart};
-use crate::shell::words::printable;
+use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::command::{LoadMode, LoadedPart};
+use quorate_protocols::shell::words::printable;
 
 impl ShellSession<'_> {
     pub(super) async fn load(

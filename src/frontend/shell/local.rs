@@ -1,11 +1,11 @@
 //! The command line on a local socket, for `quorate cli`. The client begins with one line of JSON, and
 //! the agent ends with a zero byte and another such line. In between are the bytes of the terminal.
 
-use crate::agent::event::EndCause;
-use crate::base::limits::SHELL_LINE_BYTES_MAX;
-use crate::management::view::Transport;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
 use crate::service::SessionService;
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::management::view::Transport;
+use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::time::timeout;
 

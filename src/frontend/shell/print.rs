@@ -1,28 +1,28 @@
 //! The commands that print something. They read under the same access rules as NETCONF.
 
 use super::{ShellResult, ShellSession};
-use crate::base::steps::Steps;
-use crate::management::filter::Filter;
-use crate::management::filter::xpath::by_module_names;
-use crate::management::input::decoded::Invocation;
-use crate::management::operational::ietf_alarms;
-use crate::management::read::{DataSource, Read, ReadOutput};
-use crate::management::request::{Datastore, ViewScope};
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, RequestOptions};
-use crate::shell::ShellFault;
-use crate::shell::changes::change_lines;
-use crate::shell::command::OutputSource;
-use crate::shell::pipes::{DataFormat, Pipes};
-use crate::shell::reports::{ALARM_PATHS, alarm_lines, schema_lines};
-use crate::shell::request::{call_of, output_lines};
-use crate::shell::show::{Lines, data_lines, with_export_mark};
-use crate::shell::table::table_lines;
-use crate::yang::path::InstancePath;
-use crate::yang::path_text;
-use crate::yang::tree::Container;
-use crate::yang::xpath::{Narrowing, Origins, RetrievalMode};
+use quorate_model::base::steps::Steps;
+use quorate_model::management::filter::Filter;
+use quorate_model::management::filter::xpath::by_module_names;
+use quorate_model::management::input::decoded::Invocation;
+use quorate_model::management::operational::ietf_alarms;
+use quorate_model::management::read::{DataSource, Read, ReadOutput};
+use quorate_model::management::request::{Datastore, ViewScope};
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::path_text;
+use quorate_model::yang::tree::Container;
+use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
+use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::changes::change_lines;
+use quorate_protocols::shell::command::OutputSource;
+use quorate_protocols::shell::pipes::{DataFormat, Pipes};
+use quorate_protocols::shell::reports::{ALARM_PATHS, alarm_lines, schema_lines};
+use quorate_protocols::shell::request::{call_of, output_lines};
+use quorate_protocols::shell::show::{Lines, data_lines, with_export_mark};
+use quorate_protocols::shell::table::table_lines;
 use std::sync::Arc;
 
 fn whole_running() -> Read {

@@ -2,18 +2,18 @@
 
 use super::console::Console;
 use super::{ShellResult, ShellSession};
-use crate::base::ids::Revision;
-use crate::base::limits::RELAYED_REPLY_BYTES_MAX;
-use crate::base::screen::ScreenSize;
-use crate::management::input::decoded::Invocation;
 use crate::service::ClientSession;
 use crate::service::relay::{RelayKind, RelayedMessage};
-use crate::shell::ShellFault;
-use crate::shell::command::{self, MemberCommand, OutputSource, ShellCommand};
-use crate::shell::pipes::Pipes;
-use crate::shell::request::call_of;
-use crate::shell::show::Lines;
-use crate::shell::words::split;
+use quorate_model::base::ids::Revision;
+use quorate_model::base::screen::ScreenSize;
+use quorate_model::management::input::decoded::Invocation;
+use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
+use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::command::{self, MemberCommand, OutputSource, ShellCommand};
+use quorate_protocols::shell::pipes::Pipes;
+use quorate_protocols::shell::request::call_of;
+use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::words::split;
 use serde::{Deserialize, Serialize};
 
 /// The beginning of our messages, which continue in JSON. No message of NETCONF has it.

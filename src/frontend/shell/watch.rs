@@ -1,16 +1,16 @@
 //! The output that goes on until Ctrl-C: repeated commands, and events.
 
 use super::{ShellResult, ShellSession};
-use crate::base::time::EventTime;
 use crate::frontend::ending::Ending;
-use crate::management::notification::Subscribe;
 use crate::runtime::clock;
 use crate::service::subscription::{Notice, Subscription};
-use crate::shell::ShellFault;
-use crate::shell::command::OutputSource;
-use crate::shell::events::event_line;
-use crate::shell::pipes::Pipes;
-use crate::shell::show::Lines;
+use quorate_model::base::time::EventTime;
+use quorate_model::management::notification::Subscribe;
+use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::command::OutputSource;
+use quorate_protocols::shell::events::event_line;
+use quorate_protocols::shell::pipes::Pipes;
+use quorate_protocols::shell::show::Lines;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;

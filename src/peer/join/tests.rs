@@ -4,13 +4,13 @@ use super::{
     ANSWER_TIMEOUT, ExportedSecret, JoinError, JoinGrant, JoinReply, JoinRequestFrame,
     JoinSettings, join, secret_digest,
 };
-use crate::agent::effects::MemberList;
-use crate::base::ids::{ClusterId, Digest, Incarnation, Lineage};
-use crate::base::limits::PEER_OPENING_BYTES_MAX;
-use crate::base::token::JoinToken;
+use crate::limits::PEER_OPENING_BYTES_MAX;
 use crate::peer::authority::{Credentials, MemberName, create, fingerprint, sign};
 use crate::peer::frame;
 use crate::peer::tls::Tls;
+use quorate_cluster::agent::effects::MemberList;
+use quorate_model::base::ids::{ClusterId, Digest, Incarnation, Lineage};
+use quorate_model::base::token::JoinToken;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 

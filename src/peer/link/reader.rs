@@ -1,18 +1,18 @@
 //! Reads the messages of one connection.
 
 use super::{LaneError, READ_BYTES};
-use crate::base::ids::Incarnation;
-use crate::base::limits::{
+use crate::limits::{
     PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PROMPT_BYTES_MAX,
-    PEER_SILENCE_MS,
 };
 use crate::peer::LargeEntryPermit;
 use crate::peer::frame::{self, FrameError, FrameHeader};
 use crate::peer::rest::{Pings, RestingLinks};
-use crate::raft::EntryPayload;
-use crate::replication::message::{Lane, PeerMessage};
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::tasks::spawn_blocking;
+use quorate_cluster::limits::PEER_SILENCE_MS;
+use quorate_cluster::raft::EntryPayload;
+use quorate_cluster::replication::message::{Lane, PeerMessage};
+use quorate_model::base::ids::Incarnation;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, BufReader};

@@ -1,10 +1,10 @@
 //! Runs both ends of a link over pipes, with a simulated clock.
 
 use super::{Lane, Link, LinkIdentity, LinkStage, Links, MemberList, PeerEventSender, Roster};
-use crate::admission::memory::Owner;
-use crate::base::ids::{Boot, Digest, Incarnation};
 use crate::peer::PeerEvent;
 use crate::runtime::admission::AdmissionControl;
+use quorate_model::admission::memory::Owner;
+use quorate_model::base::ids::{Boot, Digest, Incarnation};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{DuplexStream, duplex};

@@ -1,7 +1,7 @@
 //! Tests the transfer of snapshots, and how nodes join the cluster.
 
 use super::*;
-use crate::base::level;
+use quorate_cluster::level;
 
 fn meta(index: u64) -> SnapshotMeta {
     let position = LogPosition { index: LogIndex(index), term: Term(1) };
@@ -12,7 +12,7 @@ fn write_snapshot(directory: &TempDir, disk: Arc<dyn Disk>, index: u64) -> State
     let _in_use = directory;
     let state = State::new(Tree::empty(Seed(5)));
     let mut writer = SnapshotWriter::begin(disk, meta(index)).unwrap();
-    crate::replication::snapshot::encode(&state, &schema(), &mut |piece| {
+    quorate_cluster::replication::snapshot::encode(&state, &schema(), &mut |piece| {
         writer.write(piece).unwrap();
     })
     .unwrap();

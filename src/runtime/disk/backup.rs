@@ -136,7 +136,7 @@ impl<T: Write> Write for Hashed<T> {
 mod tests {
     use super::BackupWriter;
     use crate::runtime::disk::read_only::ReadOnlyDisk;
-    use crate::storage::Disk;
+    use quorate_cluster::storage::Disk;
     use std::fs;
 
     #[test]

@@ -4,7 +4,7 @@
 use super::backup::{BackupContents, contents};
 use super::{LOCK, OpenError, names, take_lock};
 use crate::runtime::pace;
-use crate::storage::{Cipher, Disk, DiskError};
+use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use rustix::fs::FlockOperation;
 use std::fs::File;
 use std::io;
@@ -161,7 +161,7 @@ impl Disk for ReadOnlyDisk {
 mod tests {
     use super::ReadOnlyDisk;
     use crate::runtime::disk::{OpenError, RealDisk};
-    use crate::storage::Disk;
+    use quorate_cluster::storage::Disk;
 
     #[test]
     fn a_directory_can_be_read_while_no_agent_uses_it_and_is_not_changed() {

@@ -4,9 +4,9 @@
 //! encrypted with a key that exists only in memory, because their blocks outlast the process.
 
 use super::FILE_MODE;
-use crate::base::limits::{SHELF_FILE_BYTES_MAX, SHELF_SHORT_BYTES};
-use crate::base::shelf::{Shelf, ShelvedBytes};
+use crate::limits::{SHELF_FILE_BYTES_MAX, SHELF_SHORT_BYTES};
 use crate::runtime::{lock, random};
+use quorate_cluster::shelf::{Shelf, ShelvedBytes};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use std::fs::{File, OpenOptions};
 use std::io;

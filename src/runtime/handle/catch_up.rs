@@ -5,14 +5,13 @@
 //! up. It uses what it has, so that an operator can log in and repair it.
 
 use super::AgentHandle;
-use crate::base::limits::{
-    ACCESS_AGE_MS, LEADER_SEARCH_MS, LEASE_MS, READ_WAIT_MS, READ_WAITS_FOR_LEADER,
-};
-use crate::base::time::Timestamp;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::health::has_ready_leader;
+use crate::limits::{ACCESS_AGE_MS, LEADER_SEARCH_MS, READ_WAITS_FOR_LEADER};
 use crate::runtime::clock;
 use portable_atomic::{AtomicU64, Ordering};
+use quorate_cluster::limits::{LEASE_MS, READ_WAIT_MS};
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::health::has_ready_leader;
 use std::time::Duration;
 
 /// This member has not caught up in time. Nothing was carried out.
@@ -105,9 +104,9 @@ impl From<LeftBehind> for RequestError {
 #[cfg(test)]
 mod tests {
     use super::{ACCESS_AGE_MS, AgentHandle, LEASE_MS, LeftBehind, Ordering, Timestamp, clock};
-    use crate::agent::effects::Lease;
-    use crate::management::view::{ClusterState, ClusterView, MemberState, NodePhase};
     use crate::runtime::handle::tests::handle;
+    use quorate_cluster::agent::effects::Lease;
+    use quorate_model::management::view::{ClusterState, ClusterView, MemberState, NodePhase};
     use std::sync::Arc;
     use tokio::time::Instant;
 

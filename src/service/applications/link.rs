@@ -3,11 +3,11 @@
 use super::follower::Disconnected;
 use super::output::QueuedMessage;
 use super::record::ApplicationRecord;
-use crate::api::hook::CallId;
 use crate::application::message::{self, ResponsePiece};
 use crate::runtime::lock;
 use crate::service::fair_queue::QueuePermit;
-use crate::yang::tree::Tree;
+use quorate_model::api::hook::CallId;
+use quorate_model::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, watch};

@@ -1,11 +1,11 @@
 //! Hands tasks from the thread of the agent to the connection of one application.
 
-use crate::api::hook::{CallId, Proposed};
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::backlog::{Backlog, ChangeTask};
-use crate::base::ids::SessionId;
 use crate::runtime::lock;
 use crate::runtime::memory;
+use quorate_model::api::hook::{CallId, Proposed};
+use quorate_model::base::ids::SessionId;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -1,7 +1,7 @@
 //! Holds a commit back until the applications in `after` have answered it.
 
 use super::registry::{Enrolment, Registry};
-use crate::base::ids::Revision;
+use quorate_model::base::ids::Revision;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};

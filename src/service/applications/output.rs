@@ -2,9 +2,9 @@
 //! application reads it, so that it takes little memory and delays nobody else.
 
 use crate::application::changes::PieceSink;
-use crate::base::limits::{APPLICATION_WRITE_STALL_S, SHORT_FILTER_STEPS};
-use crate::base::steps::{Steps, Stopped};
+use crate::limits::{APPLICATION_WRITE_STALL_S, SHORT_FILTER_STEPS};
 use crate::runtime::priority;
+use quorate_model::base::steps::{Steps, Stopped};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncWrite, AsyncWriteExt};

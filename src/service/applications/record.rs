@@ -2,10 +2,10 @@
 //! waits for it.
 
 use crate::application::message::printable;
-use crate::base::ids::Revision;
-use crate::management::view::{ApplicationPresence, ApplicationState};
 use crate::runtime::clock;
 use crate::runtime::lock;
+use quorate_model::base::ids::Revision;
+use quorate_model::management::view::{ApplicationPresence, ApplicationState};
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use tokio::sync::oneshot;

@@ -3,17 +3,19 @@
 
 use super::mailbox::{CommitInvolvement, Mailbox};
 use super::record::ApplicationRecord;
-use crate::agent::input::Input;
-use crate::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent};
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
 use crate::application::message::invalid;
-use crate::base::ids::{Revision, SessionId};
-use crate::base::limits::APPLICATION_RECORDS_MAX;
-use crate::base::limits::OTHER_MEMBER_APPLIES_MS;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::view::{ApplicationPresence, ApplicationState};
+use crate::limits::APPLICATION_RECORDS_MAX;
+use crate::limits::OTHER_MEMBER_APPLIES_MS;
 use crate::runtime::lock;
+use quorate_cluster::agent::input::Input;
+use quorate_model::api::hook::{
+    CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent,
+};
+use quorate_model::base::ids::{Revision, SessionId};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::view::{ApplicationPresence, ApplicationState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

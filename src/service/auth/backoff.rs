@@ -3,10 +3,10 @@
 //! The users are divided into some groups, and each group has its own delay. So guesses for one user
 //! rarely delay others behind the same address, and many names help little to guess.
 
-use crate::admission::Source;
-use crate::base::limits::{SSH_BACKOFF_MS_MAX, SSH_BACKOFF_SOURCES_MAX};
-use crate::base::time::Timestamp;
+use crate::limits::{SSH_BACKOFF_MS_MAX, SSH_BACKOFF_SOURCES_MAX};
 use crate::runtime::admission::source_of;
+use quorate_model::admission::Source;
+use quorate_model::base::time::Timestamp;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -126,8 +126,8 @@ fn delay_after(failures: u32) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::{Backoff, FORGOTTEN_AFTER_MS, RESULT_WAIT_MS, attempts};
-    use crate::base::limits::SSH_BACKOFF_SOURCES_MAX;
-    use crate::base::time::Timestamp;
+    use crate::limits::SSH_BACKOFF_SOURCES_MAX;
+    use quorate_model::base::time::Timestamp;
     use std::net::{IpAddr, Ipv4Addr};
 
     const NOW: Timestamp = Timestamp(1_000_000);

@@ -1,9 +1,9 @@
 //! Reads certificates, private keys and revocation lists in the forms in which tools save them.
 
-use crate::base::text::decode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use p256::pkcs8::{AssociatedOid, PrivateKeyInfoRef};
+use quorate_model::base::text::decode;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sec1::EcPrivateKey;
 use x509_parser::asn1_rs::{self, Any, Class, FromDer, Tag};

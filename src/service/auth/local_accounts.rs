@@ -5,16 +5,16 @@
 //! and they also work for an agent that is linked statically.
 
 use super::recent::RecentRead;
-use crate::base::identity::Identity;
-use crate::base::limits::{
+use crate::limits::{
     ACCOUNT_LOOKUP_BYTES_MAX, ACCOUNT_LOOKUP_TIMEOUT_S, ACCOUNT_LOOKUPS_MAX,
     ACCOUNT_LOOKUPS_WAITING_MAX,
 };
-use crate::base::time::Timestamp;
 use crate::runtime::clock;
 use crate::runtime::login::{Login, LoginCheck, LoginChecking, LoginState};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::tasks::spawn_blocking;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
 use std::fs;
 use std::io::{self, Read};

@@ -4,8 +4,8 @@
 //! the new one.
 
 use super::policy::LoginPolicy;
-use crate::base::limits::WRONG_PASSWORDS_MAX;
-use crate::base::time::Timestamp;
+use crate::limits::WRONG_PASSWORDS_MAX;
+use quorate_model::base::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The recent failures on this node.

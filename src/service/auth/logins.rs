@@ -3,14 +3,14 @@
 use super::account_login::LoginProof;
 use super::accounts::{Accounts, DefinedIn};
 use super::backoff::Backoff;
-use crate::base::limits::{
+use crate::limits::{
     KNOWN_REFUSAL_MS, REMEMBERED_APPLICATION_LOGIN_MS, REMEMBERED_LOCAL_LOGIN_MS,
     REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
 };
-use crate::base::time::Timestamp;
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock, random};
 use crate::service::device::logins::{Credential, DeviceLogins};
+use quorate_model::base::time::Timestamp;
 use ring::hmac;
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;

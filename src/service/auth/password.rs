@@ -1,7 +1,8 @@
 //! Password hashes in the format of crypt(3), methods `$6$` (SHA-512) and `$5$` (SHA-256).
 
-use crate::base::limits::{PASSWORD_BYTES_MAX, PASSWORD_ROUNDS_MAX};
+use crate::limits::PASSWORD_BYTES_MAX;
 use crate::runtime::random;
+use quorate_model::base::limits::PASSWORD_ROUNDS_MAX;
 use sha_crypt::{CustomizedPasswordHasher, Params, PasswordVerifier, ShaCrypt};
 use std::fmt;
 use std::io;

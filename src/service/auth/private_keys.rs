@@ -2,14 +2,14 @@
 //! its session. So neither a read, nor the history, nor an event has them in clear text.
 
 use super::certificates::{CredentialError, check_pair, check_public, host_key, private_key};
-use crate::datastore::edit::{Edit, EditNode, EditValue};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::path_edit::removes;
-use crate::yang::path::InstancePath;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::Seed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quorate_model::datastore::edit::{Edit, EditNode, EditValue};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::path_edit::removes;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::Seed;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 

@@ -1,9 +1,9 @@
 //! Lets the frequent checks of logins share their reads of a file.
 
-use crate::base::limits::{LOGIN_FILE_AGE_MS, LOGIN_FILE_WAIT_MS};
-use crate::base::time::Timestamp;
+use crate::limits::{LOGIN_FILE_AGE_MS, LOGIN_FILE_WAIT_MS};
 use crate::runtime::clock;
 use crate::runtime::tasks::spawn_blocking;
+use quorate_model::base::time::Timestamp;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;

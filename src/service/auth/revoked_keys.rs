@@ -6,10 +6,10 @@ mod fuzz;
 mod krl;
 mod list;
 
-use crate::base::limits::{FILE_TIME_STEP_MS, REVOKED_KEYS_BYTES_MAX};
-use crate::base::time::Timestamp;
+use crate::limits::{FILE_TIME_STEP_MS, REVOKED_KEYS_BYTES_MAX};
 use crate::runtime::{clock, lock};
 use list::KeyRevocations;
+use quorate_model::base::time::Timestamp;
 use ring::digest::{SHA256, digest};
 use russh::keys::{Certificate, PublicKey};
 use std::fs::{self, File};

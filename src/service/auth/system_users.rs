@@ -4,16 +4,16 @@ use super::accounts::{Account, Users};
 use super::password::PasswordHash;
 use super::policy::LoginPolicy;
 use super::user_list::{UserList, UserModel};
-use crate::agent::event::{Answer, SessionEvent};
-use crate::base::limits::STRANGER_NAME_CHARS_MAX;
-use crate::management::request::RevisionName;
+use crate::limits::STRANGER_NAME_CHARS_MAX;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;
 use crate::service::read::consistency::without_data;
-use crate::yang::path::InstancePath;
-use crate::yang::tree::{Container, Tree};
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_model::management::request::RevisionName;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::tree::{Container, Tree};
 use std::sync::{Arc, Mutex};
 
 /// The users of the published view. None of them counts as `admin = true`.

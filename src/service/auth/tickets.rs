@@ -2,12 +2,13 @@
 //! accepts it.
 
 use super::accounts::DefinedIn;
-use crate::base::limits::{TICKET_RENEWABLE_MS, TICKET_VALID_MS};
-use crate::base::time::WallTime;
+use crate::limits::TICKET_VALID_MS;
 use crate::runtime::clock;
 use crate::service::SessionService;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quorate_cluster::limits::TICKET_RENEWABLE_MS;
+use quorate_model::base::time::WallTime;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 

@@ -3,11 +3,11 @@
 use super::accounts::{ADMIN_GROUP, Account};
 use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
 use super::password::PasswordHash;
-use crate::yang::path::{InstancePath, Selector};
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, Tree};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use quorate_model::yang::path::{InstancePath, Selector};
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, Tree};
 use russh::keys::{Algorithm, PublicKey};
 use std::sync::Arc;
 

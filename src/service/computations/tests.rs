@@ -1,9 +1,9 @@
 use super::{Computations, FilterError, filter_threads};
-use crate::base::steps::Steps;
-use crate::management::read::{ReadResult, Reading};
-use crate::management::test_server::{ALL_FEATURES, answer_read, server, view};
-use crate::netconf::rpc::{Operation, parse};
 use crate::service::fair_queue::FairQueue;
+use quorate_model::base::steps::Steps;
+use quorate_model::management::read::{ReadResult, Reading};
+use quorate_model::management::test_server::{ALL_FEATURES, answer_read, server, view};
+use quorate_protocols::netconf::rpc::{Operation, parse};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -4,11 +4,11 @@ use super::{Device, Offered, UnconfirmedPush, lock};
 use crate::application::copy::{decode_copy, encode_copy, nodes_of_copy};
 use crate::application::message::invalid;
 use crate::application::state_tree::StateTree;
-use crate::management::error::RequestError;
-use crate::management::filter::demand::is_inside;
-use crate::management::keyed_path::KeyedPath;
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::filter::demand::is_inside;
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 impl Offered {

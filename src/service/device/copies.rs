@@ -3,21 +3,21 @@
 //! The agent holds each copy as bytes. This module decodes them for readers.
 
 use super::{GatheredState, StateWorker, lock};
-use crate::agent::event::{Answer, SessionEvent};
-use crate::agent::sharing::{ShareAnswer, ShareRequest};
 use crate::application::copy::{decode_copy, nodes_of_copy};
-use crate::base::limits::COPY_JOIN_WAIT_MS;
-use crate::management::copies::StateCopies;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::keyed_path::KeyedPath;
-use crate::management::operational::device::DeviceReport;
-use crate::management::view::View;
+use crate::limits::COPY_JOIN_WAIT_MS;
 use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::service::not_ready;
-use crate::yang::path::InstancePath;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, KeyPath, Tree};
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_cluster::agent::sharing::{ShareAnswer, ShareRequest};
+use quorate_model::management::copies::StateCopies;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::management::view::View;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, KeyPath, Tree};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::OnceCell;

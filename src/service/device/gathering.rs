@@ -3,10 +3,10 @@
 use super::provider::Provider;
 use super::{Device, StateWorker, lock};
 use crate::application::state::{FailedProvider, ProvidedState};
-use crate::management::filter::demand::Demand;
-use crate::management::keyed_path::KeyedPath;
-use crate::management::operational::device::DeviceReport;
-use crate::yang::schema::NodeId;
+use quorate_model::management::filter::demand::Demand;
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::yang::schema::NodeId;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;

@@ -2,10 +2,10 @@
 
 use crate::application::calls::refusal;
 use crate::application::message::ResponsePiece;
-use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use crate::management::keyed_path::KeyedPath;
 use crate::service::applications::link::ApplicationLink;
-use crate::yang::schema::Schema;
+use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::yang::schema::Schema;
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -2,7 +2,7 @@
 
 use super::Device;
 use crate::application::message::{ResponsePiece, printable};
-use crate::base::limits::{APPLICATION_LOGINS_MAX, LOGIN_GROUPS_MAX, LOGIN_NAME_BYTES_MAX};
+use crate::limits::{APPLICATION_LOGINS_MAX, LOGIN_GROUPS_MAX, LOGIN_NAME_BYTES_MAX};
 use crate::runtime::clock;
 use crate::runtime::rare_line::RareLine;
 use crate::service::applications::link::ApplicationLink;

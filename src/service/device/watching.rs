@@ -3,12 +3,12 @@
 use super::gathering::all_of;
 use super::{Device, DeviceTable, GatheredState, lock};
 use crate::application::state::ProvidedState;
-use crate::management::filter::demand::Demand;
-use crate::management::keyed_path::KeyedPath;
-use crate::management::operational::device::DeviceReport;
-use crate::management::view::View;
-use crate::push::selection::StateSources;
-use crate::yang::schema::NodeId;
+use quorate_model::management::filter::demand::Demand;
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::management::view::View;
+use quorate_model::yang::schema::NodeId;
+use quorate_protocols::push::selection::StateSources;
 use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 

@@ -4,17 +4,17 @@
 pub(crate) mod reader;
 mod writer;
 
-use crate::base::limits::{
-    AGENT_STACK_BYTES, EVENT_BATCH_MS, EVENT_QUEUE_MAX, EVENT_SYNC_MS, EVENT_WAIT_MS,
-};
-use crate::management::operational::streams::ReplayLog;
-use crate::notification::event::StreamEvent;
-use crate::notification::feed::FeedItem;
+use crate::limits::{EVENT_BATCH_MS, EVENT_SYNC_MS, EVENT_WAIT_MS};
 use crate::runtime::lock;
 use crate::runtime::memory;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
-use crate::storage::DiskError;
+use quorate_cluster::limits::EVENT_QUEUE_MAX;
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_cluster::notification::feed::FeedItem;
+use quorate_cluster::storage::DiskError;
+use quorate_model::base::limits::AGENT_STACK_BYTES;
+use quorate_model::management::operational::streams::ReplayLog;
 use reader::Published;
 use std::collections::VecDeque;
 use std::sync::atomic::AtomicUsize;

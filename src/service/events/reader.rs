@@ -4,17 +4,16 @@
 
 use super::EventStream;
 use super::writer::decode;
-use crate::base::limits::{
-    EVENT_READ_BYTES, EVENT_RING_BYTES_MAX, EVENT_RING_MAX, EVENT_SEARCH_MAX,
-};
-use crate::base::time::EventTime;
-use crate::management::operational::streams::ReplayLog;
-use crate::notification::event::StreamEvent;
-use crate::notification::shown::SharedEvent;
+use crate::limits::{EVENT_RING_MAX, EVENT_SEARCH_MAX};
 use crate::runtime::lock;
 use crate::runtime::tasks::spawn_blocking;
-use crate::storage::{EventCursor, EventFiles, EventLog, EventRecord};
 use portable_atomic::{AtomicU64, Ordering};
+use quorate_cluster::limits::{EVENT_READ_BYTES, EVENT_RING_BYTES_MAX};
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_cluster::notification::shown::SharedEvent;
+use quorate_cluster::storage::{EventCursor, EventFiles, EventLog, EventRecord};
+use quorate_model::base::time::EventTime;
+use quorate_model::management::operational::streams::ReplayLog;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::sync::Notify;

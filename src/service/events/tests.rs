@@ -1,19 +1,18 @@
 use super::reader::EventReader;
 use super::*;
-use crate::base::ids::{LogIndex, Revision};
-use crate::base::limits::{
-    EVENT_AHEAD_MS_MAX, EVENT_RING_BYTES_MAX, EVENT_RING_MAX, EVENT_SEARCH_MAX,
-};
-use crate::base::time::{EventTime, WallTime};
-use crate::management::test_server::schema;
-use crate::notification::feed::{DataChange, FeedEntry};
-use crate::replication::state::Committed;
+use crate::limits::{EVENT_AHEAD_MS_MAX, EVENT_RING_MAX, EVENT_SEARCH_MAX};
 use crate::runtime::clock;
 use crate::runtime::memory;
-use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
-use crate::storage::{Disk, EventLog};
-use crate::yang::schema::NodeId;
-use crate::yang::tree::{Child, Tree};
+use quorate_cluster::limits::EVENT_RING_BYTES_MAX;
+use quorate_cluster::notification::feed::{DataChange, FeedEntry};
+use quorate_cluster::replication::state::Committed;
+use quorate_cluster::storage::simulated_disk::{SimulatedDisk, Unsynced};
+use quorate_cluster::storage::{Disk, EventLog};
+use quorate_model::base::ids::{LogIndex, Revision};
+use quorate_model::base::time::{EventTime, WallTime};
+use quorate_model::management::test_server::schema;
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::{Child, Tree};
 use tokio::task::yield_now;
 
 fn start(disk: &Arc<SimulatedDisk>) -> EventStream {

@@ -2,14 +2,15 @@
 
 use super::reader::{Published, SharedRecord};
 use super::{EventInbox, SharedStream, WriterJob, WriterProgress};
-use crate::base::ids::LogIndex;
-use crate::base::limits::{EVENT_AHEAD_MS_MAX, EVENT_COLLECT_MS, EVENT_READ_BYTES};
-use crate::base::time::EventTime;
-use crate::notification::event::StreamEvent;
-use crate::notification::feed::{FeedItem, FeedPosition};
+use crate::limits::{EVENT_AHEAD_MS_MAX, EVENT_COLLECT_MS};
 use crate::runtime::{clock, lock};
-use crate::storage::{Disk, DiskError, EventLog, EventRecord, replace_file};
-use crate::yang::schema::Schema;
+use quorate_cluster::limits::EVENT_READ_BYTES;
+use quorate_cluster::notification::event::StreamEvent;
+use quorate_cluster::notification::feed::{FeedItem, FeedPosition};
+use quorate_cluster::storage::{Disk, DiskError, EventLog, EventRecord, replace_file};
+use quorate_model::base::ids::LogIndex;
+use quorate_model::base::time::EventTime;
+use quorate_model::yang::schema::Schema;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;

@@ -1,17 +1,17 @@
 //! Gives each change of running and of pushed state to the groups that it concerns.
 
 use super::inbox::{Inbox, SourceChange, Sources};
-use crate::base::limits::{PUSH_QUEUE_MAX, PUSH_ROOTS_MAX, SHORT_FILTER_STEPS};
-use crate::base::steps::{Steps, Stopped};
-use crate::management::operational::device::DeviceReport;
-use crate::management::view::View;
-use crate::nacm::configuration::nacm_node;
-use crate::push::index::{ScopeIndex, ScopeKey, overlapping};
-use crate::push::touched::DefaultConditions;
+use crate::limits::{PUSH_QUEUE_MAX, PUSH_ROOTS_MAX, SHORT_FILTER_STEPS};
 use crate::runtime::lock;
 use crate::service::SessionService;
-use crate::yang::schema::Schema;
-use crate::yang::tree::{Container, KeyPath, Tree, diff_within};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::management::view::View;
+use quorate_model::nacm::configuration::nacm_node;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Container, KeyPath, Tree, diff_within};
+use quorate_protocols::push::index::{ScopeIndex, ScopeKey, overlapping};
+use quorate_protocols::push::touched::DefaultConditions;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::broadcast::error::TryRecvError;

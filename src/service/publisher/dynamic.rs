@@ -4,25 +4,25 @@ use super::datastore::DatastoreSubscription;
 use super::outbox::{Outbox, StateChange};
 use super::places::{Place, PlaceEnd};
 use super::ready_ones;
-use crate::base::limits::SESSION_SUBSCRIPTIONS_MAX;
-use crate::management::call::Call;
-use crate::management::error::RequestError;
-use crate::management::input::invalid_value;
-use crate::management::notification::Subscribe;
-use crate::push::messages::{PushEncoding, PushMessage};
-use crate::push::operation::SubscriptionOperation::{
-    self, Delete, Establish, Kill, Modify, Resync,
-};
-use crate::push::parameters::Parameters;
-use crate::push::refusal::{Reason, no_such_subscription, of_operation, refusal};
-use crate::push::state::ListedSubscription;
-use crate::push::terms::{Target, Terms, Trigger};
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::revocation::StreamPermit;
 use crate::service::subscription::{Notice, Subscription, SubscriptionFailed};
-use crate::yang::schema::Schema;
 use bytes::Bytes;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::input::invalid_value;
+use quorate_model::management::notification::Subscribe;
+use quorate_model::yang::schema::Schema;
+use quorate_protocols::limits::SESSION_SUBSCRIPTIONS_MAX;
+use quorate_protocols::push::messages::{PushEncoding, PushMessage};
+use quorate_protocols::push::operation::SubscriptionOperation::{
+    self, Delete, Establish, Kill, Modify, Resync,
+};
+use quorate_protocols::push::parameters::Parameters;
+use quorate_protocols::push::refusal::{Reason, no_such_subscription, of_operation, refusal};
+use quorate_protocols::push::state::ListedSubscription;
+use quorate_protocols::push::terms::{Target, Terms, Trigger};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,14 +1,14 @@
 //! The queue of changes between the dispatcher and one group.
 
-use crate::base::limits::{PUSH_QUEUE_MAX, PUSH_QUEUE_MS, PUSH_ROOTS_MAX};
-use crate::base::time::Timestamp;
-use crate::management::operational::device::DeviceReport;
-use crate::management::view::View;
-use crate::push::selection::Selection;
-use crate::push::touched::DefaultConditions;
+use crate::limits::{PUSH_QUEUE_MAX, PUSH_QUEUE_MS, PUSH_ROOTS_MAX};
 use crate::runtime::memory;
 use crate::runtime::{clock, lock};
-use crate::yang::tree::KeyPath;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::management::view::View;
+use quorate_model::yang::tree::KeyPath;
+use quorate_protocols::push::selection::Selection;
+use quorate_protocols::push::touched::DefaultConditions;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, oneshot};

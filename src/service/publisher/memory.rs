@@ -1,14 +1,14 @@
 //! Limits the memory that slow readers hold: the bytes of their updates, and their trees.
 
 use super::watch::SharedUpdate;
-use crate::base::limits::WHOLE_UPDATE_BYTES_MAX;
-use crate::base::steps::{Steps, Stopped};
-use crate::push::pieces::{Pieces, PiecesPart};
-use crate::push::selection::{DataUpdate, Selection};
+use crate::limits::WHOLE_UPDATE_BYTES_MAX;
 use crate::runtime::lock;
 use crate::service::ClientSession;
-use crate::yang::tree::diff_within;
 use bytes::Bytes;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::yang::tree::diff_within;
+use quorate_protocols::push::pieces::{Pieces, PiecesPart};
+use quorate_protocols::push::selection::{DataUpdate, Selection};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -1,12 +1,12 @@
 //! Collects the notifications of one dynamic subscription, until its session sends them.
 
-use crate::base::time::EventTime;
-use crate::push::messages::{PushEncoding, PushMessage};
-use crate::push::parameters::Parameters;
-use crate::push::refusal::Reason;
 use crate::runtime::clock;
 use crate::service::ClientSession;
-use crate::yang::schema::SUBSCRIPTIONS;
+use quorate_model::base::time::EventTime;
+use quorate_model::yang::schema::SUBSCRIPTIONS;
+use quorate_protocols::push::messages::{PushEncoding, PushMessage};
+use quorate_protocols::push::parameters::Parameters;
+use quorate_protocols::push::refusal::Reason;
 
 /// The next notifications of one subscription.
 pub(super) struct Outbox<'a> {

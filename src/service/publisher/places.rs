@@ -1,19 +1,19 @@
 //! The table of subscriptions: their ids, their limits, and their end from outside.
 
 use super::Publisher;
-use crate::base::limits::{
+use crate::limits::{
     CUT_OFF_MS, CUT_OFF_WITH_LEADER_MS, NODE_SUBSCRIPTIONS_MAX, USER_SUBSCRIPTIONS_MAX,
 };
-use crate::management::error::RequestError;
-use crate::management::pair::PairState;
-use crate::management::view::NodePhase;
-use crate::push::operation::SubscriptionOperation;
-use crate::push::refusal::{Reason, no_such_subscription, refusal};
-use crate::push::selection::Selection;
-use crate::push::state::ListedSubscription;
 use crate::runtime::memory;
 use crate::runtime::{clock, lock, random};
 use crate::service::{ClientSession, SessionService};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::pair::PairState;
+use quorate_model::management::view::NodePhase;
+use quorate_protocols::push::operation::SubscriptionOperation;
+use quorate_protocols::push::refusal::{Reason, no_such_subscription, refusal};
+use quorate_protocols::push::selection::Selection;
+use quorate_protocols::push::state::ListedSubscription;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::SetOnce;
@@ -148,7 +148,11 @@ impl Place {
     /// Adds the subscription of another protocol to `/subscriptions`, so that an operator can see
     /// and kill it.
     #[cfg(feature = "gnmi")]
-    pub(crate) fn list_as(&self, schema: &Arc<crate::yang::schema::Schema>, receiver: String) {
+    pub(crate) fn list_as(
+        &self,
+        schema: &Arc<quorate_model::yang::schema::Schema>,
+        receiver: String,
+    ) {
         if let Some(listed) = ListedSubscription::of_operational(schema, self.id, receiver) {
             self.list(listed);
         }

@@ -1,21 +1,22 @@
 //! Makes a selection with the rights of a user.
 
-use crate::base::limits::{LAST_ANSWER_MS, PROVIDER_PERIOD_MS_MIN, PUSH_PERIOD_MS_MIN};
-use crate::base::steps::Steps;
-use crate::base::time::Timestamp;
-use crate::management::error::RequestError;
-use crate::management::keyed_path::KeyedPath;
-use crate::management::operational::device::DeviceReport;
-use crate::management::read::Reading;
-use crate::management::request::Datastore;
-use crate::management::view::View;
-use crate::push::refusal::bad_period;
-use crate::push::selection::{DataUpdate, EarlierResult, Selection};
+use crate::limits::LAST_ANSWER_MS;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::computations::filter_failed;
-use crate::yang::schema::NodeId;
-use crate::yang::tree::Tree;
+use quorate_model::base::steps::Steps;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::management::read::Reading;
+use quorate_model::management::request::Datastore;
+use quorate_model::management::view::View;
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::Tree;
+use quorate_protocols::limits::{PROVIDER_PERIOD_MS_MIN, PUSH_PERIOD_MS_MIN};
+use quorate_protocols::push::refusal::bad_period;
+use quorate_protocols::push::selection::{DataUpdate, EarlierResult, Selection};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,12 +1,12 @@
 //! Reads the two datastores of a `<compare>` (RFC 9144), from the same revision.
 
-use crate::management::access::NMDA_MODULE;
-use crate::management::compare::{self, Compare, ComparedSide};
-use crate::management::error::RequestError;
-use crate::management::read::ReadOutput;
 use crate::service::ClientSession;
 use crate::service::read::consistency::ReadView;
-use crate::yang::tree::Tree;
+use quorate_model::management::access::NMDA_MODULE;
+use quorate_model::management::compare::{self, Compare, ComparedSide};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::read::ReadOutput;
+use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 /// The data that a `<compare>` compares.

@@ -1,14 +1,14 @@
 //! Gives a read the newest state, or the error if this node may be behind the cluster (PROTOCOL M2).
 
-use crate::agent::UNFOUNDED;
-use crate::agent::takeover::{advises_takeover, with_takeover_advice};
-use crate::base::limits::READ_WAITS_FOR_LEADER;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::health::has_ready_leader;
-use crate::management::read::Consistency;
-use crate::management::view::{NodePhase, View};
+use crate::limits::READ_WAITS_FOR_LEADER;
 use crate::runtime::handle::{AgentHandle, MaybeStale};
 use crate::service::{ClientSession, MinorityReads, ReadPolicy, SessionService, not_ready};
+use quorate_cluster::agent::UNFOUNDED;
+use quorate_cluster::agent::takeover::{advises_takeover, with_takeover_advice};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::health::has_ready_leader;
+use quorate_model::management::read::Consistency;
+use quorate_model::management::view::{NodePhase, View};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,18 +1,18 @@
 //! The input and output of the operation `get-changes`, which shows what `show history REVISION`
 //! shows.
 
-use crate::base::limits::LISTED_CHANGES_MAX;
-use crate::document::patch::{PatchEdit, patch_edits};
-use crate::management::access::operation_node;
-use crate::management::call::Call;
-use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use crate::management::operational::cluster;
 use crate::service::read::history::OwnedChanges;
-use crate::yang::build::{ParsedNode, rooted};
-use crate::yang::path::InstancePath;
-use crate::yang::path_text;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Child, Container, Seed};
+use quorate_model::base::limits::LISTED_CHANGES_MAX;
+use quorate_model::document::patch::{PatchEdit, patch_edits};
+use quorate_model::management::access::operation_node;
+use quorate_model::management::call::Call;
+use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::management::operational::cluster;
+use quorate_model::yang::build::{ParsedNode, rooted};
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Child, Container, Seed};
 use smol_str::SmolStr;
 use std::sync::Arc;
 

@@ -1,23 +1,23 @@
 //! Earlier revisions, and the changes between them.
 
-use crate::agent::event::{Answer, SessionEvent};
-use crate::base::ids::Revision;
-use crate::base::steps::Steps;
-use crate::datastore::running::Running;
-use crate::management::access::operation_node;
-use crate::management::call::Call;
-use crate::management::changes::{TreeChange, changes};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::member_changes::differences_by_owner;
-use crate::management::operational::cluster;
-use crate::management::read::Consistency;
-use crate::management::request::{Datastore, RevisionName};
 use crate::service::fair_queue::QueuePermit;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
 use crate::service::{ClientSession, SessionService};
-use crate::yang::schema::NodeId;
-use crate::yang::tree::Container;
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::running::Running;
+use quorate_model::management::access::operation_node;
+use quorate_model::management::call::Call;
+use quorate_model::management::changes::{TreeChange, changes};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::member_changes::differences_by_owner;
+use quorate_model::management::operational::cluster;
+use quorate_model::management::read::Consistency;
+use quorate_model::management::request::{Datastore, RevisionName};
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::Container;
 use smol_str::SmolStr;
 use std::sync::Arc;
 

@@ -1,16 +1,18 @@
 //! The operational state of the agent itself, as opposed to that of the device.
 
-use crate::management::filter::Filter;
-use crate::management::operational::{SuppliedState, cluster, ietf_alarms, restconf, streams};
-use crate::management::read::operational;
-use crate::management::server::Server;
-use crate::management::view::View;
 use crate::service::alarms::AlarmState;
 use crate::service::applications::registry::Registry;
 use crate::service::events::EventStream;
 use crate::service::publisher::Publisher;
-use crate::yang::schema::NodeId;
-use crate::yang::tree::Tree;
+use quorate_model::management::filter::Filter;
+use quorate_model::management::operational::{
+    SuppliedState, cluster, ietf_alarms, restconf, streams,
+};
+use quorate_model::management::read::operational;
+use quorate_model::management::server::Server;
+use quorate_model::management::view::View;
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 /// The parts of a node that have operational state. A long read takes them to another thread.

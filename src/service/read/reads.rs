@@ -2,26 +2,26 @@
 
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
-use crate::base::steps::Steps;
-use crate::datastore::ages::ClientEtags;
-use crate::management::error::RequestError;
-use crate::management::etags::{ConditionalRead, UNCHANGED};
-use crate::management::keyed_path::KeyedPath;
-use crate::management::read::{Consistency, Read, ReadOutput, Reading};
-use crate::management::request::{Datastore, ViewScope};
-use crate::management::view::{ClusterView, View};
-use crate::nacm::configuration::nacm_node;
-use crate::nacm::rights::Rights;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::applications::link::ApplicationLink;
 use crate::service::computations::filter_failed;
 use crate::service::read::consistency::ReadView;
 use crate::service::write::resources::ResourceVersion;
-use crate::yang::origin::Provenance;
-use crate::yang::print::LateDefaults;
-use crate::yang::tree::{KeyPath, Tree};
-use crate::yang::xpath::Origins;
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::ages::ClientEtags;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::etags::{ConditionalRead, UNCHANGED};
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::read::{Consistency, Read, ReadOutput, Reading};
+use quorate_model::management::request::{Datastore, ViewScope};
+use quorate_model::management::view::{ClusterView, View};
+use quorate_model::nacm::configuration::nacm_node;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::origin::Provenance;
+use quorate_model::yang::print::LateDefaults;
+use quorate_model::yang::tree::{KeyPath, Tree};
+use quorate_model::yang::xpath::Origins;
 use std::sync::Arc;
 
 /// The optional properties of a read.

@@ -1,12 +1,12 @@
 //! The repetition of a commit after a conflict, for clients that have no candidate to update.
 
-use crate::base::limits::EDIT_ATTEMPTS_MAX;
-use crate::management::error::RequestError;
-use crate::management::read::Consistency;
-use crate::management::view::View;
+use crate::limits::EDIT_ATTEMPTS_MAX;
 use crate::service::write::conflict;
 use crate::service::write::resources::for_writer;
 use crate::service::{ClientSession, SessionService};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::read::Consistency;
+use quorate_model::management::view::View;
 use std::sync::Arc;
 
 /// The attempts to make one commit. The caller prepares its edits anew for each.

@@ -6,35 +6,38 @@ mod unconfirmed;
 
 pub(crate) use self::loading::{LoadError, LoadedText};
 use self::unconfirmed::UnconfirmedChanges;
-use crate::base::ids::Revision;
-use crate::base::limits::{SHELL_PREVIEW_STEPS_MAX, SHORT_EDIT_NODES};
-use crate::base::steps::Steps;
-use crate::datastore::apply::tree_of;
-use crate::datastore::candidate::Candidate;
-use crate::datastore::edit::Edit;
-use crate::management::access::{BASE_MODULE, conceal};
-use crate::management::changes::{TreeChange, changes};
-use crate::management::editing::{clears_list, edit_back, edit_between, edit_of, edited, updated};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::member_changes::{check_idle_rollback, with_local_data_of};
-use crate::management::path_edit::PathEdit;
-use crate::management::read::Consistency;
-use crate::management::request::{
-    Datastore, Request, RevisionName, Transaction, TransactionKind, ViewScope,
-};
-use crate::management::view::{ClusterView, View};
-use crate::nacm::configuration::has_rules;
+use crate::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::runtime::memory;
 use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, not_ready};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::limits::SHORT_EDIT_NODES;
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::access::{BASE_MODULE, conceal};
+use quorate_model::management::changes::{TreeChange, changes};
+use quorate_model::management::editing::{
+    clears_list, edit_back, edit_between, edit_of, edited, updated,
+};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::member_changes::{check_idle_rollback, with_local_data_of};
+use quorate_model::management::path_edit::PathEdit;
+use quorate_model::management::read::Consistency;
+use quorate_model::management::request::{
+    Datastore, Request, RevisionName, Transaction, TransactionKind, ViewScope,
+};
+use quorate_model::management::view::{ClusterView, View};
+use quorate_model::nacm::configuration::has_rules;
+use quorate_model::yang::error::DataError;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use quorate_model::yang::validate::preview;
 #[cfg(feature = "http")]
-pub(crate) use crate::shell::command::{LoadMode, LoadedPart};
-use crate::yang::error::DataError;
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
-use crate::yang::validate::preview;
+pub(crate) use quorate_protocols::shell::command::{LoadMode, LoadedPart};
 use std::sync::Arc;
 
 /// The name of a private candidate in a trace.

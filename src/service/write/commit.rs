@@ -1,11 +1,11 @@
 //! The one way to commit: check the lock on startup, submit the request, and save the result.
 
-use crate::agent::event::{Answer, SessionEvent};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::request::{ClusterRequest, Datastore, Request, TestOption};
 use crate::runtime::admission::MemoryReservation;
 use crate::service::write::startup::{Startup, StartupFile};
 use crate::service::{ClientSession, SessionService};
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::request::{ClusterRequest, Datastore, Request, TestOption};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -1,22 +1,23 @@
 //! Reads, writes and deletes the files that a `<url>` names (RFC 6241, 8.8).
 
-use crate::base::BASE_NAMESPACE;
-use crate::base::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES, URL_FILES_MAX};
-use crate::base::text::decode;
-use crate::datastore::edit::Edit;
-use crate::document::{DocumentError, Operations, read_text};
-use crate::management::access::{BASE_MODULE, check_operation};
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::export_mark::{marked_member, xml_mark};
-use crate::nacm::rights::Rights;
-use crate::nacm::write::WriteDenied;
+use crate::limits::URL_FILES_MAX;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
-use crate::yang::path::InstancePath;
-use crate::yang::print::{PrintProgress, Printer};
-use crate::yang::schema::Schema;
+use quorate_model::base::BASE_NAMESPACE;
+use quorate_model::base::text::decode;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::document::{DocumentError, Operations, read_text};
+use quorate_model::management::access::{BASE_MODULE, check_operation};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::export_mark::{marked_member, xml_mark};
+use quorate_model::nacm::rights::Rights;
+use quorate_model::nacm::write::WriteDenied;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::print::{PrintProgress, Printer};
+use quorate_model::yang::schema::Schema;
+use quorate_protocols::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES};
 use std::io::{self, Write};
 use std::sync::Arc;
 

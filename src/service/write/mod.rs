@@ -10,7 +10,7 @@ pub(crate) mod resources;
 pub(crate) mod startup;
 pub(super) mod transfers;
 
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 
 /// The app tag of a change that has failed because others have changed the same data.
 const CONFLICT_TAG: &str = "quorate:conflict";

@@ -1,20 +1,21 @@
 //! Selects the nodes of a partial lock (RFC 5717), in the data that the user may read.
 
-use crate::base::limits::{PARTIAL_LOCK_NODES_MAX, PARTIAL_LOCK_STEPS_MAX};
-use crate::base::steps::Steps;
-use crate::datastore::footprint::instance_path;
-use crate::datastore::partial_locks::PartialStep;
-use crate::management::access::PARTIAL_LOCK_MODULE;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::instances::{Instances, step_of};
-use crate::management::path_edit::key_of;
-use crate::management::request::{Datastore, Request};
+use crate::limits::PARTIAL_LOCK_STEPS_MAX;
 use crate::service::ClientSession;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::yang::path::InstancePath;
-use crate::yang::schema::Schema;
-use crate::yang::tree::{KeyPath, Tree};
-use crate::yang::xpath::{CompiledExpression, ReportedTree, selected_paths};
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::footprint::instance_path;
+use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::management::access::PARTIAL_LOCK_MODULE;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::instances::{Instances, step_of};
+use quorate_model::management::path_edit::key_of;
+use quorate_model::management::request::{Datastore, Request};
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{KeyPath, Tree};
+use quorate_model::yang::xpath::{CompiledExpression, ReportedTree, selected_paths};
+use quorate_protocols::limits::PARTIAL_LOCK_NODES_MAX;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -1,13 +1,5 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
-use crate::agent::event::{Answer, Fresh, SessionEvent};
-use crate::base::ids::Revision;
-use crate::datastore::ages::{ClientEtags, Versions};
-use crate::datastore::conditions::ChangeConditions;
-use crate::management::access::concealed;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::etags::check_etags;
-use crate::management::request::{ClientName, ClusterRequest, Datastore, Request, ViewScope};
 use crate::peer::authority::{self, AuthorityError};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
@@ -16,7 +8,17 @@ use crate::service::auth::host_keys;
 use crate::service::write::commit::{Save, changes_running};
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use crate::service::{ClientSession, not_ready};
-use crate::yang::path_text::parse_schema_path;
+use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
+use quorate_model::base::ids::Revision;
+use quorate_model::datastore::ages::{ClientEtags, Versions};
+use quorate_model::datastore::conditions::ChangeConditions;
+use quorate_model::management::access::concealed;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::etags::check_etags;
+use quorate_model::management::request::{
+    ClientName, ClusterRequest, Datastore, Request, ViewScope,
+};
+use quorate_model::yang::path_text::parse_schema_path;
 use std::io;
 use std::sync::Arc;
 

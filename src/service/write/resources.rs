@@ -1,29 +1,30 @@
 //! Edits of clients that have no locks. They state conditions on the data instead, which hold until
 //! the commit.
 
-use crate::agent::takeover::advises_takeover;
-use crate::base::compact::Compact;
-use crate::base::ids::Digest;
-use crate::base::limits::{FOOTPRINT_ROOTS_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
-use crate::base::time::EventTime;
-use crate::datastore::conditions::digest_at;
-use crate::datastore::edit::{Edit, EditNode, EditOperation};
-use crate::datastore::partial_locks::exists;
-use crate::management::access::BASE_MODULE;
-use crate::management::error::{ErrorTag, RequestError};
-use crate::management::etags::check_contents;
-use crate::management::input::invalid_value;
-use crate::management::path_edit::in_sequence;
-use crate::management::request::{
-    Commit, Datastore, Request, RevisionName, TestOption, Transaction, ViewScope,
-};
-use crate::management::view::View;
+use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};
-use crate::yang::path::InstancePath;
-use crate::yang::tree::KeyPath;
+use quorate_cluster::agent::takeover::advises_takeover;
+use quorate_model::base::compact::Compact;
+use quorate_model::base::ids::Digest;
+use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
+use quorate_model::base::time::EventTime;
+use quorate_model::datastore::conditions::digest_at;
+use quorate_model::datastore::edit::{Edit, EditNode, EditOperation};
+use quorate_model::datastore::partial_locks::exists;
+use quorate_model::management::access::BASE_MODULE;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::etags::check_contents;
+use quorate_model::management::input::invalid_value;
+use quorate_model::management::path_edit::in_sequence;
+use quorate_model::management::request::{
+    Commit, Datastore, Request, RevisionName, TestOption, Transaction, ViewScope,
+};
+use quorate_model::management::view::View;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::tree::KeyPath;
 use ring::hmac;
 use std::borrow::Cow;
 use std::sync::Arc;

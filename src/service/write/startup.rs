@@ -1,21 +1,21 @@
 //! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file
 //! and not in the log.
 
-use crate::base::limits::MESSAGE_BYTES_MAX;
-use crate::datastore::apply::tree_of;
-use crate::datastore::edit::Edit;
-use crate::document::read_document;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::request::Datastore;
-use crate::management::view::View;
 use crate::runtime::lock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::service::write::files::{FileAction, write_config};
 use crate::service::{ClientSession, SessionService, not_ready};
-use crate::yang::print::Printer;
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::document::read_document;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::request::Datastore;
+use quorate_model::management::view::View;
+use quorate_model::yang::print::Printer;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;

@@ -1,25 +1,25 @@
 //! Requests that name startup, a file (RFC 6241, 8.7 and 8.8) or a private candidate as their
 //! source. The agent has none of these, so the session reads and writes them.
 
-use crate::base::ids::Revision;
-use crate::datastore::apply::tree_of;
-use crate::datastore::candidate::Candidate;
-use crate::datastore::edit::{DefaultOperation, Edit};
-use crate::document::Operations;
-use crate::management::access::conceal;
-use crate::management::editing::edited;
-use crate::management::error::{ErrorTag, ErrorType, RequestError};
-use crate::management::read::{Read, ReadOutput};
-use crate::management::request::{ConfigSource, Datastore, Request, UrlRequest};
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::startup::Startup;
-use crate::yang::print::Printer;
-use crate::yang::tree::Tree;
-use crate::yang::xpath::RetrievalMode;
+use quorate_model::base::ids::Revision;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::{DefaultOperation, Edit};
+use quorate_model::document::Operations;
+use quorate_model::management::access::conceal;
+use quorate_model::management::editing::edited;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::read::{Read, ReadOutput};
+use quorate_model::management::request::{ConfigSource, Datastore, Request, UrlRequest};
+use quorate_model::yang::print::Printer;
+use quorate_model::yang::tree::Tree;
+use quorate_model::yang::xpath::RetrievalMode;
 use std::sync::Arc;
 
 impl ClientSession {

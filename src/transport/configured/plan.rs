@@ -1,8 +1,6 @@
 //! Reads the endpoints in `/netconf-server`, with their keys in `/keystore` and their authorities in `/truststore`.
 
-use crate::base::limits::CONFIGURED_ENDPOINTS_MAX;
-use crate::base::time::WallTime;
-use crate::management::alarms::transports::TransportState;
+use crate::limits::CONFIGURED_ENDPOINTS_MAX;
 use crate::runtime::connection::Service;
 use crate::service::auth::certificates::{certificates, host_key, private_key};
 use crate::service::auth::private_keys::{Seal, binary};
@@ -14,8 +12,10 @@ use crate::transport::tls::connection::{IdentitySource, TlsContext};
 use crate::transport::tls::handshake::TlsIdentity;
 use crate::transport::tls::names::{CertToName, MapType};
 use crate::transport::tls::trust::ClientTrust;
-use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::{Container, Tree};
+use quorate_model::base::time::WallTime;
+use quorate_model::management::alarms::transports::TransportState;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, Tree};
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 use std::collections::BTreeMap;

@@ -1,13 +1,13 @@
 //! One SSH channel as the transport of a session.
 
-use crate::agent::event::EndCause;
-use crate::base::limits::{SESSION_END_TIMEOUT_S, SSH_INPUT_PACKETS_MAX};
-use crate::base::screen::ScreenSize;
+use crate::limits::{SESSION_END_TIMEOUT_S, SSH_INPUT_PACKETS_MAX};
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::connection::{
     AuthenticatedClient, Connection, Service, SessionRefusal, ShellEnd, ShellRequest,
 };
 use bytes::{Buf, Bytes};
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::base::screen::ScreenSize;
 use russh::server::Msg;
 use russh::{Channel, ChannelMsg, ChannelReadHalf};
 use std::collections::VecDeque;

@@ -2,12 +2,7 @@
 
 use super::SshContext;
 use super::{certificate, channel, patch};
-use crate::base::limits::{
-    SHELL_LINE_BYTES_MAX, SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX,
-};
-use crate::base::screen::ScreenSize;
-use crate::management::audit::AUDIT;
-use crate::management::view::Transport;
+use crate::limits::{SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX};
 use crate::runtime::admission::{ConnectionPlace, InSession};
 use crate::runtime::audit::{LOST_BY_LIMIT, LoginLine};
 use crate::runtime::clock;
@@ -19,6 +14,10 @@ use crate::service::auth::accounts::DefinedIn;
 use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
 use crate::service::auth::logins::PasswordAttempt;
 use crate::service::device::logins::Credential;
+use quorate_model::base::screen::ScreenSize;
+use quorate_model::management::audit::AUDIT;
+use quorate_model::management::view::Transport;
+use quorate_protocols::limits::SHELL_LINE_BYTES_MAX;
 use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 use russh::server::{
     Auth, ChannelOpenHandle, Handle, Handler, Msg, PublicKeyOffer, Response, Session,

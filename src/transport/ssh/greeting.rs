@@ -1,7 +1,7 @@
 //! The first bytes of a client (RFC 4253, 4.2 and 7.1). They decide which host keys it is offered.
 //! The SSH library reads and checks the same bytes afterwards.
 
-use crate::base::limits::{SSH_PROPOSAL_BYTES_MAX, SSH_PROPOSAL_WAIT_S, SSH_VERSION_BYTES_MAX};
+use crate::limits::{SSH_PROPOSAL_BYTES_MAX, SSH_PROPOSAL_WAIT_S, SSH_VERSION_BYTES_MAX};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
@@ -49,7 +49,7 @@ impl SshGreeting {
 #[cfg(test)]
 mod fuzz {
     use super::SshGreeting;
-    use crate::fuzz::{Chance, FuzzTarget, run};
+    use quorate_model::fuzz::{Chance, FuzzTarget, run};
 
     /// The SSH library gets every byte exactly once.
     #[test]

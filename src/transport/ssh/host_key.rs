@@ -1,7 +1,7 @@
 //! The host keys, by which clients identify this node. Each of them has a different type.
 
 use super::host_algorithms;
-use crate::base::limits::SSH_RSA_BITS_MIN;
+use crate::limits::SSH_RSA_BITS_MIN;
 use crate::runtime::operator_file;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::service::auth::certificates::host_key;

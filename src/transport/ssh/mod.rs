@@ -20,10 +20,8 @@ use super::call_home::{HomeCall, HomeCaller};
 use super::device::NetworkDevice;
 use super::listener::{BACKLOG, Protocol, Served, Surroundings, bind};
 use super::stream::{READ_AHEAD_BYTES, Stream};
-use crate::admission::connections::Listener;
-use crate::base::host_keys::HostKeys;
-use crate::base::limits::ADDRESS_FAREWELL_MS;
-use crate::base::limits::{
+use crate::limits::ADDRESS_FAREWELL_MS;
+use crate::limits::{
     FAILED_LOGINS_LOGGED, SESSION_END_TIMEOUT_S, SSH_LOGGED_CHARS_MAX, SSH_REFUSED_KEYS_MAX,
 };
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
@@ -37,6 +35,8 @@ use crate::runtime::tasks;
 use crate::runtime::tasks::Tasks;
 use crate::service::auth::accounts::Accounts;
 use connection::ConnectionSignals;
+use quorate_model::admission::connections::Listener;
+use quorate_model::base::host_keys::HostKeys;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 use russh::{Disconnect, MethodSet, Preferred, SshId, cipher, kex, mac, server};
 use std::borrow::Cow;

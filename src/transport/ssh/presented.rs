@@ -2,9 +2,9 @@
 
 use super::algorithms::SshAlgorithms;
 use super::config;
-use crate::base::host_keys::HostKeys;
 use crate::runtime::lock;
 use crate::service::auth::host_keys::{decode, derive};
+use quorate_model::base::host_keys::HostKeys;
 use russh::keys::{HashAlg, PrivateKey};
 use russh::server::Config;
 use std::sync::{Arc, Mutex};

@@ -1,17 +1,17 @@
 //! Tests the server with the client of the same library, over a loopback connection.
 
 use super::{ReservedSsh, SshError, SshServer, SshSettings};
-use crate::admission::Limits;
-use crate::admission::connections::ConnectionLimits;
-use crate::agent::event::EndCause;
-use crate::base::identity::Identity;
-use crate::management::view::Transport;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
 use crate::service::auth::accounts::{Account, Accounts};
 use crate::service::auth::password::PasswordHash;
+use quorate_cluster::agent::event::EndCause;
+use quorate_model::admission::Limits;
+use quorate_model::admission::connections::ConnectionLimits;
+use quorate_model::base::identity::Identity;
+use quorate_model::management::view::Transport;
 use russh::client::{AuthResult, Handle, KeyboardInteractiveAuthResponse, Msg};
 use russh::keys::ssh_key::private::{Ed25519Keypair, RsaKeypair};
 use russh::keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg, PublicKeyOrCertificate};
@@ -344,7 +344,7 @@ async fn one_connection_has_a_limited_number_of_channels() {
     let server = start(Echo::default(), |_| {}).await;
     let client = server.login().await;
     let mut channels = Vec::new();
-    for number in 0..crate::base::limits::SSH_CHANNELS_MAX {
+    for number in 0..crate::limits::SSH_CHANNELS_MAX {
         let channel = client.channel_open_session().await.unwrap();
         if number % 2 == 0 {
             channel.request_subsystem(false, "netconf").await.unwrap();

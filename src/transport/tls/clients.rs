@@ -2,9 +2,9 @@
 
 use super::known_time::CheckTime;
 use super::trust::{Acceptance, ClientTrust};
-use crate::base::time::WallTime;
 use crate::runtime::lock;
 use crate::runtime::login::CertifiedUser;
+use quorate_model::base::time::WallTime;
 use rustls::pki_types::CertificateDer;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};

@@ -5,12 +5,12 @@ use super::known_time::CheckTime;
 use super::path::ChainLink;
 use super::revocation::RevocationList;
 use super::trust::ClientTrust;
-use crate::base::time::WallTime;
-use crate::fuzz::{Chance, FuzzTarget, run};
 use crate::service::auth::certificates::{
     certificates, host_key, parse, private_key, revocation_lists,
 };
 use base64::Engine;
+use quorate_model::base::time::WallTime;
+use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, GeneralSubtree, IsCa, Issuer, KeyPair,
     NameConstraints,

@@ -1,12 +1,12 @@
 //! The time by which certificates are judged. A device without a battery starts in 1970, or at
 //! the date on which its system was built.
 
-use crate::base::time::WallTime;
-use crate::management::alarms::transports::{TransportSource, TransportState};
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock};
 use crate::service::SessionService;
+use quorate_model::base::time::WallTime;
+use quorate_model::management::alarms::transports::{TransportSource, TransportState};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

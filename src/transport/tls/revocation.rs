@@ -3,7 +3,7 @@
 use super::names::ComparableName;
 use super::signatures::{SignatureFault, oid_name, verify};
 use super::trust::wall_time;
-use crate::base::time::WallTime;
+use quorate_model::base::time::WallTime;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use x509_parser::num_bigint::BigUint;

@@ -3,11 +3,11 @@
 //! Nothing here waits for the program, so the reports and permits go on while it runs.
 
 use super::programs::{RunningProgram, check_owner, command_for};
-use crate::attend::AttendAnswer;
-use crate::attend::fence::{FenceId, FenceOrder, FenceReport, FenceResult, failure_line};
-use crate::base::limits::{ATTEND_SILENCE_MS, FENCE_STDERR_BYTES_MAX};
-use crate::base::time::Timestamp;
+use crate::limits::{ATTEND_SILENCE_MS, FENCE_STDERR_BYTES_MAX};
 use crate::runtime::clock;
+use quorate_model::attend::AttendAnswer;
+use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, FenceResult, failure_line};
+use quorate_model::base::time::Timestamp;
 use rustix::fs::{Access, access};
 use std::io::{self, PipeReader, Read};
 use std::path::{Path, PathBuf};

@@ -1,12 +1,12 @@
 //! Opens the gates of the virtual addresses in the kernel (PROTOCOL VA8).
 
-use crate::attend::gate::{Gate, GateSet, LOOPBACK, mark_for};
-use crate::attend::packets::{VirtualAddress, error_number};
-use crate::attend::probation::Probation;
-use crate::base::time::Timestamp;
 use crate::runtime::clock;
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto, setsockopt, sockopt};
+use quorate_model::attend::gate::{Gate, GateSet, LOOPBACK, mark_for};
+use quorate_model::attend::packets::{VirtualAddress, error_number};
+use quorate_model::attend::probation::Probation;
+use quorate_model::base::time::Timestamp;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
 use std::io;

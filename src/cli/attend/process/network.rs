@@ -1,14 +1,14 @@
 //! Sets, announces and removes addresses on the interfaces of this machine.
 
 use super::AttendSettings;
-use crate::attend::packets::{VirtualAddress, error_number};
-use crate::attend::probation::Probation;
-use crate::base::limits::{ADDRESS_GONE_MS, ADDRESS_RENEWAL_MS};
-use crate::base::time::Timestamp;
 use crate::runtime::clock;
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::{LinkAddr, MsgFlags, sendto};
+use quorate_model::attend::packets::{VirtualAddress, error_number};
+use quorate_model::attend::probation::Probation;
+use quorate_model::base::limits::{ADDRESS_GONE_MS, ADDRESS_RENEWAL_MS};
+use quorate_model::base::time::Timestamp;
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType};
 use std::io;

@@ -1,7 +1,7 @@
 //! Runs the programs of the operator: the hooks and the health check.
 
 use super::{Attending, REPORT_PAUSE};
-use crate::base::limits::{CHECK_FAILURES, CHECK_INTERVAL_S, HOOK_TIMEOUT_S};
+use crate::limits::{CHECK_FAILURES, CHECK_INTERVAL_S, HOOK_TIMEOUT_S};
 use crate::runtime::clock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, geteuid, kill_process_group, waitid};
 use std::fs;

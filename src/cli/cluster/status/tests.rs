@@ -1,10 +1,12 @@
 use super::*;
-use crate::base::policy::Policy;
-use crate::base::report::{AwaitedStep, CommitWait, ReportedAlarm};
-use crate::base::time::WallTime;
 use crate::cli::client::XmlElement;
-use crate::management::alarms::samples::{full, member, own, progress, silent, state, three, xml};
-use crate::management::view::{ClusterState, MemberState, NodePhase};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::report::{AwaitedStep, CommitWait, ReportedAlarm};
+use quorate_model::base::time::WallTime;
+use quorate_model::management::alarms::samples::{
+    full, member, own, progress, silent, state, three, xml,
+};
+use quorate_model::management::view::{ClusterState, MemberState, NodePhase};
 
 fn parsed(xml: &str) -> ClusterStatus {
     ClusterStatus::of(&XmlElement::parse(xml.as_bytes()).unwrap())

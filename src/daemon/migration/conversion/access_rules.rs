@@ -1,15 +1,15 @@
 //! Converts `/nacm`, so that new models give nobody more rights.
 
 use super::{FittedConfiguration, Initial, ModelChange, data_to_convert};
-use crate::document::{Misfit, write_document};
-use crate::nacm::configuration::{
+use quorate_cluster::replication::state::State;
+use quorate_model::document::{Misfit, write_document};
+use quorate_model::nacm::configuration::{
     NEEDS_REPAIR, Nacm, closed_for_repair, has_rules, with_rules_of, without_lost_permits,
     without_rules,
 };
-use crate::nacm::rule::denies_renamed_module;
-use crate::replication::state::State;
-use crate::yang::schema::{ACCESS_CONTROL, Schema};
-use crate::yang::tree::Tree;
+use quorate_model::nacm::rule::denies_renamed_module;
+use quorate_model::yang::schema::{ACCESS_CONTROL, Schema};
+use quorate_model::yang::tree::Tree;
 
 impl ModelChange<'_> {
     /// Keeps the stored access rules, even if all other data are replaced. A permit rule whose path does not

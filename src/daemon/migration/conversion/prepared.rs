@@ -2,15 +2,15 @@
 
 use super::views::ConvertedViews;
 use super::{DATA_BYTES_MAX, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert};
-use crate::agent::member::start::Conversion;
-use crate::base::ids::{Digest, Revision};
-use crate::base::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
-use crate::base::models::{DryRunResult, OnLoss};
 use crate::daemon::migration::set_aside::{set_aside, without_values};
-use crate::datastore::edit::Edit;
-use crate::document::{Misfit, write_document};
-use crate::replication::state::State;
-use crate::yang::schema::Schema;
+use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
+use quorate_cluster::agent::member::start::Conversion;
+use quorate_cluster::replication::state::State;
+use quorate_model::base::ids::{Digest, Revision};
+use quorate_model::base::models::{DryRunResult, OnLoss};
+use quorate_model::datastore::edit::Edit;
+use quorate_model::document::{Misfit, write_document};
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 /// The configuration in the form for other models.

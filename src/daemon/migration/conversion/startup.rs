@@ -1,12 +1,12 @@
 //! A node with a startup datastore of its own converts that, because it replaces running at each start.
 
 use super::ModelChange;
-use crate::base::rules::Rules;
 use crate::daemon::configuration::StartupChoice;
-use crate::datastore::apply::tree_of;
-use crate::datastore::running::Running;
-use crate::replication::state::State;
 use crate::service::write::startup::StartupFile;
+use quorate_cluster::replication::state::State;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::running::LocalOwner;
+use quorate_model::datastore::running::Running;
 
 impl ModelChange<'_> {
     /// Returns the state with the content of startup as running, if the earlier models can read it.
@@ -17,7 +17,7 @@ impl ModelChange<'_> {
         let edit = file.read(from).ok()?.filter(|edit| !edit.nodes.is_empty())?;
         let tree = tree_of(from, state.running.shared.seed, &edit).ok()?;
         Some(State {
-            running: state.running.with_view(&member.name, tree, Rules::default()),
+            running: state.running.with_view(&member.name, tree, LocalOwner::Member),
             confirmed: None,
             ..state.clone()
         })

@@ -2,15 +2,15 @@ use super::{
     DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, SET_ASIDE, Settings, Tree, backup,
     first_line_for, read_fitting, short, tree_of, write,
 };
-use crate::base::ids::{Digest, Lineage, Revision};
 use crate::daemon::configuration::Overrides;
 use crate::daemon::kept_files::FileSeries;
 use crate::daemon::migration::set_aside::{forget_set_aside, set_aside_files};
-use crate::datastore::running::Running;
-use crate::management::test_server::schema;
-use crate::storage::Reserve;
-use crate::storage::simulated_disk::SimulatedDisk;
-use crate::yang::tree::Seed;
+use quorate_cluster::storage::Reserve;
+use quorate_cluster::storage::simulated_disk::SimulatedDisk;
+use quorate_model::base::ids::{Digest, Lineage, Revision};
+use quorate_model::datastore::running::Running;
+use quorate_model::management::test_server::schema;
+use quorate_model::yang::tree::Seed;
 use std::sync::Arc;
 
 /// The agent starts with new models on an almost full disk.

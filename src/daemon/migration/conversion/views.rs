@@ -1,15 +1,15 @@
 //! Converts the view of each member by itself, and divides the results into shared and node-local data.
 
 use super::{FittedConfiguration, Method, ModelChange, data_to_convert};
-use crate::datastore::edit::Edit;
-use crate::datastore::layout::Layout;
-use crate::datastore::running::{LocalDifference, Running};
-use crate::document::payload::Misfit;
-use crate::document::write_document;
-use crate::nacm::configuration::Nacm;
-use crate::replication::models::all_renumbered;
-use crate::replication::state::State;
-use crate::yang::tree::Tree;
+use quorate_cluster::replication::models::all_renumbered;
+use quorate_cluster::replication::state::State;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::layout::Layout;
+use quorate_model::datastore::running::{LocalDifference, Running};
+use quorate_model::document::payload::Misfit;
+use quorate_model::document::write_document;
+use quorate_model::nacm::configuration::Nacm;
+use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
 
 /// The configuration of all members in the form for the models of this node.

@@ -4,27 +4,27 @@
 //! current format. The types here are those that differ. Postcard stores no names, so the order of
 //! their fields and variants is the format.
 
-use crate::base::ids::{
-    Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
-};
-use crate::base::level::OLDEST;
-use crate::base::policy::Policy;
-use crate::base::rules::Rules;
-use crate::base::time::{LogTime, WallTime};
-use crate::raft::{EntryKind, LogEntry, MembershipChange};
-use crate::replication::apply::{Applied, Knowledge, Position, apply};
-use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
-use crate::replication::entry::{
+use anyhow::Context;
+use quorate_cluster::level::OLDEST;
+use quorate_cluster::raft::{EntryKind, LogEntry, MembershipChange};
+use quorate_cluster::replication::apply::{Applied, Knowledge, Position, apply};
+use quorate_cluster::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
+use quorate_cluster::replication::entry::{
     Author, Body, Decision, Entry, NamedRequest, RequestHead, Seat, Task,
 };
-use crate::replication::revisions::WayBack;
-use crate::replication::state::{
+use quorate_cluster::replication::revisions::WayBack;
+use quorate_cluster::replication::state::{
     ClusterIdentity, Committed, Lock, LockTarget, Member, State, Token,
 };
-use crate::storage::MemberIdentity;
-use crate::yang::schema::Schema;
-use crate::yang::tree::{Seed, Tree, TreeDecoder};
-use anyhow::Context;
+use quorate_cluster::rules::Rules;
+use quorate_cluster::storage::MemberIdentity;
+use quorate_model::base::ids::{
+    Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
+};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::time::{LogTime, WallTime};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Seed, Tree, TreeDecoder};
 use serde::Deserialize;
 use smol_str::SmolStr;
 use std::sync::Arc;

@@ -2,10 +2,10 @@
 
 use super::tests::{fixture, schema};
 use super::{format2, snapshot_content};
-use crate::fuzz::{Chance, FuzzTarget, run};
-use crate::raft::{EntryKind, LogEntry};
-use crate::replication::snapshot::encode;
-use crate::storage::{Disk, verify};
+use quorate_cluster::raft::{EntryKind, LogEntry};
+use quorate_cluster::replication::snapshot::encode;
+use quorate_cluster::storage::{Disk, verify};
+use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use std::sync::Arc;
 
 #[test]

@@ -2,16 +2,16 @@
 
 use super::{migrate, old_identity, old_state};
 use crate::daemon::startup::replay::last_state;
-use crate::replication::snapshot::encode;
-use crate::replication::state::State;
-use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
-use crate::storage::{Disk, LogOptions, MemberIdentity, recover, replace_file, verify};
-use crate::yang::schema::Schema;
+use quorate_cluster::replication::snapshot::encode;
+use quorate_cluster::replication::state::State;
+use quorate_cluster::storage::simulated_disk::{SimulatedDisk, Unsynced};
+use quorate_cluster::storage::{Disk, LogOptions, MemberIdentity, recover, replace_file, verify};
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
 pub(super) fn schema() -> Arc<Schema> {
     let text = include_str!("../../../../netconf-tests/yang/bench-routes.yang");
-    crate::yang::libyang::compile_for_test(&[("bench-routes", text)])
+    quorate_model::yang::libyang::compile_for_test(&[("bench-routes", text)])
 }
 
 pub(super) fn fixture(name: &str) -> Arc<SimulatedDisk> {

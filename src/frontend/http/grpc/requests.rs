@@ -1,18 +1,17 @@
 //! The messages that the client of a call sends.
 
 use super::{GnmiCall, Method};
-use crate::base::limits::{
-    GNMI_REQUEST_BYTES_MAX, GNMI_SET_BYTES_MAX, GNMI_UNPACKED_STEP_BYTES, RECEIVED_FREE_BYTES,
-};
 use crate::frontend::http::READ_TIMEOUT;
 use crate::frontend::http::body::{counted, receive, receive_if};
 use crate::frontend::http::exchange::header;
-use crate::gnmi::status::status_of;
-use crate::yang::path::InstancePath;
+use crate::limits::{GNMI_REQUEST_BYTES_MAX, GNMI_SET_BYTES_MAX, GNMI_UNPACKED_STEP_BYTES};
 use bytes::{Buf, Bytes};
 use flate2::bufread::MultiGzDecoder;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
+use quorate_model::base::limits::RECEIVED_FREE_BYTES;
+use quorate_model::yang::path::InstancePath;
+use quorate_protocols::gnmi::status::status_of;
 use std::io::Read;
 use tokio::time::timeout;
 use tonic::codec::{CompressionEncoding, DecodeBuf, Decoder};

@@ -1,10 +1,11 @@
 //! The body of the reply to a call. tonic could only send messages that are in memory whole.
 
-use crate::base::limits::{GNMI_WAITING_MAX, UPDATE_PIECE_BYTES};
+use crate::limits::GNMI_WAITING_MAX;
 use crate::runtime::memory::unless_stalled;
 use bytes::Bytes;
 use hyper::body::{Body, Frame};
 use hyper::header::HeaderMap;
+use quorate_protocols::limits::UPDATE_PIECE_BYTES;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;

@@ -1,19 +1,19 @@
 //! Subscribe of gNMI.
 
 use super::GnmiCall;
-use crate::gnmi::notifications::{Extent, sync_response};
-use crate::gnmi::proto::subscription_list::Mode;
-use crate::gnmi::query::{Query, Streaming, Subscriptions};
-use crate::gnmi::status::too_big;
-use crate::management::access::BASE_MODULE;
-use crate::push::pieces::Pieces;
-use crate::push::selection::DataUpdate;
 use crate::service::publisher::places::{Place, PlaceEnd};
 use crate::service::publisher::ready_ones;
 use crate::service::publisher::sample::PermittedSelection;
 use crate::service::publisher::watch::{DataWatch, Pace, SharedUpdate};
 use crate::service::revocation::StreamPermit;
 use bytes::Bytes;
+use quorate_model::management::access::BASE_MODULE;
+use quorate_protocols::gnmi::notifications::{Extent, sync_response};
+use quorate_protocols::gnmi::proto::subscription_list::Mode;
+use quorate_protocols::gnmi::query::{Query, Streaming, Subscriptions};
+use quorate_protocols::gnmi::status::too_big;
+use quorate_protocols::push::pieces::Pieces;
+use quorate_protocols::push::selection::DataUpdate;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

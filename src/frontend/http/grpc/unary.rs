@@ -3,13 +3,7 @@
 mod get;
 
 use super::GnmiCall;
-use crate::base::limits::{PRIVATE_CANDIDATE_BYTES_MAX, SHORT_MESSAGE_BYTES};
-use crate::gnmi::capabilities::capabilities;
-use crate::gnmi::quoted_keys::QuotedKey;
-use crate::gnmi::set::{BatchStart, SetPlan, SetStep};
-use crate::gnmi::status::status_of;
-use crate::management::error::{ErrorTag, RequestError};
-use crate::management::request::{Commit, Request, Transaction};
+use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::runtime::clock;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::Save;
@@ -17,6 +11,13 @@ use crate::service::write::requests::RequestOptions;
 use crate::service::write::resources::for_writer;
 use bytes::Bytes;
 use prost::Message;
+use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::request::{Commit, Request, Transaction};
+use quorate_protocols::gnmi::capabilities::capabilities;
+use quorate_protocols::gnmi::quoted_keys::QuotedKey;
+use quorate_protocols::gnmi::set::{BatchStart, SetPlan, SetStep};
+use quorate_protocols::gnmi::status::status_of;
 use std::sync::Arc;
 use tonic::{Code, Status};
 

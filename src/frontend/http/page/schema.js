@@ -1,4 +1,4 @@
-// The models, as src/restconf/describe.rs describes them.
+// The models, as src/protocols/restconf/describe.rs describes them.
 
 import { request } from "./api.js";
 import { withoutKeys } from "./path.js";

@@ -2,7 +2,7 @@
 
 use super::krl::MAGIC;
 use super::list::KeyRevocations;
-use crate::fuzz::{Chance, FuzzTarget, run};
+use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use russh::keys::PublicKey;
 use russh::keys::ssh_key::private::Ed25519Keypair;
 

@@ -1,7 +1,7 @@
 //! The content of a file of revoked keys, arranged for lookups.
 
 use super::krl;
-use crate::base::text;
+use quorate_model::base::text;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use russh::keys::ssh_key::public::KeyData;
 use russh::keys::{Certificate, PublicKey};

@@ -1,14 +1,14 @@
 //! Loads the text of a configuration, for the command line and the web page.
 
 use super::PrivateCandidate;
-use crate::base::text::decode;
-use crate::document::confd;
-use crate::management::error::RequestError;
-use crate::management::export_mark::marked_member;
-use crate::shell::ShellFault;
-use crate::shell::command::{LoadMode, LoadedPart};
-use crate::shell::load::{self, Loaded};
-use crate::yang::path::InstancePath;
+use quorate_model::base::text::decode;
+use quorate_model::document::confd;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::export_mark::marked_member;
+use quorate_model::yang::path::InstancePath;
+use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::command::{LoadMode, LoadedPart};
+use quorate_protocols::shell::load::{self, Loaded};
 use std::sync::Arc;
 
 /// A text, and what to do with it.

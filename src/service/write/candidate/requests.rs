@@ -1,17 +1,17 @@
 //! The operations of NETCONF on a private candidate (draft-ietf-netconf-privcand).
 
 use super::{PrivateCandidate, SizedCandidate, unedited};
-use crate::datastore::edit::Edit;
-use crate::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
-use crate::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use crate::management::request::{
-    ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
-};
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::transfers::names_file;
 use crate::service::write::{CONFLICT_TAG, is_conflict};
-use crate::yang::tree::Tree;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
+use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use quorate_model::management::request::{
+    ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
+};
+use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 const CONFLICT_ADVICE: &str =

@@ -1,14 +1,14 @@
 //! The changes of a confirmed commit. They return to the private candidate if the commit is undone.
 
 use super::PrivateCandidate;
-use crate::base::ids::Revision;
-use crate::datastore::candidate::Candidate;
-use crate::management::editing::{edit_between, updated};
-use crate::management::error::RequestError;
-use crate::management::request::RevisionName;
 use crate::service::write::requests::Accepted;
-use crate::yang::schema::Schema;
-use crate::yang::tree::Tree;
+use quorate_model::base::ids::Revision;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::management::editing::{edit_between, updated};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::request::RevisionName;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 /// The changes that a session has committed since its confirmed commit began.

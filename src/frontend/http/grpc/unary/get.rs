@@ -1,12 +1,12 @@
 //! Get of gNMI. Its one response is printed while it is sent.
 
-use crate::base::limits::PUSH_UPDATE_BYTES_MAX;
-use crate::base::steps::Stopped;
 use crate::frontend::http::grpc::GnmiCall;
-use crate::gnmi::notifications::{Extent, get_response_field};
-use crate::gnmi::query::Query;
-use crate::gnmi::status::too_big;
 use bytes::Bytes;
+use quorate_model::base::steps::Stopped;
+use quorate_protocols::gnmi::notifications::{Extent, get_response_field};
+use quorate_protocols::gnmi::query::Query;
+use quorate_protocols::gnmi::status::too_big;
+use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;
 use tonic::Status;
 
 impl GnmiCall {

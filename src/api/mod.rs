@@ -1,5 +1,0 @@
-//! The interface between the agent and applications.
-
-pub(crate) mod change;
-pub(crate) mod hook;
-pub(crate) mod participant;

@@ -1,0 +1,166 @@
+//! The part of access control (RFC 8341) that the agent decides: whose changes are checked.
+//! Sessions check protocol operations and reads themselves.
+
+use crate::agent::asked::RequestedChange;
+use crate::replication::state::State;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
+use quorate_model::base::limits::USER_CLASSES_MAX;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::datastore::edit::DefaultOperation;
+use quorate_model::management::access::{BASE_MODULE, Enforcement, check_operation};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::operational::cluster;
+use quorate_model::nacm::configuration::Nacm;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use smol_str::SmolStr;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// The modules whose data decide who may log in, and with which rights.
+pub(super) const ACCESS_MODULES: [&str; 6] = [
+    "ietf-keystore",
+    "ietf-netconf-acm",
+    "ietf-netconf-server",
+    "ietf-system",
+    "ietf-truststore",
+    "openconfig-system",
+];
+
+/// A user whose change must be checked.
+#[derive(Debug, Clone)]
+pub(super) struct Requester {
+    identity: Identity,
+    /// The rights at the last change of this user. The rules may have changed since.
+    known: Option<Arc<Rights>>,
+}
+
+impl Requester {
+    /// Returns the rights under the rules in `running`, or `None` if the schema has no access control.
+    pub(super) fn rights(
+        &self,
+        schema: &Arc<Schema>,
+        running: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<Option<Arc<Rights>>, Stopped> {
+        let Some(nacm) = Nacm::of(schema, running) else { return Ok(None) };
+        Ok(Some(match self.known.as_ref().filter(|known| known.follow_from(nacm)) {
+            Some(known) => Arc::clone(known),
+            None => Arc::new(Rights::new(schema, nacm, &self.identity, steps)?),
+        }))
+    }
+}
+
+/// The rights of the users who have changed something lately. The agent does not share them with the
+/// sessions, because then the steps of an evaluation would depend on other threads.
+#[derive(Debug, Default)]
+pub(super) struct KnownRights(VecDeque<(Identity, Arc<Rights>)>);
+
+impl KnownRights {
+    /// Returns the user of a session for an evaluation on `state`, or `None` if nothing is checked.
+    pub(super) fn requester(&self, state: &State, identity: &Identity) -> Option<Requester> {
+        (state.has_access_control() && !identity.recovery).then(|| {
+            let known = self.0.iter().find(|(known, _)| known == identity);
+            Requester { identity: identity.clone(), known: known.map(|(_, it)| Arc::clone(it)) }
+        })
+    }
+
+    /// Keeps the rights that an evaluation has used.
+    pub(super) fn keep(
+        &mut self,
+        identity: &Identity,
+        rights: Option<&Arc<Rights>>,
+        bytes_max: usize,
+    ) {
+        let Some(rights) = rights.cloned() else { return };
+        match self.0.iter_mut().find(|(known, _)| known == identity) {
+            Some((_, known)) => *known = rights,
+            None => self.0.push_front((identity.clone(), rights)),
+        }
+        let mut bytes = 0;
+        let fitting = self.0.iter().take_while(|(_, rights)| {
+            bytes += rights.bytes;
+            bytes <= bytes_max
+        });
+        self.0.truncate(fitting.count().min(USER_CLASSES_MAX));
+    }
+}
+
+/// Checks the protocol operation of a change once more, because its origin may have had older rules.
+/// The error has no path: the origin adds it.
+pub(super) fn check_operation_of(
+    schema: &Schema,
+    rights: &Rights,
+    change: &RequestedChange,
+) -> Result<(), RequestError> {
+    let check = |name| check_operation(schema, rights, BASE_MODULE, name);
+    let checked = match change {
+        RequestedChange::Edit(edit) if edit.default_operation == DefaultOperation::Replace => {
+            check("copy-config").or_else(|_| check("edit-config"))
+        }
+        RequestedChange::Edit(_) => check("edit-config"),
+        RequestedChange::Replace(..) => check("copy-config"),
+        RequestedChange::Candidate { .. } => check("commit"),
+        RequestedChange::Restore(_) => {
+            check_operation(schema, rights, cluster::MODULE, "rollback-to-revision")
+        }
+        RequestedChange::Initial(_)
+        | RequestedChange::Cancel { .. }
+        | RequestedChange::Rollback(_)
+        | RequestedChange::Validate(..) => Ok(()),
+    };
+    checked.map_err(|error| RequestError { path: None, ..error })
+}
+
+/// Where a request came from, for the log. Only its origin knows this.
+#[derive(Debug, Clone)]
+pub(super) struct RequestSource {
+    pub(super) host: SmolStr,
+    pub(super) transport: &'static str,
+    pub(super) operation: &'static str,
+}
+
+/// A committed change that its origin may not have applied and logged yet.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct UnloggedChange {
+    pub(super) index: LogIndex,
+    pub(super) revision: Revision,
+    pub(super) txid: TxId,
+}
+
+/// For each origin, at most `UNLOGGED_CHANGES_MAX` changes, oldest first.
+pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<UnloggedChange>>;
+
+/// Returns whether the access rules of a state are enforced.
+pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
+    let nacm = Nacm::of(state.models(own), &state.running.shared);
+    Enforcement::of(nacm.filter(|_| state.has_access_control()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Arc, Identity, KnownRights, Nacm, Rights, Steps, Tree, USER_CLASSES_MAX};
+    use quorate_model::base::limits::KNOWN_RIGHTS_BYTES_MAX;
+    use quorate_model::yang::libyang::compile_for_test;
+    use quorate_model::yang::tree::Seed;
+
+    #[test]
+    fn the_rights_of_the_newest_users_are_kept_within_the_limits() {
+        let module = include_str!("../../../yang/ietf/ietf-netconf-acm.yang");
+        let schema = compile_for_test(&[("ietf-netconf-acm", module)]);
+        let empty = Tree::empty(Seed(1));
+        let nacm = Nacm::of(&schema, &empty).unwrap();
+        for (bytes, kept) in [(1, USER_CLASSES_MAX), (KNOWN_RIGHTS_BYTES_MAX / 3, 3)] {
+            let mut known = KnownRights::default();
+            let users: Vec<_> = (0..=kept).map(|it| Identity::of_user(it.to_string())).collect();
+            for user in &users {
+                let mut rights = Rights::new(&schema, nacm, user, &Steps::only(u64::MAX)).unwrap();
+                rights.bytes = bytes;
+                known.keep(user, Some(&Arc::new(rights)), KNOWN_RIGHTS_BYTES_MAX);
+            }
+            assert!(known.0.iter().map(|(user, _)| user).eq(users.iter().skip(1).rev()));
+        }
+    }
+}

@@ -1,0 +1,341 @@
+//! The order in which the roles handle a committed entry or a snapshot (PROTOCOL N1 to N3).
+
+use crate::agent::Agent;
+use crate::agent::evaluated::ReadEntry;
+use crate::agent::member::applied::AppliedEntry;
+use crate::agent::peers::claims::Claim;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::logging;
+use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
+use crate::replication::apply::{Effect, Position};
+use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::entry::{Body, Entry, Seat};
+use crate::rules::Rule;
+use quorate_model::base::ids::{Incarnation, Revision};
+
+impl Agent {
+    /// Applies committed and durable entries.
+    pub(super) fn apply_all(&mut self, committed: &[EntryToApply]) {
+        let revision = self.around.state.revision;
+        for entry in committed {
+            self.apply_committed(entry);
+        }
+
+        // Followers keep the validation index current, so that a new leader can validate at once.
+        // The index of a leader belongs to its head, which is newer than this revision.
+        let follows = self.around.phase == Phase::Ready && self.around.head.state().is_none();
+        if follows && self.around.state.revision != revision {
+            self.around.follow_with_index();
+        }
+    }
+
+    /// Applies a committed and durable entry, unless an earlier entry could not be applied.
+    pub(super) fn apply_committed(&mut self, committed: &EntryToApply) {
+        if !self.around.takes_part()
+            || self.member.holds_back(committed)
+            || self.member.stays_for_others(&self.around, committed)
+        {
+            return;
+        }
+
+        let position = Position { index: committed.index, term: committed.term };
+        match &committed.entry {
+            CommittedEntry::Data(bytes) => {
+                let read = self.member.take_read_entry(bytes);
+                self.apply_entry(position, bytes, read);
+            }
+            CommittedEntry::Membership(change) => {
+                apply_role_changes(&mut self.around, change);
+                self.apply_entry(position, change.context(), None);
+                self.around.members_changed();
+            }
+            // The rank of the served models rises (PROTOCOL K4).
+            CommittedEntry::Empty => self.around.view_is_stale = true,
+        }
+
+        if !self.around.takes_part() || self.member.holds_back(committed) {
+            return;
+        }
+
+        self.around.applied = committed.index;
+        self.around.applied_term = committed.term;
+        self.around.node.advance_applied(committed.index);
+        if committed.entry == CommittedEntry::Empty
+            && committed.term == self.around.node.term()
+            && self.around.node.is_leader()
+        {
+            self.look_around();
+            let is_witness = self.around.is_witness(self.around.parameters.incarnation);
+            if !is_witness || !self.around.rules.hold(Rule::WitnessDecidesNothing) {
+                self.begin_to_lead();
+            }
+        }
+
+        self.member.end_prepared_before(&mut self.around, committed.term);
+        self.session.finish_unchanged(&mut self.around);
+        self.pass_on();
+
+        self.session.finish_reads(&mut self.around);
+        self.leader.release_barriers(&mut self.around);
+        self.pass_on();
+    }
+
+    /// Replaces the state with a snapshot. If the snapshot shows that requests of this node are
+    /// committed, answers them.
+    pub(super) fn install(&mut self, meta: &SnapshotMeta) {
+        // The entries that it replaces may have taken the vote of this card for a while.
+        self.around.disarm();
+
+        let was_diverged = self.around.is_diverged;
+        let Some(previous) = self.member.replace_state(&mut self.around, meta) else {
+            return self.around.give_up("installed a snapshot that was not received".to_owned());
+        };
+        watch_confirmed(&mut self.around);
+        self.session.finish_decided(&mut self.around, previous);
+        self.pass_on();
+
+        let has_other_data = was_diverged || previous != self.around.state.revision;
+        self.member.participants_follow_snapshot(&mut self.around, has_other_data);
+        self.pass_on();
+
+        self.look_after_own_record();
+        self.member.prepare_early(&mut self.around);
+        self.session.finish_unchanged(&mut self.around);
+        self.pass_on();
+
+        self.session.finish_reads(&mut self.around);
+        self.around.view_is_stale = true;
+    }
+
+    /// Does for this node what the entries that the snapshot replaces would have done: closes ended
+    /// sessions, takes session-ids, and continues the start.
+    fn look_after_own_record(&mut self) {
+        let own = self.around.parameters.incarnation;
+        let record = self.around.state.member(own).cloned();
+        let Some(record) = record.filter(|record| record.boot == self.around.parameters.boot)
+        else {
+            return;
+        };
+        self.session.close_ended_sessions(&mut self.around);
+        self.pass_on();
+
+        self.session.has_session_ids(&mut self.around);
+        if record.up {
+            self.is_up();
+            self.ready_when_started();
+        } else {
+            self.announce();
+        }
+    }
+
+    /// Applies an entry. `read` is the decoded entry, if it was decoded when it arrived.
+    fn apply_entry(&mut self, position: Position, bytes: &[u8], read: Option<ReadEntry>) {
+        let applied = self.member.apply_to_state(&mut self.around, position, bytes, read);
+        self.pass_on();
+
+        match applied {
+            Some(AppliedEntry { entry, effect: Some(effect) }) => {
+                self.took_effect(position, &entry, effect)
+            }
+            Some(AppliedEntry { entry, effect: None }) => {
+                logging::debug!(index = position.index.0, "log entry had no effect");
+                if let Some(request) = entry.body.request() {
+                    // Forget the request, so that the leader can decide another copy of it.
+                    self.leader.forget_request(request.txid);
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// Lets each role handle an entry that has changed the state.
+    fn took_effect(&mut self, position: Position, entry: &Entry, effect: Effect) {
+        let txid = entry.body.request().map(|request| request.txid);
+        let committed_candidate = txid.is_some_and(|txid| self.session.commits_candidate(txid));
+        let changed_data = effect.revision.is_some();
+        if effect.has_new_models {
+            // The entries before this one belong to the earlier YANG modules. After a new snapshot,
+            // this node needs neither those entries nor those modules.
+            self.around.effects.snapshot_wanted = true;
+            self.session.candidate_follows(&self.around, true);
+        } else if self.around.state.revision == Revision(0) {
+            // The first access rules make no revision.
+            self.session.candidate_follows(&self.around, false);
+        }
+
+        if let Some((revision, before)) = effect.revision {
+            if undoes(&entry.body) {
+                self.leader.overtake_slots(&mut self.around, revision);
+                self.pass_on();
+            }
+            self.session.audit(&mut self.around, position.index, &before.shared, &entry.body);
+            self.session.candidate_follows(&self.around, committed_candidate);
+            self.session.note_undone(&self.around, &entry.body);
+            self.member.deliver_revision(&mut self.around, &before, &entry.body);
+            logging::debug!(revision = revision.0, index = position.index.0, "revision committed");
+        }
+
+        if let Some(why) = self.around.state.level.too_new_for(self.around.parameters.newest_level)
+        {
+            return self.around.give_up(why);
+        }
+
+        self.around.view_is_stale = true;
+        watch_confirmed(&mut self.around);
+        if let Some(txid) = txid {
+            if let Body::Init { .. } = entry.body {
+                self.is_founded(txid);
+            }
+            self.leader.forget_request(txid);
+            if changed_data {
+                self.leader.anticipate_wait(&mut self.around, txid, position.index);
+            }
+            self.session.committed(&mut self.around, txid, position.index, changed_data);
+            self.pass_on();
+        }
+
+        self.look_after_sessions(&entry.body);
+        self.look_after_seats(&entry.body);
+        self.pass_on();
+
+        self.member.prepare_early(&mut self.around);
+        self.leader.next_work(&mut self.around);
+        self.pass_on();
+        self.progress(&entry.body);
+    }
+
+    /// Handles ended sessions of this node, and starts and losses of members.
+    fn look_after_sessions(&mut self, body: &Body) {
+        let own = self.around.parameters.incarnation;
+        match body {
+            Body::SessionEnd { session, request } if session.incarnation == own => {
+                if session.boot == self.around.parameters.boot.counter {
+                    self.session.ended_by_log(
+                        &mut self.around,
+                        *session,
+                        request.session().map(|by| by.id),
+                    );
+                    self.pass_on();
+                }
+            }
+            Body::NodeDown { incarnation, boot, .. }
+                if *incarnation == own && *boot == self.around.parameters.boot.counter =>
+            {
+                self.session.close_ended_sessions(&mut self.around);
+                self.pass_on();
+                logging::warn!(
+                    "the cluster had lost contact with this node, so it has released the locks of \
+                     this node's sessions, and undone their unconfirmed commits"
+                );
+                self.announce();
+            }
+            Body::NodeUp { incarnation, .. } => self.around.begin_contact(*incarnation),
+            Body::NodeDown { incarnation, .. } | Body::SessionIds { incarnation, .. } => {
+                logging::debug!(member = incarnation.0, "member is down or has new session-ids");
+            }
+            Body::Schema { .. }
+            | Body::Decision(_)
+            | Body::Lock { .. }
+            | Body::Unlock { .. }
+            | Body::SessionEnd { .. }
+            | Body::Init { .. }
+            | Body::Token { .. }
+            | Body::LearnerToken { .. }
+            | Body::Candidate { .. }
+            | Body::HostKeys { .. }
+            | Body::Logins { .. }
+            | Body::Partial { .. }
+            | Body::Policy { .. }
+            | Body::Level { .. }
+            | Body::Layout { .. }
+            | Body::Switch { .. }
+            | Body::Seat { .. } => {}
+        }
+    }
+
+    fn look_after_seats(&mut self, body: &Body) {
+        if let Body::Seat { change, .. } = body {
+            self.around.arm_by(change);
+        }
+
+        if let Body::Seat { change: Seat::Joined { .. }, .. } = body
+            && self.around.node.is_leader()
+        {
+            self.around.effects.snapshot_wanted = true;
+        }
+
+        let Body::Seat { change: Seat::Removed { incarnation }, .. } = body else {
+            if let Body::NodeUp { .. } | Body::Level { .. } = body {
+                self.around.members_changed();
+            }
+            return;
+        };
+        if *incarnation == self.around.parameters.incarnation {
+            return self.session.was_removed(&mut self.around);
+        }
+
+        self.member.hurry_commit_index();
+        if self.around.node.is_leader() {
+            self.around.say_goodbye(*incarnation);
+        }
+        self.around.peers.forget_peer(self.around.now, *incarnation);
+    }
+
+    /// Handles the report of another member that it has diverged. If this node is the leader and
+    /// the log is right, tells that member to request a snapshot.
+    pub(super) fn heard_divergence(&mut self, from: Incarnation, claim: Claim) {
+        if self.around.state.member(from).is_none() {
+            return;
+        }
+
+        self.member.note_claim(&mut self.around, from, claim);
+        self.look_after_divergence();
+        self.member.answer_claim(&mut self.around, from, claim);
+    }
+
+    /// Checks whether a majority has found the same data, and reports a divergence of this member.
+    /// Call it when a report arrives or time has passed.
+    pub(super) fn look_after_divergence(&mut self) {
+        if !self.around.takes_part() {
+            return;
+        }
+
+        if let Some(held) = self.member.compare_claims(&mut self.around) {
+            for committed in held {
+                self.apply_committed(&committed);
+            }
+            self.member.held_entries_applied(&mut self.around);
+        }
+        self.pass_on();
+    }
+}
+
+/// Applies a committed change of the Raft configuration. The records of the members change in
+/// the same step (PROTOCOL A6).
+fn apply_role_changes(around: &mut Surroundings, change: &MembershipChange) {
+    match around.node.apply_membership(change) {
+        Ok(conf) => {
+            let (voters, learners) = (conf.voters.len(), conf.learners.len());
+            logging::info!(voters, learners, joint = conf.is_joint(), "membership changed");
+        }
+        Err(error) => logging::error!(%error, "could not apply a change of members"),
+    }
+}
+
+/// Starts the timer of a new confirmed commit. Each member counts from the time at which it has
+/// applied the commit.
+fn watch_confirmed(around: &mut Surroundings) {
+    let generation = around.state.confirmed.as_ref().map(|pending| pending.generation);
+    if around.confirmed_since.map(|(watched, _)| watched) != generation {
+        around.confirmed_since = generation.map(|generation| (generation, around.now.monotonic));
+    }
+}
+
+/// Returns whether an entry that makes a revision does so without a vote.
+fn undoes(body: &Body) -> bool {
+    let Body::Decision(decision) = body else { return true };
+    matches!(
+        decision.confirmed,
+        Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. })
+    )
+}

@@ -1,0 +1,537 @@
+//! The requests that an origin sends to the leader, and their form in messages.
+
+use crate::agent::fault;
+use crate::agent::head::Head;
+use crate::limits::LOG_ENTRY_BYTES_MAX;
+use crate::replication::candidate::SharedRequest;
+use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
+use crate::replication::entry::RequestHead;
+use crate::replication::message::{
+    Age, CandidateChange, Control, RequestBody, StatedNodes, TxRequest,
+};
+use crate::replication::state::{LockTarget, State};
+use crate::replication::web_logins::WebLoginChange;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
+use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::conditions::ChangeConditions;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::new_values::with_final_values;
+use quorate_model::datastore::stated::Stated;
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{
+    Seed, Tree, TreeDecoder, decode_diff, diff_within, encode_diff_within, encode_tree_within,
+};
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+/// A request in the form in which the leader evaluates it.
+#[derive(Debug, Clone)]
+pub(super) struct LeaderRequest {
+    pub(super) head: RequestHead,
+    /// The client that made the request.
+    pub(super) identity: Identity,
+    /// The locks that the session holds according to its origin (PROTOCOL O3).
+    pub(super) held: Vec<(LockTarget, LogIndex)>,
+    /// The age of the request, by the clock of this member.
+    pub(super) age: Age,
+    /// True if the request is evaluated but not committed.
+    pub(super) test_only: bool,
+    pub(super) comment: Option<String>,
+    /// The member whose view the request is for, if that is not its origin.
+    pub(super) view: Option<SmolStr>,
+    pub(super) content: RequestContent,
+    /// The conditions that must hold, or else nothing changes.
+    pub(super) conditions: ChangeConditions,
+    /// True if the leader has made the content from the candidate of the cluster, which is empty after it.
+    pub(super) empties_candidate: bool,
+}
+
+/// The content of a request.
+#[derive(Debug, Clone)]
+pub enum RequestContent {
+    /// Shared between the origin and the leader if they are the same node, because it can be large.
+    Change(Arc<RequestedChange>),
+    Lock(LockTarget),
+    Unlock(LockTarget),
+    SessionEnd(SessionKey),
+    /// A request on the candidate of the cluster.
+    Shared(SharedRequest),
+    /// A request that is decided independently of the data.
+    Control(Box<Control>),
+    /// Replaces the content when the entry is in the log of a cluster of one, because the request
+    /// will not be sent again.
+    Logged,
+}
+
+impl RequestContent {
+    /// Returns whether this is the request for the `NodeUp` of this boot.
+    pub(super) fn announces_boot(&self) -> bool {
+        matches!(self, Self::Control(body) if matches!(**body, Control::NodeUp { .. }))
+    }
+
+    /// Returns whether this command asks for nothing but the switch to new models.
+    pub(super) fn switches_models(&self, state: &State) -> bool {
+        let Self::Control(body) = self else { return false };
+        let has_last_level = state.members.iter().all(|member| member.newest_level <= state.level);
+        matches!(**body, Control::SwitchModels(_))
+            || matches!(**body, Control::FinishUpgrade) && has_last_level
+    }
+
+    /// Returns whether this is the request for more session-ids.
+    pub(super) fn asks_session_ids(&self) -> bool {
+        matches!(self, Self::Control(body) if matches!(**body, Control::SessionIds { .. }))
+    }
+
+    /// Returns whether this is a request for a lock on running or startup, or for a part of running.
+    pub(super) fn locks(&self) -> bool {
+        matches!(self, Self::Lock(_))
+            || matches!(self, Self::Control(body) if matches!(**body, Control::Partial(_)))
+    }
+
+    /// Returns whether this is the end of logins, or a new key for cookies.
+    pub(super) fn changes_logins(&self) -> bool {
+        matches!(self, Self::Control(body) if matches!(**body, Control::Logins(_)))
+    }
+
+    /// Returns the requested change of running, if there is one.
+    pub(super) fn change(&self) -> Option<&RequestedChange> {
+        match self {
+            Self::Change(change) => Some(change),
+            Self::Lock(_)
+            | Self::Unlock(_)
+            | Self::SessionEnd(_)
+            | Self::Shared(_)
+            | Self::Control(_)
+            | Self::Logged => None,
+        }
+    }
+
+    /// For the commit of a candidate, returns whether it confirms another one.
+    pub(super) fn confirms(&self) -> Option<bool> {
+        match (self, self.change()) {
+            (Self::Shared(SharedRequest::Commit { confirms, .. }), _)
+            | (_, Some(RequestedChange::Candidate { confirms, .. })) => Some(*confirms),
+            _ => None,
+        }
+    }
+
+    /// Returns the content for a change.
+    pub(super) fn of(change: RequestedChange) -> Self {
+        Self::Change(Arc::new(change))
+    }
+}
+
+/// Returns whether a request certainly exceeds the limit for one transaction. Then it need not be
+/// sent.
+pub(super) fn is_too_big(request: &TxRequest) -> bool {
+    matches!(&request.body, RequestBody::Candidate(change) if change.diff.len() > LOG_ENTRY_BYTES_MAX)
+}
+
+/// A requested change of running.
+#[derive(Debug, Clone)]
+pub enum RequestedChange {
+    Edit(Edit),
+    /// An initial configuration. It takes effect only if running is still empty.
+    Initial(Edit),
+    /// Replaces running with this content. The second part is the data that the request contains.
+    Replace(Tree, Stated),
+    /// A commit of the candidate as it was at the time of the request.
+    Candidate {
+        candidate: Box<Candidate>,
+        parameters: CommitParameters,
+        /// True if the commit was sent while a confirmed commit was pending that it may confirm. If
+        /// the confirmed commit is rolled back first, this one must not become a plain commit,
+        /// because the client would believe that it has confirmed the earlier change.
+        confirms: bool,
+    },
+    Cancel {
+        persist_id: Option<String>,
+    },
+    /// Restores running as it was at this revision.
+    Restore(Revision),
+    /// A rollback that the leader decides by itself.
+    Rollback(ConfirmedStep),
+    /// Changes nothing, but checks whether this content is valid.
+    Validate(ValidatedContent),
+}
+
+/// The source of a `<validate>`.
+#[derive(Debug, Clone)]
+pub enum ValidatedContent {
+    Tree(Tree, Stated),
+    /// The content of the request. It can be too long to become a tree on the agent's thread.
+    Inline(Edit),
+}
+
+impl ValidatedContent {
+    /// Returns the content as a tree, or its errors.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub(super) fn tree(
+        &self,
+        schema: &Schema,
+        running: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Tree, Vec<RequestError>>, Stopped> {
+        Ok(match self {
+            Self::Tree(tree, _) => Ok(tree.clone()),
+            Self::Inline(edit) => {
+                edit.count(steps)?;
+                with_final_values(schema, running, edit)
+                    .and_then(|edit| tree_of(schema, running.seed, &edit))
+                    .map_err(|error| fault::of_data(vec![error]))
+            }
+        })
+    }
+
+    pub(super) fn stated(&self) -> Stated {
+        if let Self::Tree(_, stated) = self { stated.clone() } else { Stated::Everything }
+    }
+}
+
+impl RequestedChange {
+    /// Returns whether the change undoes a confirmed commit. Participants cannot refuse such a
+    /// change (PROTOCOL F18).
+    pub(super) fn undoes(&self) -> bool {
+        matches!(self, Self::Cancel { .. } | Self::Rollback(_))
+    }
+}
+
+impl LeaderRequest {
+    pub(super) fn txid(&self) -> TxId {
+        self.head.txid
+    }
+
+    pub(super) fn session(&self) -> Option<SessionKey> {
+        self.head.session()
+    }
+
+    /// Returns the name of the member whose view the request is for.
+    pub(super) fn member<'a>(&'a self, state: &'a State) -> &'a str {
+        self.view.as_deref().unwrap_or_else(|| state.name_of(self.txid().incarnation))
+    }
+
+    /// Returns whether the request must be refused while this member has no disk space for its
+    /// result. A named change may have been committed before, so the leader has to answer it.
+    pub(super) fn needs_room(&self) -> bool {
+        let is_needed = match &self.content {
+            RequestContent::Change(change) => {
+                !change.undoes() && !matches!(**change, RequestedChange::Initial(_))
+            }
+            RequestContent::Lock(_) => true,
+            RequestContent::Shared(request) => {
+                !matches!(request, SharedRequest::Discard | SharedRequest::Unlock)
+            }
+            // Every user can sign out, so that must not use up the reserve of the disk.
+            RequestContent::Control(body) => {
+                matches!(**body, Control::Logins(WebLoginChange::SignOut(_)))
+            }
+            RequestContent::Unlock(_) | RequestContent::SessionEnd(_) | RequestContent::Logged => {
+                false
+            }
+        };
+        is_needed && !self.test_only && self.head.transaction.is_none()
+    }
+
+    /// Returns whether a client has asked for a change of the cluster.
+    pub(super) fn is_command(&self) -> bool {
+        matches!(self.content, RequestContent::Control(_))
+            && !self.content.locks()
+            && self.session().is_some()
+    }
+
+    /// Returns whether the request may be so long that frequent copies would keep both members
+    /// busy.
+    pub(super) fn may_be_long(&self) -> bool {
+        if let RequestContent::Shared(SharedRequest::Edit { edit, .. }) = &self.content {
+            return edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err();
+        }
+        match self.content.change() {
+            Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
+                edit.count(&Steps::only(EVALUATION_STEPS_AT_ONCE)).is_err()
+            }
+            Some(
+                RequestedChange::Replace(..)
+                | RequestedChange::Validate(..)
+                | RequestedChange::Candidate { .. },
+            ) => true,
+            Some(
+                RequestedChange::Cancel { .. }
+                | RequestedChange::Restore(_)
+                | RequestedChange::Rollback(_),
+            )
+            | None => false,
+        }
+    }
+
+    /// Returns the request as a message. `on_way` says for whom it is, and `here` is running on this
+    /// node.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub(super) fn to_wire(
+        &self,
+        on_way: OnWay,
+        schema: &Schema,
+        here: LocalRunning<'_>,
+        steps: &Steps<'_>,
+    ) -> Result<ForLeader, Stopped> {
+        let body = match &self.content {
+            RequestContent::Change(change) => {
+                match change_to_wire(change, schema, here, on_way.is_new, steps)? {
+                    Ok(Some(body)) => body,
+                    Ok(None) => return Ok(ForLeader::Nothing),
+                    Err(errors) => return Ok(ForLeader::Errors(errors)),
+                }
+            }
+            RequestContent::Lock(target) => RequestBody::Lock(*target),
+            RequestContent::Unlock(target) => RequestBody::Unlock(*target),
+            RequestContent::SessionEnd(session) => RequestBody::SessionEnd(*session),
+            RequestContent::Control(control) => RequestBody::Control(control.clone()),
+            RequestContent::Shared(request) => {
+                if let SharedRequest::Edit { edit, .. } = request {
+                    edit.count(steps)?;
+                }
+                RequestBody::Shared(request.clone())
+            }
+            RequestContent::Logged => return Ok(ForLeader::Nothing),
+        };
+        Ok(ForLeader::Request(Box::new(TxRequest {
+            to_term: on_way.to_term,
+            head: self.head.clone(),
+            identity: self.identity.clone(),
+            held: self.held.clone(),
+            age: on_way.age,
+            test_only: self.test_only,
+            comment: self.comment.clone(),
+            body,
+            conditions: ChangeConditions::default(),
+        })))
+    }
+
+    /// Returns the request of a member without its content, and the content.
+    pub(super) fn from_wire(
+        now: Now,
+        head: &Head,
+        request: TxRequest,
+        view: Option<SmolStr>,
+    ) -> (Self, RequestBody) {
+        let age = head.age_from_member(now, request.age);
+        let TxRequest { head, identity, held, test_only, comment, body, conditions, .. } = request;
+        let content = RequestContent::Logged;
+        (
+            Self {
+                head,
+                identity,
+                held,
+                age,
+                test_only,
+                comment,
+                view,
+                content,
+                conditions,
+                empties_candidate: false,
+            },
+            body,
+        )
+    }
+
+    /// Returns the age of the request at `now`.
+    pub(super) fn age_at(&self, now: Timestamp) -> Age {
+        let ms = self.age.ms.saturating_add(now.ms_since(self.age.at));
+        Age { ms, at: now, ..self.age }
+    }
+}
+
+/// A request on its way to the leader.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OnWay {
+    pub(super) to: Incarnation,
+    pub(super) to_term: Term,
+    pub(super) age: Age,
+    /// True if the request was never sent before.
+    pub(super) is_new: bool,
+}
+
+/// Running on the origin of a request.
+#[derive(Clone, Copy)]
+pub(super) struct LocalRunning<'a> {
+    pub(super) revision: Revision,
+    pub(super) tree: &'a Tree,
+}
+
+/// A request of another member, whose content is not read yet.
+#[derive(Debug)]
+pub(super) struct ForwardedRequest {
+    pub(super) asked: LeaderRequest,
+    /// True for a candidate that conflicts with a newer revision that the member has.
+    pub(super) conflicts: bool,
+}
+
+/// A request in the form for the leader.
+#[derive(Debug)]
+pub enum ForLeader {
+    Request(Box<TxRequest>),
+    /// The request is not sent: its candidate conflicts with newer changes of running, or the content
+    /// of a `<validate>` is not a tree.
+    Errors(Vec<RequestError>),
+    /// The request is never sent to another member.
+    Nothing,
+}
+
+/// Returns the content of a request of a member. `base` is running at the base revision of its
+/// candidate. Returns `None` if this node does not know that revision yet, or does not keep it any
+/// more.
+///
+/// # Errors
+/// Fails if the content cannot be read or does not fit the data here. In the second case, one of the
+/// two members has diverged from the log.
+pub(super) fn read_body(
+    body: RequestBody,
+    base: Option<Tree>,
+    schema: &Schema,
+    seed: Seed,
+) -> Result<Option<RequestContent>, String> {
+    Ok(Some(match body {
+        RequestBody::Edit(edit) => RequestContent::of(RequestedChange::Edit(edit)),
+        RequestBody::Initial(edit) => RequestContent::of(RequestedChange::Initial(edit)),
+        RequestBody::Replace(bytes, stated) => {
+            let stated = decode_stated(stated, schema, seed)?;
+            let tree = decode_tree(&bytes, schema, seed)?;
+            RequestContent::of(RequestedChange::Replace(tree, stated))
+        }
+        RequestBody::Validate(bytes, stated) => {
+            let stated = decode_stated(stated, schema, seed)?;
+            let tree = decode_tree(&bytes, schema, seed)?;
+            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, stated)))
+        }
+        RequestBody::Candidate(change) => {
+            let CandidateChange { base: revision, diff, footprint, stated, .. } = *change;
+            let (parameters, confirms) = (change.parameters, change.confirms);
+            let Some(tree) = base else { return Ok(None) };
+            let diff = decode_diff(&diff, schema, seed).map_err(|error| error.to_string())?;
+            let changed = diff.apply(&tree).map_err(|error| error.to_string())?;
+            let stated = decode_stated(stated, schema, seed)?;
+            let candidate =
+                Box::new(Candidate::from_parts(revision, tree, changed, footprint, stated));
+            RequestContent::of(RequestedChange::Candidate { candidate, parameters, confirms })
+        }
+        RequestBody::Cancel { persist_id } => {
+            RequestContent::of(RequestedChange::Cancel { persist_id })
+        }
+        RequestBody::Restore(revision) => RequestContent::of(RequestedChange::Restore(revision)),
+        RequestBody::Lock(target) => RequestContent::Lock(target),
+        RequestBody::Unlock(target) => RequestContent::Unlock(target),
+        RequestBody::SessionEnd(session) => RequestContent::SessionEnd(session),
+        RequestBody::Shared(request) => RequestContent::Shared(request),
+        RequestBody::Control(control) => RequestContent::Control(control),
+    }))
+}
+
+/// The body for a change, `None` if it is never sent, or the errors that prevent it.
+type ChangeToWire = Result<Option<RequestBody>, Vec<RequestError>>;
+
+fn change_to_wire(
+    change: &RequestedChange,
+    schema: &Schema,
+    LocalRunning { revision, tree: running }: LocalRunning<'_>,
+    is_new: bool,
+    steps: &Steps<'_>,
+) -> Result<ChangeToWire, Stopped> {
+    Ok(Ok(Some(match change {
+        RequestedChange::Edit(edit) => {
+            edit.count(steps)?;
+            RequestBody::Edit(edit.clone())
+        }
+        RequestedChange::Initial(edit) => {
+            edit.count(steps)?;
+            RequestBody::Initial(edit.clone())
+        }
+        RequestedChange::Replace(tree, stated) => RequestBody::Replace(
+            encode_tree_within(tree, schema, steps)?,
+            encode_stated(stated, schema, steps)?,
+        ),
+        RequestedChange::Validate(content) => match content.tree(schema, running, steps)? {
+            Ok(tree) => RequestBody::Validate(
+                encode_tree_within(&tree, schema, steps)?,
+                encode_stated(&content.stated(), schema, steps)?,
+            ),
+            Err(errors) => return Ok(Err(errors)),
+        },
+        RequestedChange::Candidate { candidate, parameters, confirms } => {
+            // The leader keeps only some revisions. So the candidate is rebased onto the latest
+            // revision of this node first. If it conflicts with that revision, an earlier copy may
+            // still be committed.
+            let rebased = candidate.rebase_within(schema, revision, running, steps)?;
+            let (base, before, after) = match &rebased {
+                Ok(tree) => (revision, running, tree),
+                Err(conflicts) if is_new => return Ok(Err(fault::conflicts(conflicts.clone()))),
+                Err(_) => (candidate.base_revision(), candidate.base(), candidate.tree()),
+            };
+            let difference = diff_within(before, after, steps)?;
+            RequestBody::Candidate(Box::new(CandidateChange {
+                base,
+                conflicts: rebased.is_err(),
+                diff: encode_diff_within(&difference, schema, steps)?,
+                footprint: candidate.footprint().clone(),
+                stated: encode_stated(candidate.stated(), schema, steps)?,
+                parameters: parameters.clone(),
+                confirms: *confirms,
+            }))
+        }
+        RequestedChange::Cancel { persist_id } => {
+            RequestBody::Cancel { persist_id: persist_id.clone() }
+        }
+        RequestedChange::Restore(revision) => RequestBody::Restore(*revision),
+        RequestedChange::Rollback(_) => return Ok(Ok(None)),
+    })))
+}
+
+fn encode_stated(
+    stated: &Stated,
+    schema: &Schema,
+    steps: &Steps<'_>,
+) -> Result<StatedNodes, Stopped> {
+    Ok(match stated {
+        Stated::Everything => StatedNodes::Everything,
+        Stated::Nodes(tree) => StatedNodes::Nodes(encode_tree_within(tree, schema, steps)?),
+    })
+}
+
+fn decode_stated(stated: StatedNodes, schema: &Schema, seed: Seed) -> Result<Stated, String> {
+    Ok(match stated {
+        StatedNodes::Everything => Stated::Everything,
+        StatedNodes::Nodes(bytes) => Stated::Nodes(decode_tree(&bytes, schema, seed)?),
+    })
+}
+
+pub(super) fn decode_tree(bytes: &[u8], schema: &Schema, seed: Seed) -> Result<Tree, String> {
+    let mut decoder = TreeDecoder::new(schema, seed);
+    let pushed = decoder.push(bytes);
+    pushed.and_then(|()| decoder.finish()).map_err(|error| error.to_string())
+}
+
+/// The result of a request that is not written to the log.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Conclusion {
+    /// The request failed. This is final: this leader writes nothing of it to the log.
+    Abort(Vec<RequestError>),
+    /// The request would not change the data as they are at this log index.
+    Unchanged(LogIndex),
+}
+
+/// A commit that waits until the members have applied it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::agent) struct Ack {
+    pub(in crate::agent) index: LogIndex,
+    pub(in crate::agent) txid: TxId,
+    /// The time at which the leader tells the origin which members have not applied the entry yet.
+    pub(in crate::agent) until: Timestamp,
+}

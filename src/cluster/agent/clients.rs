@@ -1,0 +1,169 @@
+//! Passes the events of sessions and of participants to the roles.
+
+use crate::agent::asked::RequestContent;
+use crate::agent::event::{Answer, ReplyTo, Sender, SessionEvent};
+use crate::agent::fault::QUARANTINED;
+use crate::agent::origin::Order;
+use crate::agent::sharing::ShareEvent;
+use crate::agent::surroundings::Phase;
+use crate::agent::{Agent, fault};
+use crate::logging;
+use crate::replication::entry::Task;
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
+use quorate_model::base::ids::SessionKey;
+use quorate_model::base::time::Now;
+use quorate_model::management::request::ClusterRequest;
+
+impl Agent {
+    /// Handles an event of a session. The answer is among the effects of this step or a later one.
+    pub(crate) fn step(&mut self, now: Now, reply: ReplyTo, event: SessionEvent) {
+        self.around.now = now;
+        if self.around.phase == Phase::Quarantined {
+            return self.step_quarantined(reply, event);
+        }
+
+        match event {
+            SessionEvent::Open(client) => {
+                self.session.open_session(&mut self.around, reply, client)
+            }
+            SessionEvent::Request {
+                session,
+                message_id,
+                request,
+                transaction,
+                scope,
+                conditions,
+            } => {
+                logging::debug!(session = session.id.0, message_id, "request");
+                self.session.note_request(session, request.name(), message_id, transaction);
+                self.session.note_scope(session, scope, conditions);
+                self.session.request(&mut self.around, Sender { reply, session }, request);
+            }
+            SessionEvent::Cluster { session, message_id, request, transaction, scope, fresh } => {
+                logging::debug!(session = session.id.0, message_id, "request");
+                self.session.note_request(session, request.name(), message_id, transaction);
+                self.session.note_scope(session, scope, Default::default());
+                self.session.cluster_request(
+                    &mut self.around,
+                    Sender { reply, session },
+                    request,
+                    fresh,
+                );
+            }
+            SessionEvent::Read { wait_ms } => self.read(reply, wait_ms),
+            SessionEvent::Join(join) => self.session.join_request(&mut self.around, reply, join),
+            SessionEvent::Invite(secret, invitee) => {
+                self.session.invite(&mut self.around, reply, secret, invitee)
+            }
+            SessionEvent::Initial { user, edit } => {
+                self.session.first_configuration(&mut self.around, reply, user, edit)
+            }
+            SessionEvent::Attend(report) => self.around.attend(reply, report),
+            SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
+            SessionEvent::Logins(change) => {
+                self.session.change_logins(&mut self.around, reply, change)
+            }
+            SessionEvent::Earlier(name) => self.session.tell_earlier(&mut self.around, reply, name),
+            SessionEvent::Ended(session) => {
+                self.end_session(session, reply);
+                self.session.free_early_id(session.id);
+            }
+        }
+        self.pass_on();
+        self.look_around();
+    }
+
+    /// Handles an event of a session while this member is quarantined. Only `rejoin` is accepted.
+    fn step_quarantined(&mut self, reply: ReplyTo, event: SessionEvent) {
+        let answer = match event {
+            SessionEvent::Open(client) => {
+                return self.session.open_session(&mut self.around, reply, client);
+            }
+            SessionEvent::Ended(session) => {
+                self.session.forget_session(&mut self.around, session.id);
+                Answer::Ok
+            }
+            SessionEvent::Attend(report) => return self.around.attend(reply, report),
+            SessionEvent::Cluster {
+                session, request: ClusterRequest::Rejoin { is_test }, ..
+            } if self.session.identity_of(session).recovery => {
+                return self.rejoin(reply, is_test);
+            }
+            SessionEvent::Request { .. }
+            | SessionEvent::Cluster { .. }
+            | SessionEvent::Earlier(_)
+            | SessionEvent::Logins(_)
+            | SessionEvent::Initial { .. } => Answer::Errors(vec![fault::not_ready()]),
+            SessionEvent::Read { .. }
+            | SessionEvent::Share(_)
+            | SessionEvent::Join(_)
+            | SessionEvent::Invite(..) => Answer::Refused(QUARANTINED.to_owned()),
+        };
+        self.around.answer(reply, answer);
+    }
+
+    /// Handles a linearizable read. It is answered with ok as soon as the published view contains
+    /// everything that was acknowledged before.
+    fn read(&mut self, reply: ReplyTo, wait_ms: u64) {
+        // Such a read only asks for a new view, with the present state of the connections.
+        self.around.view_is_stale |= wait_ms == 0;
+        if !self.around.is_open || !self.member.may_answer_reads() {
+            let why = "this node does not answer reads now".to_owned();
+            return self.around.answer(reply, Answer::Refused(why));
+        }
+        self.session.await_read_index(&mut self.around, reply, wait_ms);
+    }
+
+    /// Ends a session: drops its undecided requests, rolls back its unconfirmed commit, discards
+    /// the candidate if the session has locked it, and releases its locks. Answers when this is
+    /// durable, or at once if the session has already ended.
+    pub(super) fn end_session(&mut self, session: SessionKey, reply: ReplyTo) {
+        let Some(identity) = self.session.close_session(&mut self.around, session.id) else {
+            return self.around.answer(reply, Answer::Ok);
+        };
+        if self.around.leading_term().is_some() {
+            self.leader.drop_undecided(&mut self.around, session);
+            self.pass_on();
+        }
+
+        self.around.evaluations.stop_candidate_edit(&mut self.around.effects, session);
+
+        let holds = self.around.state.holders().any(|holder| holder == session);
+        let needs_entry = holds || self.session.has_open_request(session);
+        if needs_entry {
+            let order = Order::of_agent(
+                self.around.now,
+                Task::SessionEnd,
+                RequestContent::SessionEnd(session),
+            );
+            self.session.order(&mut self.around, Order { identity, reply: Some(reply), ..order });
+            self.pass_on();
+        }
+
+        self.session.release_candidate(&mut self.around, session);
+        if !needs_entry {
+            self.around.answer(reply, Answer::Ok);
+        }
+    }
+
+    /// Handles an event of the connection of an application.
+    pub(crate) fn voter_event(&mut self, now: Now, connection: ParticipantId, event: VoterEvent) {
+        self.around.now = now;
+        match event {
+            VoterEvent::Present(registration) => {
+                self.member.application_came(&mut self.around, connection, registration);
+                self.register_participants();
+            }
+            VoterEvent::Gone => self.member.application_left(&mut self.around, connection),
+        }
+        self.member.go_on_asking(&mut self.around);
+    }
+
+    /// Handles the answer of a participant to a call.
+    pub(crate) fn hook_answered(&mut self, now: Now, call: CallId, answer: HookAnswer) {
+        self.around.now = now;
+        self.member.participant_started(&mut self.around, call);
+        self.pass_on();
+        self.member.participant_answered(&mut self.around, call, answer);
+    }
+}

@@ -1,0 +1,82 @@
+//! The interface between the agent and the storage: durable writes, free space and snapshots.
+
+use crate::agent::Agent;
+use crate::agent::input::SnapshotContent;
+use crate::agent::surroundings::Surroundings;
+use crate::raft::{LogPosition, ReadyNumber, SnapshotMeta};
+use crate::replication::message::Room;
+use quorate_model::base::ids::{LogIndex, Revision};
+
+impl Agent {
+    /// Returns whether the state may be stored as a snapshot.
+    pub fn has_sound_data(&self) -> bool {
+        !self.around.is_diverged
+    }
+
+    /// Sets the free space on the disk. Entries that have not been written need a part of it.
+    pub(crate) fn set_room(&mut self, room: Room) {
+        let room = room.without(self.around.node.unwritten_bytes());
+        self.around.view_is_stale |= self.around.room.is_full() != room.is_full();
+        self.around.room = room;
+        self.around.node.set_room(room.entry);
+    }
+
+    /// Returns the free space on the disk, as it was last set.
+    pub fn room(&self) -> Room {
+        self.around.room
+    }
+
+    /// Returns the revision of running that is applied.
+    pub fn revision(&self) -> Revision {
+        self.around.state.revision
+    }
+
+    /// Returns the index of the last applied entry.
+    pub fn applied(&self) -> LogIndex {
+        self.around.applied
+    }
+
+    /// Returns the index of the last entry in the newest snapshot on this node.
+    pub fn snapshot_index(&self) -> LogIndex {
+        self.around.facts.snapshot_index
+    }
+
+    /// Returns the content and the position of a snapshot that is taken now.
+    pub fn snapshot(&self) -> SnapshotContent {
+        let position = LogPosition { index: self.around.applied, term: self.around.applied_term };
+        let meta = SnapshotMeta { position, conf_state: self.around.node.conf_state() };
+        SnapshotContent { meta, state: self.around.state.clone() }
+    }
+
+    /// Offers a durable snapshot to members that are behind, and shortens the log in memory.
+    pub(crate) fn snapshot_written(&mut self, snapshot: SnapshotMeta) {
+        let index = snapshot.position.index;
+        self.around.facts.snapshot_index = index;
+        self.around.node.offer_snapshot(snapshot);
+        compact_log(&mut self.around, index);
+    }
+
+    /// Returns the commit index if it is only in memory. A node that runs alone writes it, too: if the
+    /// newest part of its log is missing at the next start, the commit index shows this.
+    pub fn unwritten_commit_index(&mut self) -> Option<LogPosition> {
+        self.member.unwritten_commit_index(&self.around)
+    }
+
+    /// Notes that all writes up to `number` are durable.
+    pub(crate) fn persisted(&mut self, number: ReadyNumber) {
+        self.member.persisted(&mut self.around, number);
+    }
+}
+
+/// Removes the log before `index` from memory, because a durable snapshot contains it. Keeps
+/// entries that other members still need, as far as the limit for memory allows.
+fn compact_log(around: &mut Surroundings, index: LogIndex) {
+    let conf = around.node.conf_state();
+    let members = conf.voters.iter().chain(&conf.learners);
+    let behind = members.filter_map(|member| around.node.matched(*member)).min();
+    let tail = around.node.log_tail(around.parameters.memory.log_tail()).0;
+    // Remove at least the first entry. A new member has no Raft configuration, so it must start
+    // with a snapshot and not with the beginning of the log.
+    let through = behind.unwrap_or(index).0.max(tail).max(1);
+    around.node.compact(LogIndex(through.min(index.0)));
+}

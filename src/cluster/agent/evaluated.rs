@@ -1,0 +1,135 @@
+//! The results of evaluations that lead to a new content of running.
+
+use super::evaluation::Evaluation;
+use super::views::{ChangedPaths, Views};
+use crate::raft::EntryPayload;
+use crate::replication::entry::{Body, Entry};
+use quorate_model::base::ids::{Digest, Revision};
+use quorate_model::datastore::footprint::Footprint;
+use quorate_model::datastore::running::Running;
+use quorate_model::management::error::RequestError;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Diff, Tree};
+use quorate_model::yang::validate::Index;
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A change of running. It is valid unless it has `faults`.
+#[derive(Debug, Clone)]
+pub struct Evaluated {
+    /// The revision on which the change was evaluated, and its content.
+    pub(super) base: Revision,
+    pub(super) views: Views,
+    pub(super) result: Running,
+    /// The view in which the change is made.
+    pub(super) before: Tree,
+    pub(super) after: Tree,
+    /// The validation index of `after`, if the evaluation has validated it.
+    pub(super) index: Option<Index>,
+    pub(super) other_indexes: BTreeMap<SmolStr, Index>,
+    /// The data that the change touched. `None` if the result also depends on other data, which may
+    /// have changed since the revision `base`.
+    pub(super) footprint: Option<Footprint>,
+    pub(super) difference: Difference,
+    /// The rights that permitted the change, if it was checked.
+    pub(super) rights: Option<Arc<Rights>>,
+    /// True if the user only validates a change that it may not be able to make.
+    pub(super) is_unchecked: bool,
+    /// The violated constraints. Only applications that amend see such a change (PROTOCOL L5).
+    pub(super) faults: Vec<RequestError>,
+}
+
+/// A change in the form in which the log contains it and participants receive it.
+#[derive(Debug, Clone)]
+pub(super) struct Difference {
+    pub(super) paths: ChangedPaths,
+    /// The encoded diff.
+    pub(super) bytes: Vec<u8>,
+    /// True if the change only removes data.
+    pub(super) only_removes: bool,
+    pub(super) base_digest: Digest,
+    pub(super) result_digest: Digest,
+}
+
+/// A long log entry that was read when it arrived.
+#[derive(Debug)]
+pub struct ReadEntry {
+    pub(super) entry: Entry,
+    /// The diff, unless there is a `successor`.
+    pub(super) diff: Option<Diff>,
+    pub(super) successor: Option<Successor>,
+}
+
+/// Running after a log entry that is not committed yet.
+#[derive(Debug)]
+pub(crate) struct Successor {
+    /// The digest of running before the entry.
+    pub(super) before: Digest,
+    /// The view that the entry changes.
+    pub(super) after: Tree,
+    /// The validation index of this member's view after the entry.
+    pub(super) index: Index,
+}
+
+impl Evaluated {
+    /// Returns a change that restores `result`. The replicated state already contains these data, so
+    /// the log entry does not have to.
+    pub(super) fn restored(schema: &Schema, base: Revision, views: Views, result: Running) -> Self {
+        let difference = Difference {
+            paths: ChangedPaths::Everywhere(Vec::new()),
+            bytes: Vec::new(),
+            only_removes: false,
+            base_digest: views.running.digest(schema),
+            result_digest: result.digest(schema),
+        };
+        let (before, after) = (views.view(), result.view(&views.member));
+        let (index, other_indexes, footprint, rights, is_unchecked) = Default::default();
+        Self {
+            base,
+            views,
+            result,
+            before,
+            after,
+            index,
+            other_indexes,
+            footprint,
+            difference,
+            rights,
+            is_unchecked,
+            faults: Vec::new(),
+        }
+    }
+}
+
+impl Difference {
+    pub(super) fn is_empty(&self) -> bool {
+        self.paths.is_empty()
+    }
+}
+
+impl Evaluation {
+    /// Reads log entries, and returns the last one. Applies it, if it was made on these data.
+    pub(super) fn read(&self, payloads: &[EntryPayload]) -> Result<ReadEntry, String> {
+        let (schema, running) = (&self.schema, &self.views.running);
+        let mut last = Err("there is no entry".to_owned());
+        for payload in payloads {
+            last = Ok(Entry::read(payload, schema, running.shared.seed)?);
+        }
+        let (entry, mut diff) = last?;
+        let mut successor = None;
+        if let Body::Decision(decision) = &entry.body
+            && running.digest(schema) == decision.base_digest
+            // The diff is dropped here, because freeing its memory takes time, too.
+            && let Some(Ok(result)) = diff.take().map(|it| running.changed(decision.member(), &it, self.rules.local_owner()))
+        {
+            // The digests of subtrees are stored with them, so the agent gets this one at once.
+            result.digest(schema);
+            let index = self.indexes.own.at(schema, &result.view(&self.views.member));
+            let after = result.view(decision.member());
+            successor = Some(Successor { before: decision.base_digest, after, index });
+        }
+        Ok(ReadEntry { entry, diff, successor })
+    }
+}

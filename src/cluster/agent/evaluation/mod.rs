@@ -1,0 +1,561 @@
+//! Evaluates a change: computes the new content of running, validates it and prepares the data for
+//! the log entry.
+//!
+//! An evaluation reads only its own input, which never changes. So it can run on any thread. The
+//! caller limits its steps.
+
+pub(super) mod purpose;
+pub mod queue;
+
+use crate::agent::access::{Requester, check_operation_of};
+use crate::agent::asked::{
+    ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, RequestedChange, read_body,
+};
+use crate::agent::evaluated::{Difference, Evaluated, ReadEntry};
+use crate::agent::fault;
+use crate::agent::views::{Indexes, OtherViews, SpreadChange, Views};
+use crate::limits::NACM_RULES_MAX;
+use crate::raft::EntryPayload;
+use crate::replication::message::RequestBody;
+use crate::replication::revisions::Recall;
+use crate::rules::{Rule, Rules};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::datastore::apply::{Edited, apply_edit};
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::footprint::Footprint;
+use quorate_model::datastore::merge::{ChangedTree, merge};
+use quorate_model::datastore::stated::Stated;
+use quorate_model::management::error::RequestError;
+use quorate_model::nacm::configuration::{changed_rules, has_rules, with_rules_of};
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{DiffBase, KeyPath, Tree, encode_diff_within};
+use quorate_model::yang::validate::{
+    Before, Index, Settled, TreeBefore, check_values, check_whens, settle,
+};
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+/// The memory that a revision may take for itself, and more for each byte of its encoded change.
+/// Beyond this, it is built again from the revision before, with which it then shares the rest.
+const UNSHARED_BYTES_MIN: usize = 8 << 10;
+const UNSHARED_BYTES_PER_CHANGED: usize = 8;
+/// The steps of an edit with about one list entry.
+const SHORT_EDIT_STEPS: u64 = 160;
+
+/// The input of an evaluation.
+#[derive(Debug, Clone)]
+pub struct Evaluation {
+    pub(super) schema: Arc<Schema>,
+    /// The revision of running on which the change is evaluated.
+    pub(super) base: Revision,
+    pub(super) views: Views,
+    /// The view in which the change is made.
+    pub(super) before: Tree,
+    /// The validation indexes of a revision that is close to `base`.
+    pub(super) indexes: Indexes,
+    pub(super) rules: Rules,
+    /// The user whose rights in `before` must permit the change, if it is checked.
+    pub(super) requester: Option<Requester>,
+    pub(super) subject: Subject,
+    /// True if an application may still make the change valid, so that violated constraints are not final.
+    pub(super) is_amendable: bool,
+}
+
+/// The change to evaluate.
+#[derive(Debug, Clone)]
+pub(super) enum Subject {
+    Change {
+        change: Arc<RequestedChange>,
+        /// For `RequestedChange::Restore`: the earlier revision, and the member whose view counts.
+        restored: Option<(Recall, String)>,
+        /// The result of an evaluation on an earlier revision.
+        earlier: Option<Arc<Evaluated>>,
+    },
+    /// An amendment of a participant to a change. It is the last of `amendments`, and `after`
+    /// contains the earlier ones.
+    Amendment {
+        after: Tree,
+        change: RequestContent,
+        amendments: Vec<Arc<Edit>>,
+    },
+    Candidate(CandidateEdit),
+    /// A request of this node, which must get the form for the leader.
+    ToLeader(Box<LeaderRequest>, OnWay),
+    /// The content of a request of another member, with running at the base of its candidate.
+    FromMember {
+        body: Box<RequestBody>,
+        base: Option<Tree>,
+    },
+    /// Long log entries that have arrived at a follower.
+    Arrived(Vec<EntryPayload>),
+}
+
+/// An edit of the candidate.
+#[derive(Debug, Clone)]
+pub(super) struct CandidateEdit {
+    pub(super) candidate: Box<Candidate>,
+    pub(super) edit: Arc<Edit>,
+    pub(super) is_tested: bool,
+}
+
+/// The result of an evaluation.
+#[derive(Debug)]
+pub enum Outcome {
+    Change(Arc<Evaluated>),
+    /// The edited candidate, and the rights that permitted the edit.
+    Candidate(Box<Candidate>, Option<Arc<Rights>>),
+    /// A request in the form for the leader.
+    ForLeader(ForLeader),
+    /// The content of a request of another member (`asked::read_body`).
+    Content(Result<Option<RequestContent>, String>),
+    /// The last of the entries that have arrived, or the reason why one of them cannot be read.
+    Arrived(Result<Box<ReadEntry>, String>),
+    Errors(Vec<RequestError>),
+}
+
+/// The requested tree before validation, and the data that the change touched. The footprint is
+/// `None` if the result also depends on other data.
+type Requested = Result<(Tree, Option<Footprint>), Vec<RequestError>>;
+
+/// A validated tree with its validation index, and the data that the change touched.
+struct ValidatedChange {
+    after: Tree,
+    index: Index,
+    footprint: Option<Footprint>,
+    faults: Vec<RequestError>,
+}
+
+impl Evaluation {
+    /// Returns whether this only gives a request the form for the leader.
+    #[cfg(test)]
+    pub(super) fn makes_message(&self) -> bool {
+        matches!(self.subject, Subject::ToLeader(..))
+    }
+
+    /// Runs the evaluation.
+    ///
+    /// # Errors
+    /// Fails if the steps are used up. Then there is no result.
+    pub fn run(&self, steps: &Steps<'_>) -> Result<Outcome, Stopped> {
+        let rights = self.requester.as_ref().map(|it| it.rights(&self.schema, &self.before, steps));
+        let rights = rights.transpose()?.flatten();
+        let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
+        let before = DiffBase::new(&self.before);
+        let found = match &self.subject {
+            Subject::Change { change, earlier, .. } => {
+                let merged = match earlier {
+                    Some(earlier) => self.merged(change, earlier, limits, steps)?,
+                    None => None,
+                };
+                match merged {
+                    Some(merged) => Ok(merged),
+                    None => {
+                        let requested = self.permitted(&before, change, limits, steps)?;
+                        self.validated(&before, requested, steps)?
+                    }
+                }
+            }
+            Subject::Amendment { after, amendments, .. } => {
+                let mut amended = Ok((after.clone(), None));
+                if let Some(edit) = amendments.last() {
+                    edit.count(steps)?;
+                    amended = apply_edit(&self.schema, after, edit)
+                        .map(|edited| (edited.tree, None))
+                        .map_err(|error| fault::of_data(vec![error]));
+                }
+                self.validated(&before, amended, steps)?
+            }
+            Subject::Candidate(edit) => {
+                let edited = self.edited(&before, edit, limits, steps)?;
+                return Ok(edited
+                    .map_or_else(Outcome::Errors, |it| Outcome::Candidate(Box::new(it), rights)));
+            }
+            Subject::ToLeader(asked, on_way) => {
+                let here = LocalRunning { revision: self.base, tree: &self.before };
+                return asked.to_wire(*on_way, &self.schema, here, steps).map(Outcome::ForLeader);
+            }
+            Subject::FromMember { body, base } => {
+                let (body, base) = ((**body).clone(), base.clone());
+                let content = read_body(body, base, &self.schema, self.before.seed);
+                return Ok(Outcome::Content(content));
+            }
+            Subject::Arrived(payloads) => {
+                return Ok(Outcome::Arrived(self.read(payloads).map(Box::new)));
+            }
+        };
+        match found {
+            Ok(found) => self.completed(&before, found, rights, steps),
+            Err(errors) => Ok(Outcome::Errors(errors)),
+        }
+    }
+
+    /// Validates the views of the other members, and adds what the log entry needs.
+    fn completed(
+        &self,
+        before: &DiffBase<'_>,
+        ValidatedChange { mut after, mut index, footprint, faults }: ValidatedChange,
+        rights: Option<Arc<Rights>>,
+        steps: &Steps<'_>,
+    ) -> Result<Outcome, Stopped> {
+        let Self { schema, views, indexes, .. } = self;
+        let diff = before.diff_to(&after, steps)?;
+        let bytes = encode_diff_within(&diff, &**schema, steps)?;
+        // A request that replaces data builds them anew, even those that stay the same.
+        let fair_bytes = UNSHARED_BYTES_MIN + UNSHARED_BYTES_PER_CHANGED * bytes.len();
+        if faults.is_empty()
+            && !self.is_short_edit()
+            && after.bytes_beside(before, fair_bytes) > fair_bytes
+            && let Ok(shared) = diff.apply(before)
+        {
+            index = index.for_equal(&shared);
+            after = shared;
+        }
+        let others = OtherViews { schema, views, indexes, rules: self.rules };
+        let SpreadChange { result, paths, indexes, faults } =
+            others.spread(&after, diff.roots(FOOTPRINT_ROOTS_MAX), faults, steps)?;
+        if !faults.is_empty() && !self.is_amendable {
+            return Ok(Outcome::Errors(faults));
+        }
+        // The digests are not counted as steps, because they take little time compared with the diff.
+        let (base_digest, result_digest) = (views.running.digest(schema), result.digest(schema));
+        let only_removes = diff.only_removes();
+        let limits = rights.as_deref().filter(|rights| !rights.are_unlimited());
+        Ok(Outcome::Change(Arc::new(Evaluated {
+            base: self.base,
+            views: views.clone(),
+            result,
+            is_unchecked: self.is_unchecked(before, &after, limits, steps)?,
+            before: self.before.clone(),
+            after,
+            index: faults.is_empty().then_some(index),
+            faults,
+            other_indexes: indexes,
+            footprint,
+            difference: Difference { paths, bytes, only_removes, base_digest, result_digest },
+            rights,
+        })))
+    }
+
+    /// Returns whether the change is an edit that is too short to build much anew.
+    fn is_short_edit(&self) -> bool {
+        let Subject::Change { change, .. } = &self.subject else { return false };
+        matches!(&**change, RequestedChange::Edit(it) if it.count(&Steps::only(SHORT_EDIT_STEPS)).is_ok())
+    }
+
+    /// Returns the validation index for `before`.
+    fn index(&self) -> &Index {
+        self.indexes.of(&self.views.member)
+    }
+
+    /// Returns whether the answers of voters to a `<validate>` could reveal hidden data: the changes of
+    /// others in the candidate, or how the content of the request differs from running.
+    fn is_unchecked(
+        &self,
+        before: &DiffBase<'_>,
+        after: &Tree,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<bool, Stopped> {
+        let (Subject::Change { change, .. }, Some(rights)) = (&self.subject, limits) else {
+            return Ok(false);
+        };
+        let RequestedChange::Validate(content) = &**change else { return Ok(false) };
+        Ok(matches!(content.stated(), Stated::Everything)
+            || rights.check_change(before, after, None, steps)?.is_err())
+    }
+
+    fn edited(
+        &self,
+        running: &DiffBase<'_>,
+        CandidateEdit { candidate: unedited, edit, is_tested }: &CandidateEdit,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
+        edit.count(steps)?;
+        let (earlier, mut candidate) = (DiffBase::new(unedited.tree()), (**unedited).clone());
+        // Even an edit without effect widens the footprint, and so could cause conflicts.
+        let untouched = limits.filter(|rights| rights.are_read_only()).map(|_| candidate.clone());
+        if let Some(rights) = limits
+            && let Err(denied) = rights.check_edit(&earlier, edit, steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
+        }
+        if let Err(error) = candidate.edit(&self.schema, edit) {
+            return Ok(Err(fault::of_data(vec![error])));
+        }
+        if let Some(rights) = limits
+            && let Err(denied) =
+                rights.check_change(&earlier, candidate.tree(), Some(edit), steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
+        }
+        let faults = if *is_tested {
+            let stated = || Ok(candidate.stated().clone());
+            self.settled(running, candidate.tree(), &stated, steps)?.err().unwrap_or_default()
+        } else {
+            // The candidate may be invalid until it is committed, but it must not get nodes whose
+            // `when` is false (RFC 7950, 8.3.2).
+            let mut own = Stated::nothing(earlier.seed);
+            own.add(&self.schema, edit);
+            let index = unedited.index.as_ref().unwrap_or(self.index());
+            let before = TreeBefore { tree: &earlier, known: Before::Valid, index };
+            let (faults, index) = check_whens(
+                &self.schema,
+                before,
+                candidate.tree(),
+                &|path| Ok(own.has(path)),
+                steps,
+            )?;
+            candidate.index = index;
+            faults
+        };
+        Ok(if faults.is_empty() {
+            candidate.forget_idle_edits(&self.schema);
+            Ok(untouched.unwrap_or(candidate))
+        } else {
+            Err(fault::of_data(faults))
+        })
+    }
+
+    /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes
+    /// that a `when` removes later need no right (RFC 8341, 3.2.5).
+    fn permitted(
+        &self,
+        before: &DiffBase<'_>,
+        change: &RequestedChange,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<Requested, Stopped> {
+        let limits = limits.filter(|_| !matches!(change, RequestedChange::Validate(..)));
+        if let Some(Err(denied)) = limits.map(|it| check_operation_of(&self.schema, it, change)) {
+            return Ok(Err(vec![denied]));
+        }
+        let edit = if let RequestedChange::Edit(edit) = change { Some(edit) } else { None };
+        if let Some((rights, edit)) = limits.zip(edit) {
+            edit.count(steps)?;
+            if let Err(denied) = rights.check_edit(&self.before, edit, steps)? {
+                return Ok(Err(vec![denied.into()]));
+            }
+        }
+        let mut requested = self.requested(change, steps)?;
+        let Ok((after, _)) = &mut requested else { return Ok(requested) };
+        // A file, or data from before access control, must not lock the administrators out.
+        if matches!(
+            change,
+            RequestedChange::Initial(_)
+                | RequestedChange::Restore(_)
+                | RequestedChange::Replace(..)
+        ) && !has_rules(&self.schema, after)
+        {
+            *after = with_rules_of(&self.schema, after, &self.before);
+        }
+        if let Some(rights) = limits
+            && let Err(denied) = rights.check_change(before, after, edit, steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
+        }
+        let rules =
+            changed_rules(&self.schema, &self.before, after).map_or(0, |it| it.rule_count());
+        if rules > NACM_RULES_MAX {
+            let message = format!("/nacm can have at most {NACM_RULES_MAX} rules and rule-lists");
+            return Ok(Err(vec![fault::resource_denied("quorate:too-many-rules", message)]));
+        }
+        Ok(requested)
+    }
+
+    /// Returns the requested content of running, before it is validated.
+    fn requested(&self, change: &RequestedChange, steps: &Steps<'_>) -> Result<Requested, Stopped> {
+        let (schema, before) = (&self.schema, &self.before);
+        Ok(Ok(match change {
+            RequestedChange::Initial(_) if self.base != Revision(0) => (before.clone(), None),
+            RequestedChange::Edit(edit) | RequestedChange::Initial(edit) => {
+                edit.count(steps)?;
+                // An initial configuration depends on all data, because running must be empty.
+                let is_initial = matches!(change, RequestedChange::Initial(_));
+                match apply_edit(schema, before, edit) {
+                    Ok(Edited { tree, footprint, has_preconditions }) => {
+                        (tree, (!has_preconditions && !is_initial).then_some(footprint))
+                    }
+                    Err(error) => return Ok(Err(fault::of_data(vec![error]))),
+                }
+            }
+            RequestedChange::Replace(tree, _) => (tree.clone(), Some(Footprint::whole())),
+            RequestedChange::Validate(content) => match content.tree(schema, before, steps)? {
+                Ok(tree) => (tree, Some(Footprint::whole())),
+                Err(errors) => return Ok(Err(errors)),
+            },
+            RequestedChange::Candidate { candidate, .. } => {
+                match candidate.rebase_within(schema, self.base, before, steps)? {
+                    Ok(tree) => (tree, Some(candidate.footprint().clone())),
+                    Err(conflicts) => return Ok(Err(fault::conflicts(conflicts))),
+                }
+            }
+            RequestedChange::Restore(_) => {
+                let restored = match &self.subject {
+                    Subject::Change { restored: Some((recall, member)), .. } => {
+                        match recall.compute(schema, steps)? {
+                            Ok(running) => running.view(member),
+                            Err(why) => return Ok(Err(vec![fault::operation_failed(why)])),
+                        }
+                    }
+                    _ => before.clone(),
+                };
+                // The models may have changed since then.
+                if let Err(error) = check_values(schema, &restored.root, steps)? {
+                    return Ok(Err(fault::of_data(vec![error])));
+                }
+                (restored, Some(Footprint::whole()))
+            }
+            // These changes are not evaluated.
+            RequestedChange::Cancel { .. } | RequestedChange::Rollback(_) => (before.clone(), None),
+        }))
+    }
+
+    /// Validates the requested content. Existing nodes whose `when` has become false are removed.
+    /// In that case the result depends on more than the data that the change touched, so there is
+    /// no footprint.
+    fn validated(
+        &self,
+        before: &DiffBase<'_>,
+        requested: Requested,
+        steps: &Steps<'_>,
+    ) -> Result<Result<ValidatedChange, Vec<RequestError>>, Stopped> {
+        let (requested, footprint) = match requested {
+            Ok(requested) => requested,
+            Err(errors) => return Ok(Err(errors)),
+        };
+        Ok(match self.settled(before, &requested, &|| self.stated(steps), steps)? {
+            Ok((after, index)) => {
+                let footprint = footprint.filter(|_| after == requested);
+                Ok(ValidatedChange { after, index, footprint, faults: Vec::new() })
+            }
+            Err(faults) if self.is_amendable => Ok(ValidatedChange {
+                after: requested,
+                index: self.index().clone(),
+                footprint: None,
+                faults: fault::of_data(faults),
+            }),
+            Err(faults) => Err(fault::of_data(faults)),
+        })
+    }
+
+    /// Makes `after` valid, or returns its errors. Calls `stated` only if the change makes a `when`
+    /// false.
+    fn settled(
+        &self,
+        before: &DiffBase<'_>,
+        after: &Tree,
+        stated: &dyn Fn() -> Result<Stated, Stopped>,
+        steps: &Steps<'_>,
+    ) -> Result<Settled, Stopped> {
+        // Everything has been validated, except the first revision, which is empty, and the view of a
+        // new member. But after a change of models, running may lack something, and then `<validate>`
+        // must say so.
+        let known = match &self.subject {
+            _ if self.base == Revision(0) || !self.views.is_valid() => Before::Unknown,
+            Subject::Change { change, .. } if matches!(**change, RequestedChange::Validate(..)) => {
+                Before::MayLack
+            }
+            Subject::Change { .. }
+            | Subject::Amendment { .. }
+            | Subject::Candidate(_)
+            | Subject::ToLeader(..)
+            | Subject::FromMember { .. }
+            | Subject::Arrived(_) => Before::Valid,
+        };
+        let found = OnceCell::new();
+        let is_stated = |path: &KeyPath| {
+            let known = match found.get() {
+                Some(known) => known,
+                None => {
+                    let new = stated()?;
+                    found.get_or_init(|| new)
+                }
+            };
+            Ok(known.has(path))
+        };
+        let before = TreeBefore { tree: before, known, index: self.index() };
+        settle(&self.schema, before, after, &is_stated, steps)
+    }
+
+    /// Returns the data that the request contains.
+    fn stated(&self, steps: &Steps<'_>) -> Result<Stated, Stopped> {
+        let (change, amendments) = match &self.subject {
+            Subject::Change { change, .. } => (Some(&**change), &[][..]),
+            Subject::Amendment { change, amendments, .. } => (change.change(), &**amendments),
+            Subject::Candidate(edit) => return Ok(edit.candidate.stated().clone()),
+            Subject::ToLeader(..) | Subject::FromMember { .. } | Subject::Arrived(_) => {
+                return Ok(Stated::nothing(self.before.seed));
+            }
+        };
+        let nothing = Stated::nothing(self.before.seed);
+        let (mut stated, edit) = match change {
+            Some(RequestedChange::Edit(edit) | RequestedChange::Initial(edit)) => {
+                (nothing, Some(edit))
+            }
+            Some(RequestedChange::Replace(_, stated)) => (stated.clone(), None),
+            Some(RequestedChange::Validate(content)) => (content.stated(), None),
+            Some(RequestedChange::Candidate { candidate, .. }) => {
+                (candidate.stated().clone(), None)
+            }
+            Some(RequestedChange::Restore(_)) => (Stated::Everything, None),
+            Some(RequestedChange::Cancel { .. } | RequestedChange::Rollback(_)) | None => {
+                (nothing, None)
+            }
+        };
+        for edit in edit.into_iter().chain(amendments.iter().map(|edit| &**edit)) {
+            edit.count(steps)?;
+            stated.add(&self.schema, edit);
+        }
+        Ok(stated)
+    }
+
+    /// Merges the changes that others have made since an earlier revision into the valid result on
+    /// that revision. This is faster than a new evaluation, because only what those changes can
+    /// have made invalid is checked.
+    ///
+    /// Returns `None` if others have touched the same data, or if the merged result is not valid as
+    /// it is. Then the change must be evaluated again, which also finds the errors for the reply.
+    fn merged(
+        &self,
+        change: &RequestedChange,
+        earlier: &Evaluated,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<Option<ValidatedChange>, Stopped> {
+        let (Some(footprint), Some(index)) = (&earlier.footprint, &earlier.index) else {
+            return Ok(None);
+        };
+        let replaces = matches!(change, RequestedChange::Replace(..) | RequestedChange::Restore(_));
+        // The rights must be checked again if they differ, or if the change now replaces other data.
+        if replaces && limits.is_some()
+            || changed_rules(&self.schema, &earlier.before, &self.before).is_some()
+        {
+            return Ok(None);
+        }
+        let valid = |after, index| ValidatedChange {
+            after,
+            index,
+            footprint: Some(footprint.clone()),
+            faults: Vec::new(),
+        };
+        if replaces || !self.rules.hold(Rule::MergedWithHead) {
+            // The result replaces all data, so it does not contain the changes of others.
+            return Ok(Some(valid(earlier.after.clone(), index.clone())));
+        }
+        let ours = ChangedTree { tree: &earlier.after, footprint };
+        let Some(merged) = merge(&self.schema, &earlier.before, ours, &self.before, steps)? else {
+            return Ok(None);
+        };
+        let before =
+            TreeBefore { tree: &DiffBase::new(&earlier.after), known: Before::Valid, index };
+        Ok(match settle(&self.schema, before, &merged, &|_| Ok(true), steps)? {
+            Ok((tree, index)) if tree == merged => Some(valid(tree, index)),
+            Ok(_) | Err(_) => None,
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! The purposes of evaluations that run on threads of their own.
+
+use crate::agent::asked::{ForwardedRequest, LeaderRequest, OnWay};
+use crate::agent::evaluated::Evaluated;
+use crate::agent::event::{ReplyTo, Sender};
+use crate::limits::EVALUATIONS_BESIDE_MAX;
+use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
+use std::sync::Arc;
+
+/// The use of the result of an evaluation.
+#[derive(Debug)]
+pub(in crate::agent) enum EvaluationPurpose {
+    Leader(LeaderPurpose),
+    /// An edit of the candidate. The result is discarded if the edit is only a test.
+    Candidate {
+        reply: ReplyTo,
+        session: SessionKey,
+        is_kept: bool,
+    },
+    /// A long request of this node, which must get the form for the leader.
+    ToLeader {
+        txid: TxId,
+        on_way: OnWay,
+    },
+    /// Long entries in the next frame of a member. They are read before they enter the log. This is
+    /// never refused, and never waits.
+    Arrival {
+        from: Incarnation,
+    },
+    /// A provisional change of this member.
+    Provisional {
+        from: Sender,
+        back_to: Option<Revision>,
+    },
+    /// The question whether the view of this member is valid.
+    OwnView,
+}
+
+/// The use of the result of an evaluation that only a leader needs.
+#[derive(Debug)]
+pub(in crate::agent) enum LeaderPurpose {
+    Change(Box<Attempt>),
+    Vote(VotePurpose),
+    /// An edit of the candidate of the cluster.
+    Shared(Box<LeaderRequest>),
+    /// A long request of another member, without its content.
+    FromMember(Box<ForwardedRequest>),
+}
+
+/// The use of the result of an evaluation for which a vote waits.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::agent) enum VotePurpose {
+    /// An amendment of a participant on `member` to the change in the vote `slot`.
+    Amendment { slot: u64, member: Incarnation },
+    /// The change in the vote `slot`, on the head as it is after the vote. Other changes wait for
+    /// the last attempt.
+    Merge { slot: u64, is_last: bool },
+}
+
+impl EvaluationPurpose {
+    /// Returns the number of the slot that waits for the result.
+    pub(in crate::agent) fn slot(&self) -> Option<u64> {
+        let Self::Leader(LeaderPurpose::Vote(purpose)) = self else { return None };
+        let (VotePurpose::Amendment { slot, .. } | VotePurpose::Merge { slot, .. }) = purpose;
+        Some(*slot)
+    }
+
+    /// Returns the request, if the leader evaluates a change of running.
+    pub(in crate::agent) fn change(&self) -> Option<&LeaderRequest> {
+        let Self::Leader(LeaderPurpose::Change(attempt)) = self else { return None };
+        Some(&attempt.asked)
+    }
+
+    /// Returns whether other changes or log entries wait for the result.
+    pub(in crate::agent) fn is_awaited(&self) -> bool {
+        match self {
+            Self::Arrival { .. } => true,
+            Self::Leader(LeaderPurpose::Change(attempt)) => attempt.is_last(),
+            Self::Leader(LeaderPurpose::Vote(VotePurpose::Merge { is_last, .. })) => *is_last,
+            _ => false,
+        }
+    }
+}
+
+/// A change that is being evaluated.
+#[derive(Debug, Clone)]
+pub(in crate::agent) struct Attempt {
+    pub(in crate::agent) asked: LeaderRequest,
+    /// The number of times that it was evaluated on a thread of its own.
+    pub(in crate::agent) times: u32,
+    /// The result of the last attempt.
+    pub(in crate::agent) earlier: Option<Arc<Evaluated>>,
+    /// The number of its votes that other changes have made void.
+    pub(in crate::agent) overtaken: u32,
+    /// False if it must not be evaluated on the result of an open vote.
+    pub(in crate::agent) may_stack: bool,
+    /// True if it has waited for its voters, so that it comes before the requests that wait now.
+    pub(in crate::agent) has_waited: bool,
+}
+
+impl Attempt {
+    pub(in crate::agent) fn first(asked: LeaderRequest) -> Self {
+        Self { asked, times: 0, earlier: None, overtaken: 0, may_stack: true, has_waited: false }
+    }
+
+    /// Returns whether the change needed a thread of its own.
+    pub(in crate::agent) fn is_costly(&self) -> bool {
+        self.times > 0
+    }
+
+    /// Returns the attempt for the time of a vote. Its evaluations are counted anew.
+    pub(in crate::agent) fn for_slot(self) -> Self {
+        Self { times: 0, earlier: None, ..self }
+    }
+
+    /// Counts a merge on a thread of its own. Returns whether it is the last one.
+    pub(in crate::agent) fn count_merge(&mut self) -> bool {
+        self.times = self.times.saturating_add(1);
+        self.times >= EVALUATIONS_BESIDE_MAX
+    }
+
+    /// Returns whether the next evaluation on a thread of its own is the last one.
+    pub(in crate::agent) fn is_last(&self) -> bool {
+        self.times.saturating_add(1) >= EVALUATIONS_BESIDE_MAX
+    }
+}

@@ -1,0 +1,230 @@
+//! The events that the agent handles, and the answers that it gives.
+
+use crate::agent::effects::MemberList;
+use crate::agent::sharing::{ShareAnswer, ShareRequest};
+use crate::level::FeatureLevel;
+use crate::replication::message::Invitee;
+use crate::replication::revisions::Recall;
+use crate::replication::state::Authority;
+use crate::replication::web_logins::WebLoginChange;
+use quorate_model::attend::AttendReport;
+use quorate_model::attend::fence::FenceOrder;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, SessionKey};
+use quorate_model::base::time::WallTime;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::request::ViewScope;
+use quorate_model::management::request::{ClientName, ClusterRequest, Request, RevisionName};
+use quorate_model::management::view::{Counters, Transport};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+/// The receiver of an answer. The caller of the agent chooses this number and passes it with the
+/// request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ReplyTo(pub u64);
+
+/// The client that opens a session.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Client {
+    pub identity: Identity,
+    pub transport: Transport,
+    /// The address of the client, for display, if there is one.
+    pub source_host: Option<String>,
+    pub login_time: WallTime,
+    /// True for a user with `admin = true`, and for a recovery session.
+    pub admin: bool,
+    /// Only for display.
+    #[serde(skip)]
+    pub counters: Arc<Counters>,
+}
+
+/// Random bytes and keys for one operation on the cluster. The agent cannot create them, because it
+/// is deterministic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fresh {
+    pub random: [u8; 16],
+    /// A new certificate authority, for `cluster-init`.
+    pub authority: Option<Authority>,
+    /// New host keys, for `set-host-keys`.
+    pub host_keys: Option<Arc<HostKeys>>,
+}
+
+/// The request of a node to join the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinRequest {
+    /// The secret of the join token.
+    pub secret: [u8; 16],
+    pub name: String,
+    /// `host:port` of the node's listener for members.
+    pub address: String,
+    pub version: String,
+    pub schema_id: Digest,
+    /// The digest of the node's public key.
+    pub key: Digest,
+    /// The newest feature level that the node's program supports.
+    pub newest_level: FeatureLevel,
+}
+
+/// The data with which a member admits a new node. Secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Admission {
+    pub incarnation: Incarnation,
+    /// The authority of the cluster, which signs the certificate of the new node. Its private key
+    /// is not part of the answer to the node.
+    pub authority: Authority,
+    pub members: MemberList,
+}
+
+/// The reason why a session ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum EndCause {
+    /// The client sent `<close-session>`.
+    Closed,
+    /// This session killed it, or the log ended it.
+    Killed(Option<SessionId>),
+    /// The connection was lost.
+    Dropped,
+    /// The client sent no hello or no request in time, or stopped reading.
+    Timeout,
+    BadHello,
+    /// The session exceeded another limit, or violated the protocol.
+    Failed,
+    /// The node stops.
+    Shutdown,
+    /// The user, or the proof with which it has logged in, is no longer accepted.
+    Revoked,
+}
+
+impl EndCause {
+    /// Returns the value of `termination-reason` (RFC 6470).
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::Closed => "closed",
+            Self::Killed(_) => "killed",
+            Self::Dropped => "dropped",
+            Self::Timeout => "timeout",
+            Self::BadHello => "bad-hello",
+            Self::Failed | Self::Shutdown | Self::Revoked => "other",
+        }
+    }
+
+    /// Returns whether the session counts in `dropped-sessions` (RFC 6022).
+    pub fn is_abnormal(self) -> bool {
+        !matches!(self, Self::Closed | Self::Killed(_) | Self::Shutdown)
+    }
+}
+
+/// An answer of the agent.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Answer {
+    /// The session is open and has this identity.
+    Opened(SessionKey),
+    /// The request is refused for now, and this is the reason: for example, there are too many
+    /// sessions, the node is not ready, or there is no leader.
+    Refused(String),
+    /// Success. The effect is durable.
+    Ok,
+    /// Success of a request that is in the history, or that confirms a commit. The effect is durable.
+    Committed {
+        /// The revision of running after it, if it is in the history.
+        revision: Option<Revision>,
+        confirms: bool,
+    },
+    /// The change is durable and in use on this member, but the cluster may still refuse it.
+    Provisional,
+    /// The reply to an operation of the cluster module, as pairs of an element name and its text.
+    Output(Vec<(&'static str, String)>),
+    /// The answer to `SessionEvent::Join`: the node is a member now.
+    Admitted(Box<Admission>),
+    /// The answer to `SessionEvent::Attend`: the milliseconds in which the addresses may be set,
+    /// and the run of the fence for which the agent waits.
+    Permit(u64, Option<FenceOrder>),
+    /// The answer to `SessionEvent::Earlier`: running at this revision.
+    Earlier(Revision, Recall),
+    /// An answer to `SessionEvent::Share`.
+    Shared(ShareAnswer),
+    /// At least one error, in the order for the reply. Nothing was changed, unless the error is
+    /// `quorate:outcome-unknown`.
+    Errors(Vec<RequestError>),
+}
+
+#[cfg(any(test, feature = "sim"))]
+impl Answer {
+    /// Returns the answer as a client of NETCONF sees it, who gets no revision.
+    pub(crate) fn without_revision(self) -> Self {
+        if let Self::Committed { .. } = self { Self::Ok } else { self }
+    }
+}
+
+/// An event of a session, or of a node that wants to join.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum SessionEvent {
+    Open(Client),
+    /// A request. The session sends the next one only after the answer.
+    Request {
+        session: SessionKey,
+        message_id: String,
+        request: Request,
+        /// The name that the client gave to the request.
+        transaction: Option<ClientName>,
+        scope: ViewScope,
+        /// The conditions that must hold, or else nothing changes.
+        conditions: quorate_model::datastore::conditions::ChangeConditions,
+    },
+    /// An operation of the cluster module.
+    Cluster {
+        session: SessionKey,
+        message_id: String,
+        request: ClusterRequest,
+        /// The name that the client gave to the request.
+        transaction: Option<ClientName>,
+        scope: ViewScope,
+        /// New random bytes and keys for this operation.
+        fresh: Fresh,
+    },
+    /// A linearizable read. The answer is `Ok` when the published view is new enough, and `Refused`
+    /// if this cannot be proven within `wait_ms`.
+    Read {
+        wait_ms: u64,
+    },
+    /// A node asks to join, on a connection to the listener for members. The answer is `Admitted`,
+    /// `Refused` or `Errors`.
+    Join(JoinRequest),
+    /// An application offers the first configuration. The answer is `Ok` if it is written, `Output` if the
+    /// cluster has a configuration already, and `Refused` if that is not known yet.
+    Initial {
+        user: SmolStr,
+        edit: Edit,
+    },
+    /// The session has ended. The agent answers this event when the locks of the session are
+    /// released and its unconfirmed commit is rolled back.
+    Ended(SessionKey),
+    /// A report of `quorate attend`, or `None` if its connection is lost.
+    Attend(Option<AttendReport>),
+    /// A question for an earlier content of running. The answer is `Earlier` or `Errors`.
+    Earlier(RevisionName),
+    /// A node has proved the secret of the cluster. The answer is `Output` with a token of these random bytes, `Refused` or `Errors`.
+    Invite([u8; 16], Invitee),
+    /// A request about what members share outside the log. A quarantined node answers with `Refused`.
+    Share(ShareRequest),
+    /// A sign-out, or the offer of a key for cookies. It needs no session. The answer is `Ok` or `Errors`.
+    Logins(WebLoginChange),
+}
+
+/// A session that the agent ends. Its connection must be closed without another reply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct End {
+    pub session: SessionId,
+    pub cause: EndCause,
+}
+
+/// The sender of a request.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::agent) struct Sender {
+    pub(in crate::agent) reply: ReplyTo,
+    pub(in crate::agent) session: SessionKey,
+}

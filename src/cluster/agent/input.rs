@@ -1,0 +1,192 @@
+//! The inputs of the agent as plain data. The daemon and the simulator both use them, and
+//! `recording.rs` can store them.
+
+use crate::agent::effects::ModelsNote;
+use crate::agent::event::{ReplyTo, SessionEvent};
+use crate::agent::member::overload::Measured;
+use crate::agent::member::start::Conversion;
+use crate::agent::{Agent, Parameters};
+use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
+use crate::replication::fork::Fork;
+use crate::replication::message::{PeerMessage, Room};
+use crate::replication::state::State;
+use crate::rules::Rules;
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::models::{DryRunResult, ServedModels};
+use quorate_model::base::time::Now;
+use quorate_model::management::split::OtherSide;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The replicated state at a position of the log.
+#[derive(Debug, Clone)]
+pub struct SnapshotContent {
+    pub meta: SnapshotMeta,
+    pub state: State,
+}
+
+/// The data with which an agent starts.
+pub struct AgentStart {
+    pub schema: Arc<Schema>,
+    pub parameters: Parameters,
+    pub raft: RaftConfig,
+    pub log: RecoveredLog,
+    /// The state in the snapshot before the log, or an empty state.
+    pub state: State,
+    /// The free space on the disk of this node.
+    pub room: Room,
+    /// The stored data, converted from other YANG modules. This node proposes them if it is the
+    /// first leader with the new modules.
+    pub conversion: Option<Conversion>,
+    /// Returns the reasons why stored data do not fit the YANG modules, each with its path.
+    pub misfits: fn(&Arc<Schema>, &Tree) -> Vec<String>,
+    pub rules: Rules,
+}
+
+/// An input of the agent. Two more kinds of input contain large trees, so they are methods of the
+/// agent only: `evaluated` and `snapshot_arrived`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Input {
+    Start,
+    Session(ReplyTo, SessionEvent),
+    Peer(Incarnation, PeerMessage),
+    PeerConnected(Incarnation),
+    PeerLost(Incarnation),
+    PeerRefused {
+        peer: Incarnation,
+        why: String,
+    },
+    Stranger(Incarnation),
+    SnapshotSent(Incarnation, Delivery),
+    SnapshotProgress {
+        arrived: u64,
+        of: u64,
+    },
+    SnapshotWritten(SnapshotMeta),
+    Participant(CallId, HookAnswer),
+    Persisted(ReadyNumber),
+    Measured(Measured),
+    Room(Room),
+    /// The files with parts of the configuration that did not fit the models.
+    SetAside(Vec<String>),
+    Tick,
+    /// The process is about to stop.
+    PrepareToEnd,
+    Voter(ParticipantId, VoterEvent),
+    /// This member has begun a new lineage without this node.
+    TakenOver {
+        by: Incarnation,
+        fork: Option<Fork>,
+        side: Option<OtherSide>,
+    },
+    /// A member serves these models, and this node has their texts.
+    OtherModels(ServedModels),
+    /// The result for `Effects::dry_run`.
+    DryRun(DryRunResult),
+    /// The node at this address belongs to a second cluster.
+    ForeignMember(String, Option<OtherSide>),
+    /// A client has read without an open session.
+    SessionlessRead,
+}
+
+impl Agent {
+    /// Passes an input to the method for it.
+    pub fn take_in(&mut self, now: Now, input: Input) {
+        self.around.now = now;
+        match input {
+            Input::Start => self.start(now),
+            Input::Session(reply, event) => self.step(now, reply, event),
+            Input::Peer(from, message) => self.peer(now, from, message),
+            Input::PeerConnected(peer) => self.peer_connected(now, peer),
+            Input::PeerLost(peer) => self.peer_lost(now, peer),
+            Input::PeerRefused { peer, why } => self.around.peer_refused(peer, why),
+            Input::TakenOver { by, fork, side } => self.was_taken_over(by, fork, side),
+            Input::OtherModels(models) => {
+                self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
+            }
+            Input::DryRun(result) => self.around.switchover.dry_run_ended(now.monotonic, result),
+            Input::ForeignMember(address, side) => self.met_foreign_member(address, side),
+            Input::SessionlessRead => self.around.note_sessionless_read(),
+            Input::Stranger(peer) => self.around.stranger_came(peer),
+            Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
+            Input::SnapshotProgress { arrived, of } => self.around.snapshot_progress(arrived, of),
+            Input::SnapshotWritten(meta) => self.snapshot_written(meta),
+            Input::Participant(call, answer) => self.hook_answered(now, call, answer),
+            Input::Voter(connection, event) => self.voter_event(now, connection, event),
+            Input::Persisted(number) => self.persisted(number),
+            Input::Measured(measured) => self.member.measured(&mut self.around, measured),
+            Input::Room(room) => self.set_room(room),
+            Input::SetAside(files) => self.around.set_aside(files),
+            Input::Tick => self.tick(now),
+            Input::PrepareToEnd => {
+                self.member.prepare_to_end();
+                self.around.pair.prepare_to_end();
+            }
+        }
+        self.pass_on();
+    }
+}
+
+#[cfg(any(test, feature = "testing"))]
+impl AgentStart {
+    /// Returns the first start of a member in a cluster of these voters, without any data.
+    pub fn for_test(schema: &Arc<Schema>, id: u64, voters: &[u64]) -> Self {
+        use quorate_model::base::ids::{Boot, ClusterId, Digest, Lineage};
+        use quorate_model::datastore::store::{Datastores, Presence, RunningAccess};
+        use quorate_model::yang::tree::Seed;
+        let datastores = Datastores::new(RunningAccess::ReadWrite, Presence::On, Presence::Off);
+        Self {
+            schema: Arc::clone(schema),
+            parameters: Parameters {
+                newest_level: crate::level::NEWEST,
+                incarnation: Incarnation(id),
+                boot: Boot { counter: 1, nonce: id },
+                name: format!("node-{id}"),
+                address: format!("192.0.2.{id}:4000"),
+                cluster: ClusterId(1),
+                lineage: Lineage(1),
+                listens: false,
+                leads: true,
+                is_attended: false,
+                data_directory: String::new(),
+                key: Digest([8; 32]),
+                rejoin_secret: [9; 16],
+                was_quarantined: false,
+                keeps_data: false,
+                common: Default::default(),
+                seeds: Default::default(),
+                models: Default::default(),
+                datastores: datastores.unwrap(),
+                memory: Default::default(),
+                shares_candidate: false,
+                host_keys: Arc::default(),
+                preference: 0,
+                session_lease_ms: 30_000,
+                initial: None,
+                startup: None,
+                awaits_configuration: false,
+                provisional: Vec::new(),
+                fed_line: 0,
+                participants: Vec::new(),
+                required: Vec::new(),
+                steps_at_once: quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE,
+            },
+            raft: RaftConfig {
+                id: Incarnation(id),
+                voters: voters.iter().copied().map(Incarnation).collect(),
+                seed: id * 7919,
+                election_ticks: 25,
+                heartbeat_ticks: 5,
+            },
+            log: RecoveredLog::default(),
+            state: State::new(Tree::empty(Seed(1))),
+            room: Room::ENOUGH,
+            conversion: None,
+            misfits: crate::misfits::misfits,
+            rules: Rules::default(),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Shows the simulator the state of an agent.
+
+use crate::agent::Agent;
+use crate::agent::leader::duties::rollback_due;
+use crate::logging;
+use crate::raft::{ConfState, LogPosition};
+use crate::replication::state::State;
+use quorate_model::base::ids::{Incarnation, Term};
+use quorate_model::base::time::Now;
+use std::collections::BTreeSet;
+
+/// The state of an agent, as the simulator checks it.
+pub(crate) struct Inspection<'a> {
+    pub(crate) applied: LogPosition,
+    /// The replicated state after `applied`.
+    pub(crate) state: &'a State,
+    pub(crate) term: Term,
+    /// The term in which this node is the leader, if it is.
+    pub(crate) leads: Option<Term>,
+    /// The voters and learners after the applied entries.
+    pub(crate) seats: ConfState,
+    /// True if this node is the leader and has applied everything before its term.
+    pub(crate) decides: bool,
+    /// True if this card of a pair may fence its partner.
+    pub(crate) is_armed: bool,
+    /// The term of the question that the participants of this node answer, or for which they have
+    /// prepared a change.
+    pub(crate) asked_in: Option<Term>,
+    /// The number of requests without an outcome.
+    pub(crate) pending: usize,
+    /// The members to which this node has a connection.
+    pub(crate) connected: &'a BTreeSet<Incarnation>,
+}
+
+impl Agent {
+    /// Returns the times at which the agent's thread must wake up, with their reasons.
+    pub(crate) fn why_awake(&self, now: Now) -> String {
+        format!(
+            "now {:?}, tick {:?}, rollback {:?}, slot {:?}, participant {:?}, pending {:?}, ack {:?}",
+            now.monotonic,
+            self.around.tick_due(),
+            rollback_due(&self.around, now),
+            self.leader.vote_deadline(),
+            self.member.participants_deadline(),
+            self.session.pending_due(&self.around,),
+            self.ack_due(now)
+        )
+    }
+
+    /// Describes the state of the agent, to find the reason why a cluster makes no progress.
+    pub(crate) fn standing(&self) -> String {
+        format!(
+            "term {}, leader {:?}, transfers to {:?}, log to {} committed to {} applied to {}, \
+             {:?}, waits for {:?}",
+            self.around.node.term(),
+            self.around.node.leader(),
+            self.around.node.transferring_to(),
+            self.around.node.last_index(),
+            self.around.node.committed(),
+            self.around.applied,
+            self.around.node.conf_state(),
+            self.session.pending_ids()
+        )
+    }
+
+    /// Handles a proposal of an earlier leader as if the `raft` crate had forwarded it
+    /// (`Rule::ProposalsStay`).
+    pub(crate) fn forwarded(&mut self, entry: Vec<u8>) {
+        if let Err(error) = self.around.node.propose(self.around.node.term(), entry) {
+            logging::debug!(%error, "the forwarded proposal was dropped");
+        }
+    }
+
+    /// Returns the current state.
+    pub(crate) fn inspect(&self) -> Inspection<'_> {
+        Inspection {
+            applied: LogPosition { index: self.around.applied, term: self.around.applied_term },
+            state: &self.around.state,
+            term: self.around.node.term(),
+            leads: self.around.node.is_leader().then(|| self.around.node.term()),
+            seats: self.around.node.conf_state(),
+            decides: self.around.head.state().is_some(),
+            is_armed: self.around.is_armed(),
+            asked_in: self.member.asked_in(),
+            pending: self.session.pending_ids().len(),
+            connected: self.around.peers.connected(),
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! The conditions that a change of running must meet, apart from valid data (PROTOCOL L3).
+
+use crate::agent::asked::{LeaderRequest, RequestedChange};
+use crate::agent::evaluated::{Difference, Evaluated};
+use crate::agent::fault;
+use crate::agent::leader::partial;
+use crate::agent::leader::proposals::to_decide_on;
+use crate::agent::status::{lock_holder, pending_commit};
+use crate::agent::surroundings::Surroundings;
+use crate::replication::confirmed::{ConfirmedStep, NotYours, cancel_step, commit_step};
+use crate::replication::entry::Author;
+use crate::replication::message::Room;
+use crate::replication::state::{LockTarget, Member, State};
+use crate::rules::{Rule, Rules};
+use quorate_model::base::ids::{LogIndex, SessionKey};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::steps::Steps;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::etags::{check_contents, check_etags};
+use quorate_model::management::member_changes::check_idle_rollback;
+
+/// Checks that a change may be made now. Returns its effect on a confirmed commit.
+pub(super) fn check_change(
+    around: &Surroundings,
+    asked: &LeaderRequest,
+    change: &RequestedChange,
+) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
+    all_members_are_connected(around).map_err(|error| vec![error])?;
+    let head = to_decide_on(around).ok_or_else(|| vec![fault::no_leader()])?;
+    check_conditions(around, head, asked).map_err(|error| vec![error])?;
+    admit(head, asked, change, around.rules)
+}
+
+/// Checks the conditions on which a change depends (PROTOCOL L17).
+pub(super) fn check_conditions(
+    around: &Surroundings,
+    head: &State,
+    asked: &LeaderRequest,
+) -> Result<(), RequestError> {
+    if asked.conditions.is_empty() || !around.rules.hold(Rule::ConditionsHold) {
+        return Ok(());
+    }
+
+    check_etags(&around.schema, &around.versions_of(head), &asked.conditions.etags)?;
+    let member = asked.view.as_deref().unwrap_or_else(|| head.name_of(asked.txid().incarnation));
+    check_contents(&around.schema, &head.running.view(member), &asked.conditions.contents)
+}
+
+/// Checks that a change leaves the partial locks of others alone. A `<validate>` changes nothing.
+pub(super) fn check_partial_locks(
+    around: &Surroundings,
+    asked: &LeaderRequest,
+    change: &Evaluated,
+) -> Result<(), RequestError> {
+    let is_validation = matches!(asked.content.change(), Some(RequestedChange::Validate(_)));
+    let head = to_decide_on(around)
+        .filter(|_| !is_validation && around.rules.hold(Rule::PartialLocksHold));
+    head.map_or(Ok(()), |head| partial::check_change(&around.schema, head, asked, change))
+}
+
+/// Returns whether the disks have space for an evaluated change. A change that only ends a
+/// confirmed commit is made even if there is no space, and a test needs none.
+pub(super) fn has_space_for(
+    around: &Surroundings,
+    asked: &LeaderRequest,
+    evaluated: &Evaluated,
+    step: Option<&ConfirmedStep>,
+) -> bool {
+    let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
+    let confirms = matches!(step, Some(ConfirmedStep::Confirm { .. }));
+    let ends = undoes || confirms && evaluated.difference.is_empty();
+    let Difference { bytes, only_removes, .. } = &evaluated.difference;
+    let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+    let is_enough = |room: Room| bytes < room.change || *only_removes && bytes < room.removal;
+    ends || asked.test_only || around.disks_have(is_enough)
+}
+
+/// Checks that ok is a true answer to a change without an effect.
+pub(super) fn check_unchanged(
+    around: &Surroundings,
+    head: &State,
+    asked: &LeaderRequest,
+) -> Result<(), RequestError> {
+    if let Some(RequestedChange::Restore(revision)) = asked.content.change()
+        // Without node-local data, the view is the whole revision.
+        && head.running.layout().is_some()
+        && let Some(recall) = head.recall(*revision)
+        && let Ok(Ok(earlier)) = recall.compute(&around.schema, &Steps::only(u64::MAX))
+    {
+        let member = asked.member(head);
+        return check_idle_rollback(&around.schema, revision.0, &earlier, &head.running, member);
+    }
+    Ok(())
+}
+
+/// Checks the condition of the policy `fully-synchronous`: every member is connected and has
+/// not diverged.
+fn all_members_are_connected(around: &Surroundings) -> Result<(), RequestError> {
+    let Some(head) = around.head.state() else { return Ok(()) };
+    if head.policy != Policy::FullySynchronous {
+        return Ok(());
+    }
+
+    absent_member(around, head)
+        .map_or(Ok(()), |member| Err(fault::member_unreachable(&member.name)))
+}
+
+/// Returns a member that is not connected, or has diverged.
+pub(super) fn absent_member<'a>(around: &Surroundings, head: &'a State) -> Option<&'a Member> {
+    let own = around.parameters.incarnation;
+    head.members.iter().find(|member| {
+        // The connection to a fenced card may not have timed out yet.
+        let is_fenced = !member.up && around.partner_in_pair().is_some();
+        member.incarnation != own
+            && (!around.peers.contact_is_fresh(member.incarnation)
+                || around.peers.has_diverged(member.incarnation)
+                || is_fenced)
+    })
+}
+
+/// Checks the conditions for every change of running: the session, the locks, and the rules for a
+/// pending confirmed commit (L3). Returns the effect of the change on a confirmed commit.
+pub(super) fn admit(
+    head: &State,
+    asked: &LeaderRequest,
+    change: &RequestedChange,
+    rules: Rules,
+) -> Result<Option<ConfirmedStep>, Vec<RequestError>> {
+    if let Some(name) = asked.view.as_ref().filter(|name| !head.has_view(name)) {
+        return Err(vec![fault::no_member(name, head)]);
+    }
+
+    match change {
+        RequestedChange::Validate(..) => return Ok(None),
+        RequestedChange::Rollback(step) => return Ok(Some(step.clone())),
+        RequestedChange::Edit(_)
+        | RequestedChange::Initial(_)
+        | RequestedChange::Replace(..)
+        | RequestedChange::Candidate { .. }
+        | RequestedChange::Cancel { .. }
+        | RequestedChange::Restore(_) => {}
+    }
+
+    let undoes = matches!(change, RequestedChange::Cancel { .. } | RequestedChange::Restore(_));
+    let passes = undoes || asked.test_only || asked.head.author.passes_locks();
+    if head.is_read_only && !passes && rules.hold(Rule::ReadOnlyHolds) {
+        return Err(vec![fault::read_only()]);
+    }
+
+    let Author::Session(session) = asked.head.author else {
+        return admit_of_agent(head, asked).map(|()| None).map_err(|error| vec![error]);
+    };
+    if !head.is_alive(session) {
+        return Err(vec![fault::operation_failed("the session is over")]);
+    }
+
+    if !holds_its_locks(head, asked) && rules.hold(Rule::LockFences) {
+        return Err(vec![fault::lock_lost()]);
+    }
+
+    if let Some(lock) = head.lock(LockTarget::Running)
+        && lock.session != session
+    {
+        return Err(vec![fault::locked_by("running", &lock_holder(head, lock))]);
+    }
+
+    let pending = head.confirmed.as_ref();
+    let step = match change {
+        RequestedChange::Candidate { confirms: true, .. } if pending.is_none() => {
+            let message = "the confirmed commit ended before this confirmation could be decided";
+            return Err(vec![fault::operation_failed(message)]);
+        }
+        RequestedChange::Candidate { parameters, .. }
+            if parameters.confirmed.is_some() && !head.is_up(session) =>
+        {
+            return Err(vec![fault::not_ready()]);
+        }
+        RequestedChange::Candidate { parameters, .. } => commit_step(pending, session, parameters),
+        RequestedChange::Cancel { persist_id } => {
+            cancel_step(pending, session, persist_id.as_deref()).map(Some)
+        }
+        RequestedChange::Edit(_)
+        | RequestedChange::Initial(_)
+        | RequestedChange::Replace(..)
+        | RequestedChange::Restore(_)
+        | RequestedChange::Rollback(_)
+        | RequestedChange::Validate(..) => match pending {
+            Some(_) => Err(NotYours::Pending),
+            None => Ok(None),
+        },
+    };
+    step.map_err(|error| vec![not_yours(head, asked, &error)])
+}
+
+/// Returns whether the session holds each lock that its origin states, with the same fence.
+pub(super) fn holds_its_locks(head: &State, asked: &LeaderRequest) -> bool {
+    asked.held.iter().all(|(target, fence): &(LockTarget, LogIndex)| {
+        head.lock(*target)
+            .is_some_and(|lock| Some(lock.session) == asked.session() && lock.fence == *fence)
+    })
+}
+
+/// Checks a change that an agent requests itself.
+fn admit_of_agent(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
+    let author = asked.head.author;
+    if author.passes_locks() {
+        Ok(())
+    } else if !author.is_provisional() {
+        Err(fault::operation_failed(
+            "an agent must not change the configuration itself for this reason",
+        ))
+    } else if head.member(asked.txid().incarnation).is_none_or(|it| !it.up) {
+        // The participants of a member that counts as lost would not be asked.
+        Err(fault::not_ready())
+    } else {
+        nobody_blocks(head, None)
+    }
+}
+
+/// Checks that no confirmed commit is pending, and that no other session than `asking` has locked running.
+pub(super) fn nobody_blocks(head: &State, asking: Option<SessionKey>) -> Result<(), RequestError> {
+    if let Some(lock) = head.lock(LockTarget::Running).filter(|lock| Some(lock.session) != asking) {
+        return Err(fault::locked_by("running", &lock_holder(head, lock)));
+    }
+
+    partial::whole_is_free(head, asking).map_err(|error| fault::in_use(error.message))?;
+    pending_commit(head).map_or(Ok(()), |it| Err(fault::in_use(fault::pending_commit(&it, asking))))
+}
+
+/// Returns the error for a request that the pending confirmed commit does not allow. Nobody can end a
+/// persistent one without its persist-id, so a recovery session that tries to cancel it gets that id.
+fn not_yours(head: &State, asked: &LeaderRequest, why: &NotYours) -> RequestError {
+    let mut error = fault::not_yours(why, pending_commit(head).as_ref(), asked.session());
+    let persist_id = head.confirmed.as_ref().and_then(|pending| pending.persist_id.as_ref());
+    let cancels = asked.content.change().is_some_and(RequestedChange::undoes);
+    if let Some(id) = persist_id.filter(|_| cancels && asked.identity.recovery) {
+        error.message += &format!(". The persist-id is \"{id}\"");
+    }
+    error
+}

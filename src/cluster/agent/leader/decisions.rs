@@ -1,0 +1,435 @@
+//! The work of the leader. It evaluates requests on the head, in the order of their arrival. It
+//! sends a result when nothing can make the result wrong any more (PROTOCOL L1 to L7).
+//!
+//! All state in this file belongs to one term of leadership, and is discarded at its end.
+
+use crate::agent::asked::{
+    Ack, Conclusion, ForwardedRequest, LeaderRequest, RequestContent, read_body,
+};
+use crate::agent::effects::ToPeer;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::fault;
+use crate::agent::head::Head;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::candidate::CandidateTurns;
+use crate::agent::leader::queue::WaitingRequest;
+use crate::agent::leader::subjects::view_at;
+use crate::agent::notice::Notice;
+use crate::agent::read_index::{QuestionPurpose, ReadIndex};
+use crate::agent::surroundings::Surroundings;
+use crate::level::PAIRS;
+use crate::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
+use crate::logging;
+use crate::replication::message::{Control, PeerMessage, TxRequest};
+use crate::rules::Rule;
+use quorate_model::base::ids::{Incarnation, LogIndex, TxId};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::management::error::RequestError;
+use smol_str::SmolStr;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The state of a request, as the leader knows it.
+#[derive(Debug)]
+enum Known {
+    /// The request waits, participants vote on it, or it is in the log and not applied yet.
+    Working,
+    Concluded(Conclusion),
+}
+
+/// A conclusion that is not sent yet, because it may depend on entries that can still be lost
+/// (PROTOCOL F5). It waits until a read index proves that this node was still the leader, and until
+/// the entries that it depends on are applied.
+#[derive(Debug)]
+struct Barrier {
+    txid: TxId,
+    conclusion: Conclusion,
+    /// The last entry that the head contained.
+    after: LogIndex,
+}
+
+/// The state that a leader keeps for one term.
+#[derive(Default)]
+pub(super) struct Decisions {
+    /// The requests that arrived while the queue was closed.
+    ///
+    /// Invariant: between events, it is empty unless the queue is closed.
+    pub(super) waiting: VecDeque<WaitingRequest>,
+    /// Requests of other members that arrived before this leader could decide anything.
+    early: Vec<(Incarnation, TxRequest, Option<SmolStr>)>,
+    known: BTreeMap<TxId, Known>,
+    /// For each origin and boot: the highest `low` that it has stated, which is the number of its
+    /// lowest open request.
+    floors: BTreeMap<(Incarnation, u64), u64>,
+    barriers: ReadIndex<Barrier>,
+    /// Commits that wait until the members have applied them.
+    acks: BTreeSet<Ack>,
+    /// Commits that may confirm a pending confirmed commit. They wait until its age is known
+    /// (PROTOCOL U1).
+    pub(super) confirmations: VecDeque<LeaderRequest>,
+    /// The time since when a learner that is ready to vote waits for a second one.
+    pub(super) waits_for_second: Option<Timestamp>,
+    /// True if the layout contains the paths that the YANG modules mark.
+    pub(super) has_marks: bool,
+    pub(super) shared: CandidateTurns,
+}
+
+impl Decisions {
+    /// Returns the number of requests that wait to be evaluated.
+    pub(in crate::agent) fn queue_length(&self) -> usize {
+        self.waiting.len().saturating_add(self.confirmations.len())
+    }
+
+    /// Returns the oldest commit that waits until the members have applied it.
+    pub(super) fn first_unacknowledged(&self) -> Option<Ack> {
+        self.acks.first().copied()
+    }
+
+    /// Forgets the request: its outcome is in the log, or another copy of it may be decided.
+    pub(in crate::agent) fn forget(&mut self, txid: TxId) {
+        self.known.remove(&txid);
+    }
+}
+
+impl LeaderRole {
+    /// Handles a request from another member (PROTOCOL L2). It is for the view of its origin, unless it
+    /// names another one.
+    pub(in crate::agent) fn take_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        request: TxRequest,
+        view: Option<SmolStr>,
+    ) {
+        let txid = request.head.txid;
+        let is_for_this_term =
+            request.to_term == around.node.term() || !around.rules.hold(Rule::ToOneTerm);
+        if !is_for_this_term || txid.incarnation != from {
+            return;
+        }
+        if around.head.state().is_none() {
+            // Without a head, this node does not lead, or has not applied the first entry of its
+            // term yet.
+            if around.node.is_leader() && self.decisions.early.len() < TX_QUEUE_MAX {
+                self.decisions.early.push((from, request, view));
+            }
+            return;
+        }
+        if self.is_working_on(around, txid) {
+            // Do not decode a copy: that takes time if the request is long.
+            return;
+        }
+        if let Some(Known::Concluded(conclusion)) = self.decisions.known.get(&txid) {
+            let conclusion = conclusion.clone();
+            return self.deliver(around, txid, conclusion);
+        }
+        let (asked, body) = LeaderRequest::from_wire(around.now, &around.head, request, view);
+        let (base, conflicts) = match body.candidate() {
+            Some(change) => {
+                (view_at(around, change.base, &asked, Rule::ConflictsInOwnView), change.conflicts)
+            }
+            None => (None, false),
+        };
+        if body.encoded_bytes() >= RAFT_LARGE_BYTES {
+            self.decisions.known.insert(txid, Known::Working);
+            return self.read_request_beside(
+                around,
+                ForwardedRequest { asked, conflicts },
+                body,
+                base,
+            );
+        }
+        let content = read_body(body, base, &around.schema, around.state.running.shared.seed);
+        self.take_content(around, ForwardedRequest { asked, conflicts }, content);
+    }
+
+    /// Handles the content of a request from another member.
+    pub(super) fn take_content(
+        &mut self,
+        around: &mut Surroundings,
+        ForwardedRequest { asked, conflicts }: ForwardedRequest,
+        content: Result<Option<RequestContent>, String>,
+    ) {
+        let txid = asked.txid();
+        match content {
+            Ok(Some(content)) => self.lead(around, LeaderRequest { content, ..asked }),
+            Ok(None) | Err(_)
+                if self.decisions.known.contains_key(&txid) || around.head.has_outcome(txid) => {}
+            Ok(None) if conflicts => {
+                self.abort(around, txid, vec![fault::conflict_with_forgotten()])
+            }
+            // This node does not know the base revision of the candidate yet, or does not keep it
+            // any more. The origin sends the candidate again, on a newer revision.
+            Ok(None) => {
+                logging::debug!(%txid, "dropped a request: its base revision is not known here")
+            }
+            Err(reason) => {
+                logging::error!(
+                    %txid,
+                    reason,
+                    "rejected a forwarded change: it was made on other data"
+                );
+                let message = format!("the change does not fit the data of the leader: {reason}");
+                self.abort(around, txid, vec![fault::operation_failed(message)]);
+            }
+        }
+    }
+
+    fn is_working_on(&self, around: &Surroundings, txid: TxId) -> bool {
+        matches!(self.decisions.known.get(&txid), Some(Known::Working))
+            && around.rules.hold(Rule::RequestsKnown)
+    }
+
+    /// Handles the requests that arrived before the first entry of this term was applied.
+    pub(in crate::agent) fn take_early_requests(&mut self, around: &mut Surroundings) {
+        for (from, request, view) in std::mem::take(&mut self.decisions.early) {
+            self.take_request(around, from, request, view);
+        }
+    }
+
+    /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
+    pub(in crate::agent) fn lead(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+        let Some(head) = around.head.state() else { return };
+        let Some(asked) = around.switchover.let_pass(asked) else { return };
+        let txid = asked.txid();
+        if self.is_working_on(around, txid) {
+            return;
+        }
+        if head.outcomes.contains_key(&txid) || head.applied_requests.contains(&txid) {
+            return;
+        }
+        let floor = self.decisions.floors.get(&(txid.incarnation, txid.boot));
+        if floor.is_some_and(|floor| txid.seq < *floor) {
+            // This is a late copy: its origin has already received the answer (PROTOCOL F2).
+            return;
+        }
+        let begins = matches!(&asked.content, RequestContent::Control(body)
+            if matches!(**body, Control::NodeUp { .. }));
+        let member = head.member(txid.incarnation);
+        let closed =
+            member.is_none_or(|member| member.boot.counter != txid.boot || txid.seq < member.floor);
+        if closed && !begins {
+            return self.conclude(around, txid, Conclusion::Abort(vec![fault::expired(txid)]));
+        }
+        self.forget_below(txid, asked.head.low);
+        self.decisions.known.insert(txid, Known::Working);
+        match &asked.content {
+            RequestContent::SessionEnd(session) => {
+                let session = *session;
+                self.drop_undecided(around, session);
+                self.evaluate_session_end(around, asked, session);
+            }
+            RequestContent::Control(_) => self.evaluate_control(around, asked),
+            RequestContent::Change(_) | RequestContent::Lock(_) | RequestContent::Unlock(_) => {
+                self.submit(around, asked)
+            }
+            RequestContent::Shared(_) => {
+                if !self.decisions.shared.add(asked) {
+                    self.abort(around, txid, vec![fault::queue_full()]);
+                }
+            }
+            RequestContent::Logged => {}
+        }
+    }
+
+    /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
+    /// can be lost any more.
+    fn conclude(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
+        let seen = around.head.last_index();
+        let proven = around.rules.hold(Rule::ProvenConclusions);
+        if (around.peers.alone || !proven) && seen.is_none() {
+            return self.deliver(around, txid, conclusion);
+        }
+        let after = seen.unwrap_or(around.applied);
+        self.decisions.barriers.add_request(Barrier { txid, conclusion, after });
+    }
+
+    /// Ends a request with errors. This leader does not write it to the log.
+    pub(in crate::agent) fn abort(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        errors: Vec<RequestError>,
+    ) {
+        self.conclude(around, txid, Conclusion::Abort(errors));
+    }
+
+    /// Ends a request that changes nothing. The client gets ok when the data that the request was
+    /// compared with are durable (PROTOCOL F5).
+    pub(in crate::agent) fn unchanged(&mut self, around: &mut Surroundings, txid: TxId) {
+        let index = around.head.last_index().unwrap_or(around.applied);
+        self.conclude(around, txid, Conclusion::Unchanged(index));
+    }
+
+    fn deliver(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
+        let term = around.node.term();
+        let own = txid.incarnation == around.parameters.incarnation;
+        if own {
+            self.decisions.known.remove(&txid);
+            return around.notices.push(Notice::Concluded { txid, term, conclusion });
+        }
+        let message = match &conclusion {
+            Conclusion::Abort(errors) => {
+                PeerMessage::Abort { txid, term, errors: fault::encode(errors) }
+            }
+            Conclusion::Unchanged(index) => {
+                PeerMessage::Unchanged { txid, term, read_index: *index }
+            }
+        };
+        self.decisions.known.insert(txid, Known::Concluded(conclusion));
+        around.effects.sends.push(ToPeer { to: txid.incarnation, message });
+    }
+
+    /// Asks for the read index that waiting conclusions need.
+    pub(in crate::agent) fn ask_for_conclusions(&mut self, around: &mut Surroundings) {
+        if around.head.state().is_none() || around.peers.alone {
+            return;
+        }
+
+        let Some(question) = self.decisions.barriers.question(around.now.monotonic) else { return };
+        if around.ask_read_index(QuestionPurpose::Conclusions, question) {
+            self.decisions.barriers.asked(around.now.monotonic, question);
+        } else {
+            self.decisions.barriers.leader_changed();
+        }
+    }
+
+    /// Handles a read index, which proves that this node still led at the time of its question.
+    pub(in crate::agent) fn leadership_proven(&mut self, around: &Surroundings, context: &[u8]) {
+        if around.head.state().is_some()
+            && let Some(question) = around.question_in(QuestionPurpose::Conclusions, context)
+        {
+            self.decisions.barriers.received(question);
+        }
+    }
+
+    /// Sends the conclusions that depend on nothing that can be lost any more, in their order.
+    pub(in crate::agent) fn release_barriers(&mut self, around: &mut Surroundings) {
+        if around.peers.alone {
+            self.decisions.barriers.received_all();
+        }
+        let applied = around.applied;
+        while let Some(barrier) = self.decisions.barriers.advance(|first| first.after <= applied) {
+            self.deliver(around, barrier.txid, barrier.conclusion);
+        }
+    }
+
+    /// Waits until the members have applied a commit, and then reports this to its origin (PROTOCOL
+    /// ACK).
+    pub(in crate::agent) fn wait_for_members(&mut self, around: &mut Surroundings, ack: Ack) {
+        self.decisions.acks.insert(ack);
+        self.look_after_acks(around);
+    }
+
+    /// Does the same for a change of another member that was just committed, before that member asks.
+    /// So its client saves a round trip.
+    pub(in crate::agent) fn anticipate_wait(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        index: LogIndex,
+    ) {
+        let is_awaited = around.state.policy != Policy::Majority && around.state.level >= PAIRS;
+        let is_forwarded = txid.incarnation != around.parameters.incarnation;
+        if is_awaited && is_forwarded && around.leading_term().is_some() {
+            let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
+            self.wait_for_members(around, Ack { txid, index, until });
+        }
+    }
+
+    /// Reports each commit that all members have applied, as far as the policy waits for them.
+    pub(in crate::agent) fn look_after_acks(&mut self, around: &mut Surroundings) {
+        // Before the first entry of the term is applied, this leader does not know which members
+        // may answer reads.
+        if self.decisions.acks.is_empty() || around.leading_term().is_none() {
+            return;
+        }
+        while let Some(ack) = self.decisions.acks.first().copied()
+            && around.awaited_for(ack).next().is_none()
+        {
+            self.acknowledge(around, ack);
+        }
+    }
+
+    /// Reports the commits whose waiting time is over, with the members that have not applied them.
+    pub(in crate::agent) fn look_after_late_acks(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        if around.leading_term().is_none() {
+            return;
+        }
+        let is_late = |ack: &&Ack| ack.until <= now;
+        while let Some(ack) = self.decisions.acks.iter().find(is_late).copied() {
+            self.acknowledge(around, ack);
+        }
+    }
+
+    fn acknowledge(&mut self, around: &mut Surroundings, ack: Ack) {
+        self.decisions.acks.remove(&ack);
+        let txid = ack.txid;
+        let missing = around.awaited_for(ack).collect();
+        let to = txid.incarnation;
+        if to == around.parameters.incarnation {
+            around.notices.push(Notice::Acknowledged { txid, missing });
+        } else {
+            let message = PeerMessage::AckDone { txid, missing };
+            around.effects.sends.push(ToPeer { to, message });
+        }
+    }
+
+    /// Discards the decisions of this term, because this node has lost leadership and the next
+    /// leader decides the requests. What this member has prepared is released when the first entry
+    /// of that leader is applied.
+    pub(in crate::agent) fn end_term(&mut self, around: &mut Surroundings) {
+        self.votes
+            .stop_evaluations(around, |purpose| matches!(purpose, EvaluationPurpose::Leader(_)));
+        self.decisions = Decisions::default();
+        self.votes.end_term();
+    }
+
+    /// Returns whether every other request that this leader has taken has its outcome.
+    pub(in crate::agent) fn is_idle_except(&self, open: Option<TxId>) -> bool {
+        self.decisions
+            .known
+            .iter()
+            .all(|(txid, known)| Some(*txid) == open || matches!(known, Known::Concluded(_)))
+    }
+
+    /// Returns the next request on the candidate of the cluster, if the one before is proposed or has ended.
+    pub(super) fn next_on_candidate(&mut self, head: &Head) -> Option<LeaderRequest> {
+        let current = self.decisions.shared.current().filter(|txid| !head.has_outcome(*txid));
+        let is_busy = current
+            .is_some_and(|txid| matches!(self.decisions.known.get(&txid), Some(Known::Working)));
+        if is_busy { None } else { self.decisions.shared.next() }
+    }
+
+    /// Forgets the conclusions for requests below `low`, because their origin has received them.
+    fn forget_below(&mut self, txid: TxId, low: u64) {
+        let floor = self.decisions.floors.entry((txid.incarnation, txid.boot)).or_default();
+        *floor = low.max(*floor);
+        let first = TxId { seq: 0, ..txid };
+        let end = TxId { seq: low, ..txid };
+        let old: Vec<TxId> =
+            self.decisions.known.range(first..end).map(|(txid, _)| *txid).collect();
+        for txid in old {
+            if let Some(Known::Concluded(_)) = self.decisions.known.get(&txid) {
+                self.decisions.known.remove(&txid);
+            }
+        }
+    }
+
+    /// Returns whether a commit has waited for a member that has applied the entries up to `applied`
+    /// for longer than a lease lasts. Such a member gets no further lease, so that the others need
+    /// not wait for it.
+    pub(in crate::agent) fn delays_ack(&self, now: Now, applied: LogIndex) -> bool {
+        let waits = |ack: &Ack| {
+            ack.index > applied && ack.until.ms_since(now.monotonic) <= ACK_TIMEOUT_MS - LEASE_MS
+        };
+        self.decisions.acks.iter().any(waits)
+    }
+
+    /// Returns when the next acknowledgement must be sent even if members are missing. Returns
+    /// `None` if no commit waits for one.
+    pub(in crate::agent) fn last_ack_due(&self) -> Option<Timestamp> {
+        self.decisions.acks.iter().map(|ack| ack.until).min()
+    }
+}

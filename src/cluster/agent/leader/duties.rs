@@ -1,0 +1,146 @@
+//! The duties of the leader, which nobody requests (PROTOCOL L8).
+
+use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::proposals::propose;
+use crate::agent::leader::subjects::undone;
+use crate::agent::leader::transactions::decide;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::START_WAIT_MS;
+use crate::logging;
+use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
+use crate::replication::entry::{Author, Body, Task};
+use crate::replication::message::Age;
+use crate::rules::Rule;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::{Now, Timestamp};
+use smol_str::SmolStr;
+
+impl LeaderRole {
+    /// Carries out the duties that are due (PROTOCOL L8).
+    pub(in crate::agent) fn duties(&mut self, around: &mut Surroundings) {
+        roll_back_when_due(around);
+        self.take_confirmations(around);
+        self.adopt_marks(around);
+        for (incarnation, boot) in around.lost_members() {
+            let body = Body::NodeDown { incarnation, boot, at: around.now.wall };
+            match propose(around, body) {
+                Ok(_) => logging::warn!(
+                    member = incarnation.0,
+                    "no contact with a member, releasing the locks of its sessions and undoing \
+                     their unconfirmed commits"
+                ),
+                // This has no effect if the loss was proposed before.
+                Err(error) => logging::debug!(%error, "did not propose the loss of a member"),
+            }
+        }
+        self.look_after_partner(around);
+        self.look_after_votes(around);
+    }
+
+    /// Evaluates the commits that wait for the age of the confirmed commit, if it is known now.
+    fn take_confirmations(&mut self, around: &mut Surroundings) {
+        if self.decisions.confirmations.is_empty() || !judge_confirmed(around) {
+            return;
+        }
+        for asked in std::mem::take(&mut self.decisions.confirmations) {
+            self.submit(around, asked);
+        }
+    }
+}
+
+/// Returns the time at which the pending confirmed commit times out, if this node is the
+/// leader.
+pub(in crate::agent) fn rollback_due(around: &Surroundings, now: Now) -> Option<Timestamp> {
+    if around.node.transferring_to().is_some() {
+        return None;
+    }
+    // If this node has just applied the commit, only others may know its age.
+    let pending = around.head.state()?.confirmed.as_ref()?;
+    let timeout_ms = u64::from(pending.timeout_s).saturating_mul(1000);
+    let age_ms = around.age_of_confirmed(now, pending.generation);
+    Some(now.monotonic.plus_ms(timeout_ms.saturating_sub(age_ms)))
+}
+
+/// Returns whether the age of the confirmed commit is lost: no member that has counted it is
+/// left, or this leader has no contact with any of them (PROTOCOL F29).
+fn nobody_knows_its_age(around: &Surroundings) -> bool {
+    let Some(pending) = around.head.state().and_then(|head| head.confirmed.as_ref()) else {
+        return false;
+    };
+    let own = (around.parameters.incarnation, around.parameters.boot.counter);
+    let is_heard = |(member, _): &(Incarnation, u64)| {
+        around.peers.heard_at(*member).is_some_and(|at| at > around.head.since())
+    };
+    let silent = !pending.alive.iter().any(|alive| *alive == own || is_heard(alive));
+    let waited = around.now.monotonic.ms_since(around.head.since()) >= START_WAIT_MS;
+    pending.alive.is_empty() || silent && waited
+}
+
+/// Rolls the pending confirmed commit back if it has timed out. Returns false if its age is
+/// unknown, because no member that has counted it from the beginning has reported in this term.
+/// Until then, requests that may confirm it have to wait (PROTOCOL U1).
+pub(super) fn judge_confirmed(around: &mut Surroundings) -> bool {
+    if !around.rules.hold(Rule::AgeBeforeRequests) {
+        return true;
+    }
+    roll_back_when_due(around);
+    let own = (around.parameters.incarnation, around.parameters.boot.counter);
+    around.head.state().and_then(|head| head.confirmed.as_ref()).is_none_or(|pending| {
+        let knows = |alive: &(Incarnation, u64)| {
+            *alive == own || around.peers.has_reported_age(alive.0, pending.generation)
+        };
+        pending.alive.iter().any(knows)
+    })
+}
+
+pub(in crate::agent) fn roll_back_when_due(around: &mut Surroundings) {
+    let Some(pending) = around.head.state().and_then(|head| head.confirmed.as_ref()) else {
+        return;
+    };
+    // The commit is an orphan if the boot of its session is over. In all other cases, the entry
+    // that ends the session also rolls the commit back (PROTOCOL A5).
+    let is_orphan = pending.ends_with(pending.owner)
+        && around.head.state().is_some_and(|head| !head.is_alive(pending.owner));
+    let cause = if nobody_knows_its_age(around) {
+        RollbackCause::Restart
+    } else if is_orphan {
+        RollbackCause::SessionEnd
+    } else if rollback_due(around, around.now).is_some_and(|due| around.now.monotonic >= due) {
+        RollbackCause::Timeout
+    } else {
+        return;
+    };
+    let step = ConfirmedStep::Rollback { generation: pending.generation, cause };
+    logging::info!(
+        ?cause,
+        revision = pending.base_revision.0,
+        "undoing an unconfirmed commit: running gets the content of this revision again"
+    );
+    let comment = match cause {
+        RollbackCause::Timeout => "rollback: the confirmed commit timed out",
+        RollbackCause::Restart => "rollback: the node restarted before the confirming commit",
+        RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
+    };
+    let asked = LeaderRequest {
+        head: around.request_head(
+            Author::Agent(Task::Rollback),
+            SmolStr::default(),
+            around.now.wall,
+        ),
+        identity: Identity::default(),
+        held: Vec::new(),
+        age: Age::default(),
+        test_only: false,
+        view: None,
+        conditions: Default::default(),
+        empties_candidate: false,
+        comment: Some(comment.to_owned()),
+        content: RequestContent::of(RequestedChange::Rollback(step.clone())),
+    };
+    if let Some(undone) = undone(around) {
+        // If the entry cannot be proposed now, the leader tries again later.
+        decide(around, &asked, undone, Some(step));
+    }
+}

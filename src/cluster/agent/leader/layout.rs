@@ -1,0 +1,128 @@
+//! Decides which data are node-local (PROTOCOL D2, D6).
+
+use crate::agent::asked::LeaderRequest;
+use crate::agent::fault;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::conditions::{absent_member, nobody_blocks};
+use crate::agent::leader::proposals::propose;
+use crate::agent::status::pending_commit;
+use crate::agent::surroundings::Surroundings;
+use crate::level::LOCAL_DATA;
+use crate::replication::entry::{Author, Body, LayoutChange, Task};
+use crate::replication::state::State;
+use quorate_model::datastore::layout::{Layout, LayoutPaths, initial_paths};
+use quorate_model::management::error::RequestError;
+use smol_str::SmolStr;
+
+impl LeaderRole {
+    /// Makes the nodes node-local that the YANG modules mark, once in each term. This only copies data,
+    /// so it does not wait for members.
+    pub(super) fn adopt_marks(&mut self, around: &mut Surroundings) {
+        let Some(head) = around.head.state().filter(|_| !self.decisions.has_marks) else {
+            return;
+        };
+        let is_up = head
+            .member(around.parameters.incarnation)
+            .is_some_and(|it| it.boot == around.parameters.boot);
+        if !is_up || head.level < LOCAL_DATA || head.confirmed.is_some() {
+            return;
+        }
+        let current = head.running.layout_paths();
+        let paths = Layout::fitted(&around.schema, &current).paths().clone();
+        self.decisions.has_marks = paths == current || {
+            let request = around.request_head(
+                Author::Agent(Task::Membership),
+                SmolStr::default(),
+                around.now.wall,
+            );
+            propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }).is_ok()
+        };
+    }
+}
+
+/// Makes the nodes node-local that are marked with `initially-local`, if the cluster has never had a
+/// second member. That member must not start with the addresses of the first one.
+///
+/// # Errors
+/// The layout cannot change now, so nobody may join.
+pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), RequestError> {
+    let head = around.head.deciding();
+    if head.next_incarnation > 2 || head.level < LOCAL_DATA {
+        return Ok(());
+    }
+
+    let current = head.running.layout_paths();
+    let wanted = [current.clone(), initial_paths(&around.schema)].concat();
+    if wanted == current {
+        return Ok(());
+    }
+    let paths = Layout::fitted(&around.schema, &wanted).paths().clone();
+    if paths == current {
+        return Ok(());
+    }
+
+    // The end of an unconfirmed commit would restore the earlier layout.
+    if let Some(pending) = pending_commit(head) {
+        return Err(fault::in_use(fault::pending_commit(&pending, None)));
+    }
+
+    let author = Author::Agent(Task::Membership);
+    let request = around.request_head(author, SmolStr::default(), around.now.wall);
+    match propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(fault::not_proposed(&error)),
+    }
+}
+
+/// Returns the change for the log, or `None` if the request would change nothing.
+pub(super) fn layout_change(
+    around: &Surroundings,
+    asked: &LeaderRequest,
+    change: LayoutChange,
+) -> Result<Option<LayoutChange>, RequestError> {
+    let head = around.head.state().ok_or_else(fault::no_leader)?;
+    // The end of an unconfirmed commit would restore the earlier layout.
+    nobody_blocks(head, asked.session())?;
+    match change {
+        LayoutChange::Paths(paths) => {
+            Ok(changed_layout(around, head, &paths)?.map(LayoutChange::Paths))
+        }
+        LayoutChange::Forget(name) if head.member_named(&name).is_some() => Err(
+            fault::invalid_value(format!("{name} is a member, so its node-local data are in use")),
+        ),
+        LayoutChange::Forget(name) if head.has_view(&name) => Ok(Some(LayoutChange::Forget(name))),
+        LayoutChange::Forget(name) => {
+            Err(fault::invalid_value(format!("the cluster has no node-local data of {name}")))
+        }
+    }
+}
+
+fn changed_layout(
+    around: &Surroundings,
+    head: &State,
+    changes: &LayoutPaths,
+) -> Result<Option<LayoutPaths>, RequestError> {
+    let layout = Layout::changed(&around.schema, head.running.layout(), changes)
+        .map_err(fault::invalid_value)?;
+    let paths = layout.paths().clone();
+    if paths == head.running.layout_paths() {
+        return Ok(None);
+    }
+    // A member that is away may be using provisional data.
+    if let Some(member) = absent_member(around, head) {
+        let why = if around.peers.has_diverged(member.incarnation) {
+            "has other data than the leader"
+        } else {
+            "is not connected"
+        };
+        let message = format!(
+            "the layout can change only while all members are there, but {} {why}",
+            member.name
+        );
+        return Err(fault::resource_denied("quorate:member-unreachable", message));
+    }
+    head.running
+        .with_layout(&around.schema, layout, &head.member_names())
+        .map_err(fault::operation_failed)?;
+    Ok(Some(paths))
+}

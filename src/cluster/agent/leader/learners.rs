@@ -1,0 +1,126 @@
+//! Gives learners their votes (PROTOCOL L8, L9).
+//!
+//! An even number of voters tolerates no more failures than one voter fewer, and two voters
+//! tolerate none. So if the number is odd, the leader promotes two learners together by a joint
+//! change, as soon as both have caught up. The first learner waits a moment for the second. If the
+//! number is even, the leader promotes the first learner that has caught up, which makes the number
+//! odd.
+//!
+//! The leader leaves a joint configuration as soon as it is applied. Until then, each commit also
+//! needs a majority of the earlier voters, as it did before, and one of the new voters may fail.
+
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::proposals::propose_membership;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{SECOND_LEARNER_WAIT_MS, VOTE_SILENCE_MS};
+use crate::logging;
+use crate::raft::{ConfState, MembershipChange, RoleChange};
+use crate::replication::entry::{Author, Body, Seat, Task};
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use smol_str::SmolStr;
+
+/// The number of entries that a learner may be behind when it gets its vote. Under load, this many
+/// entries can be on their way.
+const CAUGHT_UP_ENTRIES: u64 = 64;
+
+impl LeaderRole {
+    /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
+    /// up (PROTOCOL L8). Removes learners that stay silent (G3).
+    pub(super) fn look_after_votes(&mut self, around: &mut Surroundings) {
+        if around.peers.alone
+            || around.head.state().is_none()
+            || around.node.has_pending_membership()
+        {
+            return;
+        }
+        let conf = around.node.conf_state();
+        if conf.is_joint() {
+            let leave = |context| MembershipChange::LeaveJoint { context };
+            return propose_votes(around, leave, Seat::Settled);
+        }
+        let may_go = |it: &Incarnation| {
+            conf.learners.contains(it) || conf.contains(*it) && !around.rules.hold(Rule::VotersStay)
+        };
+        // The card of a pair may stay away for as long as it takes (P5).
+        let seeds = &around.parameters.seeds;
+        let timeout_ms = seeds.learner_timeout_ms.filter(|_| !seeds.is_pair());
+        if let Some(silent) =
+            timeout_ms.and_then(|ms| self.silence.lasting(around.now.monotonic, ms).find(may_go))
+        {
+            return remove_silent(around, silent);
+        }
+        let members = self.next_voters(around, &conf);
+        let roles: Vec<RoleChange> = members.iter().copied().map(RoleChange::Voter).collect();
+        let change = |context| match *roles {
+            [role] => MembershipChange::Simple { role, context },
+            _ => MembershipChange::EnterJoint { roles, context },
+        };
+        if !members.is_empty() {
+            propose_votes(around, change, Seat::Promoted { members });
+        }
+    }
+
+    /// Returns the learners that get their votes with the next change.
+    fn next_voters(&mut self, around: &Surroundings, conf: &ConfState) -> Vec<Incarnation> {
+        let stays = |learner| {
+            around.state.role_of(learner).stays_learner && around.rules.hold(Rule::LearnersStay)
+        };
+        let waiting = conf.learners.iter().copied().filter(|learner| !stays(*learner));
+        let mut ready: Vec<Incarnation> =
+            waiting.clone().filter(|it| may_vote(around, *it)).collect();
+        let is_odd = conf.voters.len() % 2 == 1;
+        let second_may_come = is_odd && ready.len() < 2 && waiting.count() > 1;
+        ready.truncate(if is_odd && ready.len() > 1 { ready.len() / 2 * 2 } else { 1 });
+        if !second_may_come {
+            self.decisions.waits_for_second = None;
+        }
+        if !second_may_come || ready.is_empty() {
+            return ready;
+        }
+        let since = *self.decisions.waits_for_second.get_or_insert(around.now.monotonic);
+        let is_over = around.now.monotonic.ms_since(since) >= SECOND_LEARNER_WAIT_MS;
+        if is_over { ready } else { Vec::new() }
+    }
+}
+
+/// Returns whether the learner is up and connected, has sent a keepalive lately, has accepted
+/// entries in this term, and has nearly the whole log. If a learner that is gone got a vote,
+/// this could be the last change that the cluster can commit.
+fn may_vote(around: &Surroundings, learner: Incarnation) -> bool {
+    let last_keepalive = around.peers.heard_at(learner);
+    let member = around.head.state().and_then(|head| head.member(learner));
+    let matched = around.node.matched(learner).map_or(0, |matched| matched.0);
+
+    // In a pair, each commit needs this card from then on, and a long silence resets it.
+    let applied = around.peers.applied_by(learner).0;
+    let is_busy = around.parameters.seeds.is_pair()
+        && applied.saturating_add(CAUGHT_UP_ENTRIES) <= around.applied.0;
+
+    member.is_some_and(|member| member.up)
+        && !is_busy
+        && around.peers.connected().contains(&learner)
+        && !around.withholds_vote()
+        && matched > 0
+        && matched.saturating_add(CAUGHT_UP_ENTRIES) > around.node.last_index().0
+        && last_keepalive.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+}
+
+/// Proposes the removal at once or not at all, because the member may come back.
+pub(super) fn remove_silent(around: &mut Surroundings, incarnation: Incarnation) {
+    let change =
+        |context| MembershipChange::Simple { role: RoleChange::Removed(incarnation), context };
+    propose_votes(around, change, Seat::Removed { incarnation });
+}
+
+pub(super) fn propose_votes(
+    around: &mut Surroundings,
+    change: impl FnOnce(Vec<u8>) -> MembershipChange,
+    seat: Seat,
+) {
+    let request =
+        around.request_head(Author::Agent(Task::Membership), SmolStr::default(), around.now.wall);
+    if let Err(error) = propose_membership(around, change, Body::Seat { request, change: seat }) {
+        logging::debug!(%error, "could not propose a change of voters yet");
+    }
+}

@@ -1,0 +1,137 @@
+//! Decides on locks (RFC 6241, 7.5 and 7.6; RFC 5717).
+
+use crate::agent::asked::LeaderRequest;
+use crate::agent::fault;
+use crate::agent::leader::proposals::to_decide_on;
+use crate::agent::leader::{LeaderRole, partial};
+use crate::agent::status::{lock_holder, pending_commit};
+use crate::agent::surroundings::Surroundings;
+use crate::replication::entry::Body;
+use crate::replication::state::{LockTarget, State};
+use quorate_model::base::ids::SessionKey;
+use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::tree::KeyPath;
+
+impl LeaderRole {
+    pub(super) fn evaluate_lock(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        target: LockTarget,
+    ) {
+        if let Err(error) = may_lock(around, asked, target) {
+            return self.abort(around, asked.txid(), vec![error]);
+        }
+        let body = Body::Lock { request: asked.head.clone(), target };
+        self.propose_asked(around, asked, body);
+    }
+
+    /// Handles a request to unlock a datastore (RFC 6241, 7.6).
+    pub(super) fn evaluate_unlock(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        target: LockTarget,
+    ) {
+        let held = to_decide_on(around).and_then(|head| head.lock(target));
+        if held.is_none_or(|lock| Some(lock.session) != asked.session()) {
+            let error = fault::operation_failed("this session does not hold the lock");
+            return self.abort(around, asked.txid(), vec![error]);
+        }
+        let body = Body::Unlock { request: asked.head.clone(), target };
+        self.propose_asked(around, asked, body);
+    }
+
+    pub(super) fn evaluate_partial(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        step: PartialStep<KeyPath>,
+    ) {
+        let may_ask = match step {
+            PartialStep::Lock(_) => locking_session(around, asked),
+            PartialStep::Unlock(_) => living_session(around, asked),
+        };
+        match may_ask
+            .and_then(|(head, session)| partial::step_for(&around.schema, head, session, step))
+        {
+            Ok(step) => self.propose_asked(
+                around,
+                asked,
+                Body::Partial { request: asked.head.clone(), step },
+            ),
+            Err(error) => self.abort(around, asked.txid(), vec![error]),
+        }
+    }
+}
+
+/// Returns the head and the session of a request, unless that has ended.
+fn living_session<'a>(
+    around: &'a Surroundings,
+    asked: &LeaderRequest,
+) -> Result<(&'a State, SessionKey), RequestError> {
+    let Some(head) = to_decide_on(around) else { return Err(fault::no_leader()) };
+    let Some(session) = asked.session().filter(|session| head.is_alive(*session)) else {
+        return Err(fault::operation_failed("the session is over"));
+    };
+    Ok((head, session))
+}
+
+/// Does the same, if the session may get a lock now.
+fn locking_session<'a>(
+    around: &'a Surroundings,
+    asked: &LeaderRequest,
+) -> Result<(&'a State, SessionKey), RequestError> {
+    let (head, session) = living_session(around, asked)?;
+    if !head.is_up(session) {
+        return Err(fault::not_ready());
+    }
+    // Space for removals is enough, because a client may lock the datastore before it removes
+    // data.
+    if !around.disks_have(|room| room.removal > 0) {
+        return Err(fault::storage_full());
+    }
+    Ok((head, session))
+}
+
+/// Checks that a session may lock a datastore (RFC 6241, 7.5).
+fn may_lock(
+    around: &Surroundings,
+    asked: &LeaderRequest,
+    target: LockTarget,
+) -> Result<(), RequestError> {
+    let (head, session) = locking_session(around, asked)?;
+    let is_candidate = target == LockTarget::Candidate;
+    if let Some(lock) = head.lock(target) {
+        let message = if lock.session == session {
+            "this session already holds the lock".to_owned()
+        } else {
+            fault::locked(target.name(), &lock_holder(head, lock))
+        };
+        return Err(fault::lock_denied(lock.session.id.0, message));
+    }
+    if is_candidate && head.candidate.as_ref().is_some_and(|it| it.candidate.is_modified()) {
+        return Err(fault::candidate_has_changes());
+    }
+    if target != LockTarget::Running {
+        return Ok(());
+    }
+    partial::whole_is_free(head, None)?;
+    match &head.confirmed {
+        Some(pending) if pending.owner != session => {
+            // 0 stands for no session: the session that started a persistent confirmed commit
+            // may have ended.
+            let owner = if is_open(around, pending.owner) { pending.owner.id.0 } else { 0 };
+            let why = pending_commit(head).map(|it| fault::pending_commit(&it, Some(session)));
+            Err(fault::lock_denied(owner, why.unwrap_or_default()))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Returns whether a session is open, as far as this node knows.
+fn is_open(around: &Surroundings, session: SessionKey) -> bool {
+    let own = session.incarnation == around.parameters.incarnation;
+    !around.head.is_over(session) && (!own || around.origin.is_open(session.id))
+}

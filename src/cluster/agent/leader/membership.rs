@@ -1,0 +1,523 @@
+//! Decides requests that do not depend on the data: starts of members, session-ids, join tokens,
+//! membership, leadership and policy.
+
+use crate::agent::asked::{LeaderRequest, RequestContent};
+use crate::agent::fault;
+use crate::agent::head::{Head, NotProposed};
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::layout::{adopt_initial_layout, layout_change};
+use crate::agent::leader::learners::remove_silent;
+use crate::agent::leader::pair::check_free_slot;
+use crate::agent::leader::proposals::{propose, propose_membership};
+use crate::agent::leader::silence::Place;
+use crate::agent::notice::Notice;
+use crate::agent::status::{lock_holder, pending_commit};
+use crate::agent::surroundings::Surroundings;
+use crate::level::FeatureLevel;
+use crate::limits::LEADER_STAYS_MS;
+use crate::logging;
+use crate::raft::{MembershipChange, RoleChange};
+use crate::replication::apply::first_rules;
+use crate::replication::entry::{Body, Seat, Switch};
+use crate::replication::message::{Applicant, Control, Invitee};
+use crate::replication::state::{LockTarget, Member, RegisteredParticipant};
+use crate::replication::web_logins::WebLoginChange;
+use crate::rules::Rule;
+use quorate_model::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
+use quorate_model::base::ids::{Boot, Digest, Incarnation, TxId};
+use quorate_model::base::limits::{MEMBERS_MAX, NODE_NAME_BYTES_MAX};
+use quorate_model::base::models::OnLoss;
+use quorate_model::base::time::{Now, WallTime};
+use quorate_model::management::error::RequestError;
+
+/// The content of a `NodeUp` request.
+struct StartedMember {
+    boot: Boot,
+    name: String,
+    address: String,
+    participants: Vec<RegisteredParticipant>,
+    key: Digest,
+    newest_level: FeatureLevel,
+}
+
+impl LeaderRole {
+    /// Decides a request that does not depend on the data.
+    #[expect(clippy::too_many_lines, reason = "one short arm for each request")]
+    pub(super) fn evaluate_control(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+        let RequestContent::Control(body) = &asked.content else {
+            unreachable!("the caller has matched the content")
+        };
+        let request = asked.head.clone();
+        let keys = around.head.state().and_then(|it| it.host_keys.as_ref());
+        let body = match (**body).clone() {
+            Control::NodeUp { boot, name, address, participants, schema_id, key, newest_level } => {
+                let arrival =
+                    StartedMember { boot, name, address, participants, key, newest_level };
+                return self.evaluate_node_up(around, &asked, schema_id, arrival);
+            }
+            Control::Partial(step) => return self.evaluate_partial(around, &asked, step),
+            Control::SessionIds { lowest } => {
+                let TxId { incarnation, boot, .. } = request.txid;
+                Body::SessionIds { incarnation, boot, lowest }
+            }
+            Control::Init { cluster_identity, address } => {
+                if let Err(error) = may_init(around, &cluster_identity.name, &address) {
+                    return self.abort(around, request.txid, vec![error]);
+                }
+                Body::Init { request, cluster_identity, address }
+            }
+            Control::Token(_) | Control::LearnerToken(_)
+                if around.state.cluster_identity.is_none() =>
+            {
+                return self.abort(around, request.txid, vec![fault::not_founded()]);
+            }
+            Control::HostKeys(it) if keys == Some(&it) => {
+                return self.unchanged(around, request.txid);
+            }
+            Control::HostKeys(keys) => Body::HostKeys { request, keys },
+            Control::Logins(change) if !around.head.has_room_for(&change, request.at) => {
+                return self.abort(around, request.txid, vec![fault::too_many_ended_logins()]);
+            }
+            Control::Logins(change) => Body::Logins { request, change },
+            Control::Token(token) => Body::Token { request, token },
+            Control::LearnerToken(token) => Body::LearnerToken { request, token },
+            Control::Invite(_, invitee) if !self.has_place(around, request.txid, &invitee) => {
+                return;
+            }
+            Control::Invite(token, it) if it.is_seed => Body::Token { request, token },
+            Control::Invite(token, _) => Body::LearnerToken { request, token },
+            Control::Policy(policy) => {
+                if around.head.state().is_some_and(|head| head.policy == policy) {
+                    return self.unchanged(around, request.txid);
+                }
+                Body::Policy { request, policy }
+            }
+            Control::FinishUpgrade => match next_level(around) {
+                Ok(Some(level)) => Body::Level { request, level },
+                Ok(None) => return self.force_switch(around, request.txid, OnLoss::Refuse),
+                Err(error) => return self.abort(around, request.txid, vec![error]),
+            },
+            Control::SwitchModels(on_loss) => {
+                return self.force_switch(around, request.txid, on_loss);
+            }
+            Control::Layout(change) => match layout_change(around, &asked, change) {
+                Ok(Some(change)) => Body::Layout { request, change },
+                Ok(None) => return self.unchanged(around, request.txid),
+                Err(error) => return self.abort(around, request.txid, vec![error]),
+            },
+            Control::Switch(switch) => match around.head.changes(request.txid, switch) {
+                Ok(true) => Body::Switch { request, switch },
+                Ok(false) => return self.unchanged(around, request.txid),
+                Err(error) => return self.abort(around, request.txid, vec![error]),
+            },
+            Control::Role { member, stays_learner } => {
+                return self.evaluate_role(around, &asked, member, stays_learner);
+            }
+            Control::Join(applicant) => return self.evaluate_join(around, &asked, applicant),
+            Control::Remove(member) => return self.evaluate_remove(around, &asked, member),
+            Control::Transfer(to) => return self.evaluate_transfer(around, &asked, to),
+        };
+        self.propose_control(around, &asked, body);
+    }
+
+    fn force_switch(&mut self, around: &mut Surroundings, txid: TxId, on_loss: OnLoss) {
+        match around.command_switch(txid, on_loss) {
+            Some(Ok(())) => self.unchanged(around, txid),
+            Some(Err(error)) => self.abort(around, txid, vec![error]),
+            None => {}
+        }
+    }
+
+    fn propose_control(&mut self, around: &mut Surroundings, asked: &LeaderRequest, body: Body) {
+        let asks_ids = asked.content.asks_session_ids();
+        match propose(around, body) {
+            // Forget the request now, because its entry does not contain its id. A repeated request
+            // only assigns one more block of session-ids.
+            Ok(_) if asks_ids => self.decisions.forget(asked.txid()),
+            Ok(_) => {}
+            Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
+            Err(NotProposed::Void) => self.unchanged(around, asked.txid()),
+            // Only the node itself waits for the session-ids, and it asks again.
+            Err(_) if asks_ids => self.decisions.forget(asked.txid()),
+            Err(error) => self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]),
+        }
+    }
+
+    fn evaluate_node_up(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        schema_id: Digest,
+        arrival: StartedMember,
+    ) {
+        let txid = asked.txid();
+        let head = around.head.deciding();
+        let seat = around.node.conf_state().contains(txid.incarnation);
+        let removed = head.member(txid.incarnation).is_none()
+            && around.state.member(txid.incarnation).is_some();
+        if !seat || removed {
+            return self.decisions.forget(txid);
+        }
+        if head.schema_id != schema_id {
+            let message = format!(
+                "this node has other YANG modules than the cluster (schema-id {schema_id}, cluster \
+                 {}): start it with the same modules, revisions, features and deviations",
+                head.schema_id
+            );
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+        }
+        let StartedMember { boot, name, address, participants, key, newest_level } = arrival;
+        let incarnation = txid.incarnation;
+        let number = txid.seq;
+        let body = Body::NodeUp {
+            incarnation,
+            boot,
+            number,
+            name,
+            address,
+            participants,
+            key,
+            newest_level,
+        };
+        match propose(around, body) {
+            // A repeated `NodeUp` has no effect.
+            Ok(_) | Err(NotProposed::NoLeader | NotProposed::Void | NotProposed::Refused(_)) => {
+                self.decisions.forget(txid);
+                self.adopt_marks(around);
+            }
+            Err(error) => self.abort(around, txid, vec![fault::not_proposed(&error)]),
+        }
+    }
+
+    /// Returns whether the name and the address of the node are free. If a silent member has them, removes it, and
+    /// the origin asks again (PROTOCOL G2).
+    fn has_place(&mut self, around: &mut Surroundings, txid: TxId, invitee: &Invitee) -> bool {
+        let members = around.head.state().map_or(&[][..], |head| &head.members);
+        match self.silence.place_of(around.now.monotonic, members, invitee) {
+            Place::Free => match check_free_slot(around) {
+                Ok(()) => return true,
+                Err(error) => self.abort(around, txid, vec![error]),
+            },
+            Place::Taken(why) => self.abort(around, txid, vec![fault::operation_failed(why)]),
+            Place::Left(member) => {
+                remove_silent(around, member);
+                self.decisions.forget(txid);
+            }
+        }
+        false
+    }
+
+    fn evaluate_join(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        applicant: Applicant,
+    ) {
+        if let Some(earlier) = around.head.joined_without_start(&applicant) {
+            // The origin sends the request again until the earlier member is removed.
+            around.notices.push(Notice::JoinRepeated(earlier));
+            return self.decisions.forget(asked.txid());
+        }
+        let may_join = around.head.may_join(around.now, &applicant);
+        let may_join = may_join.and_then(|()| check_free_slot(around));
+        if let Err(error) = may_join.and_then(|()| adopt_initial_layout(around)) {
+            return self.abort(around, asked.txid(), vec![error]);
+        }
+        let Applicant { token, name, address, key, .. } = applicant;
+        let head = around.head.deciding();
+        let incarnation = Incarnation(head.next_incarnation);
+        let change = Seat::Joined { incarnation, name, address, token, key };
+        self.propose_seat(around, asked, RoleChange::Learner(incarnation), change);
+    }
+
+    fn evaluate_remove(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        member: Incarnation,
+    ) {
+        let txid = asked.txid();
+        if !around.head.has_member(member) {
+            // An origin that is behind may have taken the name of a present member for an earlier
+            // one. So ok could be wrong.
+            return match asked.session() {
+                Some(_) => self.abort(around, txid, vec![fault::member_gone()]),
+                None => self.unchanged(around, txid),
+            };
+        }
+        let change = Seat::Removed { incarnation: member };
+        self.propose_without_vote(around, asked, RoleChange::Removed(member), change);
+    }
+
+    /// Sets the role of a member. For Raft, it is a learner in both cases. If it may have a vote
+    /// again, `learners.rs` gives it one.
+    fn evaluate_role(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        member: Incarnation,
+        stays_learner: bool,
+    ) {
+        match around.head.state().and_then(|head| head.member(member)) {
+            None => self.abort(around, asked.txid(), vec![fault::member_gone()]),
+            Some(known) if known.role.stays_learner == stays_learner => {
+                self.unchanged(around, asked.txid())
+            }
+            Some(_) => {
+                let change = Seat::Role { incarnation: member, stays_learner };
+                self.propose_without_vote(around, asked, RoleChange::Learner(member), change);
+            }
+        }
+    }
+
+    /// Proposes a change after which a member has no vote, if the others can go on without it.
+    fn propose_without_vote(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        role: RoleChange,
+        change: Seat,
+    ) {
+        let (txid, member) = (asked.txid(), role.member());
+        // Without a session, this is the removal of a quarantined member. That member does not vote
+        // any more, so no majority depends on it.
+        if asked.session().is_some()
+            && let Some(error) = majority_lost_without(around, member)
+        {
+            return self.abort(around, txid, vec![error]);
+        }
+        if member == around.parameters.incarnation {
+            if around.head.leads_lately(around.now) {
+                return self.decisions.forget(txid);
+            }
+            // A leader never proposes its own removal. It transfers leadership, and the next leader
+            // proposes the removal (PROTOCOL L9, F37).
+            let Some(best) = around.best_successor() else {
+                let message =
+                    "no other voter can become the leader: add one, or stop the node instead";
+                return self.abort(around, txid, vec![fault::operation_failed(message)]);
+            };
+            if let Err(error) = around.node.transfer_leader(best) {
+                return self.abort(around, txid, vec![fault::operation_failed(error.to_string())]);
+            }
+            return self.decisions.forget(txid);
+        }
+        self.propose_seat(around, asked, role, change);
+    }
+
+    fn evaluate_transfer(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        to: Incarnation,
+    ) {
+        let txid = asked.txid();
+        // Members of earlier versions ask without a session if they suspect a broken link.
+        if to == around.parameters.incarnation || asked.session().is_none() {
+            return self.unchanged(around, txid);
+        }
+        if !around.head.has_member(to) {
+            return self.abort(around, txid, vec![fault::member_gone()]);
+        }
+        if !around.peers.connected().contains(&to) {
+            let name =
+                around.state.member(to).map_or_else(String::new, |member| member.name.to_string());
+            return self.abort(around, txid, vec![fault::member_unreachable(&name)]);
+        }
+        if around.is_witness(to) || around.state.role_of(to).stays_learner {
+            let name = around.state.name_of(to);
+            let message =
+                format!("{name} is a learner or a witness, so it cannot become the leader");
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+        }
+        if !around.can_store(to) {
+            let message = "the disk of this member is full, so it cannot become the leader now";
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+        }
+        if around.peers.has_diverged(to) {
+            let message = "this member has diverged, so it cannot become the leader now";
+            return self.abort(around, txid, vec![fault::operation_failed(message)]);
+        }
+        if around.head.leads_lately(around.now) {
+            return self.decisions.forget(txid);
+        }
+        match around.node.transfer_leader(to) {
+            // The request is done when the new leader receives it again.
+            Ok(()) => self.decisions.forget(txid),
+            Err(error) => {
+                self.abort(around, txid, vec![fault::operation_failed(error.to_string())]);
+            }
+        }
+    }
+
+    /// Proposes a change of one member, together with its record in the state. While another change
+    /// is pending, the origin has to ask again (PROTOCOL L9, F38).
+    fn propose_seat(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        seat: RoleChange,
+        change: Seat,
+    ) {
+        let body = Body::Seat { request: asked.head.clone(), change };
+        let change = |context| MembershipChange::Simple { role: seat, context };
+        match propose_membership(around, change, body) {
+            Ok(_) => {}
+            Err(error @ (NotProposed::NoLeader | NotProposed::Refused(_))) => {
+                logging::debug!(%error, "change of members must wait");
+                self.decisions.forget(asked.txid());
+            }
+            Err(error) => self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]),
+        }
+    }
+}
+
+fn may_init(around: &Surroundings, name: &str, address: &str) -> Result<(), RequestError> {
+    let Some(head) = around.head.state() else { return Err(fault::no_leader()) };
+    if let Some(cluster_identity) = &head.cluster_identity {
+        let message = format!("this node is already a member of cluster {}", cluster_identity.name);
+        return Err(fault::operation_failed(message));
+    }
+    if !around.parameters.listens || address.is_empty() {
+        return Err(fault::operation_failed(format!(
+            "this node does not listen for members: {LISTEN_LINE}, start it again, and repeat \
+             this command"
+        )));
+    }
+    if name.is_empty() || name.len() > NODE_NAME_BYTES_MAX {
+        return Err(fault::invalid_value("the name of a cluster must have 1 to 64 bytes"));
+    }
+    Ok(())
+}
+
+/// Returns the newest feature level that all members support, or `None` if no member supports a
+/// newer one than the cluster uses. A member that is away counts too: it must find formats that
+/// it can read.
+fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestError> {
+    let Some(head) = around.head.state() else { return Err(fault::no_leader()) };
+    let next = head.level.next();
+    let is_older = |member: &&Member| member.newest_level < next;
+    let older: Vec<&str> =
+        head.members.iter().filter(is_older).map(|member| &*member.name).collect();
+    if older.len() == head.members.len() {
+        return Ok(None);
+    }
+    if !older.is_empty() && around.rules.hold(Rule::LevelOfAll) {
+        let names = older.join(", ");
+        let newest = head.members.iter().map(|member| member.newest_level).max().unwrap_or(next);
+        return Err(fault::operation_failed(format!(
+            "the program of {names} does not support feature level {newest} yet: install the new \
+             version there, start it, and repeat this command"
+        )));
+    }
+    let level = head.members.iter().map(|member| member.newest_level.max(next)).min();
+    // The first access rules are a change of running.
+    if level.and_then(|level| first_rules(head, level, &around.schema)).is_some() {
+        if let Some(lock) = head.lock(LockTarget::Running) {
+            return Err(fault::locked_by("running", &lock_holder(head, lock)));
+        }
+        if let Some(pending) = pending_commit(head) {
+            return Err(fault::in_use(fault::pending_commit(&pending, None)));
+        }
+    }
+    Ok(level)
+}
+
+/// Returns an error if too few connected voters with space on their disks would be left without
+/// `member`, because then no member could be removed or admitted any more. While another change
+/// of members is pending, returns no error: the result is not known yet, and nothing is
+/// proposed.
+fn majority_lost_without(around: &Surroundings, member: Incarnation) -> Option<RequestError> {
+    let mut voters = around.node.conf_state().voters;
+    if !voters.contains(&member) || around.node.has_pending_membership() {
+        return None;
+    }
+    voters.retain(|voter| *voter != member);
+    let is_missing = |voter: &&Incarnation| !around.can_store(**voter);
+    let missing: Vec<Incarnation> = voters.iter().filter(is_missing).copied().collect();
+    let is_majority = voters.is_empty() || missing.len() < voters.len().div_ceil(2);
+    let name = |member: &Incarnation| {
+        let known = around.state.member(*member);
+        known.map_or_else(|| member.to_string(), |known| known.name.to_string())
+    };
+    let names: Vec<String> = missing.iter().map(name).collect();
+    (!is_majority).then(|| fault::majority_needed(&name(&member), &names.join(" or ")))
+}
+
+impl Head {
+    /// Returns whether the switch is in another position now.
+    fn changes(&self, txid: TxId, switch: Switch) -> Result<bool, RequestError> {
+        let head = self.state().ok_or_else(fault::no_leader)?;
+        match (switch, pending_commit(head)) {
+            // Nobody could confirm the commit.
+            (Switch::ReadOnly(true), Some(pending)) => {
+                Err(fault::in_use(fault::pending_commit(&pending, None)))
+            }
+            (Switch::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
+            (Switch::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
+        }
+    }
+
+    fn has_room_for(&self, change: &WebLoginChange, at: WallTime) -> bool {
+        self.state().is_none_or(|head| change.fits(&head.web_logins, at))
+    }
+
+    fn has_member(&self, member: Incarnation) -> bool {
+        self.state().is_some_and(|head| head.member(member).is_some())
+    }
+
+    /// Returns the member as which the owner of this token has joined before, if it was interrupted
+    /// before it could start.
+    fn joined_without_start(&self, applicant: &Applicant) -> Option<Incarnation> {
+        let head = self.state()?;
+        let known = head.tokens.iter().find(|known| known.digest == applicant.token)?;
+        let member = head.member(known.replaces?)?;
+        (member.has_not_started() && member.name == *applicant.name).then_some(member.incarnation)
+    }
+
+    fn may_join(&self, now: Now, applicant: &Applicant) -> Result<(), RequestError> {
+        let Some(head) = self.state() else { return Err(fault::no_leader()) };
+        let Applicant { token, name, schema_id, newest_level, .. } = applicant;
+        let known = head.tokens.iter().find(|known| known.digest == *token);
+        // One node can join with a token. Until that node has started, it can do so again.
+        let joined = known.and_then(|known| head.member(known.replaces?));
+        if known.is_none_or(|known| known.expires < now.wall)
+            || joined.is_some_and(Member::has_not_started)
+        {
+            return Err(fault::invalid_value(TOKEN_REFUSED));
+        }
+        if name.is_empty() || name.len() > NODE_NAME_BYTES_MAX {
+            return Err(fault::invalid_value("the name of a node must have 1 to 64 bytes"));
+        }
+        if head.members.len() >= MEMBERS_MAX {
+            return Err(fault::operation_failed(format!(
+                "the cluster has {MEMBERS_MAX} members and takes no more: remove one first"
+            )));
+        }
+        if head.member_named(name).is_some() {
+            return Err(fault::invalid_value(format!(
+                "there is already a member {name}: choose another name with --node-name, or remove \
+                 that member first"
+            )));
+        }
+        if let Some(why) = head.level.too_new_for(*newest_level) {
+            return Err(fault::operation_failed(why));
+        }
+        if head.schema_id != *schema_id {
+            return Err(fault::operation_failed(format!(
+                "the new node has other YANG modules than the cluster (schema-id {schema_id}, \
+                 cluster {}): start it with the same modules, revisions, features and deviations",
+                head.schema_id
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns whether this node became the leader a moment ago. Then it does not transfer
+    /// leadership yet. So the client that asked for this leader gets its answer first, and two
+    /// contradicting requests do not move leadership back and forth for ever. The origin asks
+    /// again.
+    fn leads_lately(&self, now: Now) -> bool {
+        now.monotonic.ms_since(self.since()) < LEADER_STAYS_MS
+    }
+}

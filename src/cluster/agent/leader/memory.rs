@@ -1,0 +1,67 @@
+//! Keeps running within the memory of each member (PROTOCOL M10).
+
+use crate::agent::access::ACCESS_MODULES;
+use crate::agent::head::NotProposed;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{ACCESS_CHANGE_BYTES_MAX, ACCESS_RESERVE_BYTES};
+use crate::replication::state::State;
+use quorate_model::datastore::running::Running;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{NodeNames, Tree};
+
+/// Refuses a change that lets running outgrow the memory of a member.
+pub(super) fn check_memory(
+    around: &Surroundings,
+    before: &State,
+    after: &mut State,
+) -> Result<(), NotProposed> {
+    let own = (around.parameters.memory.configuration(), around.parameters.incarnation);
+    let others = before.members.iter().map(|member| member.incarnation).filter(|it| *it != own.1);
+    let others = others.filter_map(|it| Some((around.peers.settings.capacity_of(it)?, it)));
+    let (bytes_max, member) = others.fold(own, Ord::min);
+    if after.memory_bound <= bytes_max {
+        return Ok(());
+    }
+
+    after.memory_bound = after.measure_memory();
+    if after.memory_bound <= bytes_max {
+        return Ok(());
+    }
+
+    // A full device must stay manageable: it can shrink, undo a mistake, and lock a user out.
+    let schema = &around.schema;
+    let growth = after.memory_bound.saturating_sub(before.measure_memory());
+    let is_small = growth <= ACCESS_CHANGE_BYTES_MAX;
+    if growth == 0
+        || before.kept.is_restored_by(&before.running, &after.running, schema)
+        || is_small && fits_access_reserve(schema, before, after, bytes_max)
+    {
+        return Ok(());
+    }
+    Err(NotProposed::NoMemory { member: before.name_of(member).to_owned(), bytes_max })
+}
+
+/// Returns whether only the data for access grow, and their reserve has room. `after` is measured.
+fn fits_access_reserve(schema: &Schema, before: &State, after: &State, bytes_max: usize) -> bool {
+    let other_bytes = bytes_without_access(schema, &after.running);
+
+    // After a budget was lowered, the other data alone can exceed it.
+    let reserve_begins = bytes_max.max(other_bytes);
+    after.memory_bound.saturating_sub(reserve_begins) <= ACCESS_RESERVE_BYTES
+        && other_bytes <= bytes_without_access(schema, &before.running)
+}
+
+fn bytes_without_access(schema: &Schema, running: &Running) -> usize {
+    let measure = |part: Tree| {
+        let mut rest = part.clone();
+        for (node, _) in part.root.iter() {
+            if ACCESS_MODULES.contains(&NodeNames::name(schema, node).0) {
+                rest.root.remove(node);
+            }
+        }
+        rest.bytes_beside(&Tree::default(), usize::MAX)
+    };
+
+    let local = running.owners().map(|member| running.local(member));
+    local.chain([running.shared.clone()]).map(measure).sum()
+}

@@ -1,0 +1,81 @@
+//! The decisions of the leader. Every member keeps this state, and uses it when it is elected.
+
+mod candidate;
+
+mod conditions;
+mod decisions;
+pub(super) mod duties;
+mod evaluations;
+mod layout;
+mod learners;
+mod locks;
+mod membership;
+mod memory;
+mod named;
+pub(super) mod pair;
+mod partial;
+pub(super) mod proposals;
+mod queue;
+mod silence;
+mod subjects;
+mod transactions;
+mod vote_ends;
+mod votes;
+
+use crate::agent::asked::Ack;
+use crate::agent::leader::decisions::Decisions;
+use crate::agent::leader::votes::Votes;
+use quorate_model::base::ids::{Incarnation, TxId};
+use quorate_model::base::time::Timestamp;
+
+/// The state that the agent needs to lead.
+#[derive(Default)]
+pub(super) struct LeaderRole {
+    /// The state of the current term of leadership.
+    decisions: Decisions,
+    votes: Votes,
+    silence: silence::Silence,
+    pairing: Option<pair::ProposedPairing>,
+}
+
+impl LeaderRole {
+    /// Records that this node was elected.
+    pub(super) fn elected(&mut self) {
+        self.silence = silence::Silence::default();
+        self.pairing = None;
+    }
+
+    /// Records the members that nobody reaches now.
+    pub(super) fn note_silent(
+        &mut self,
+        now: Timestamp,
+        members: impl Iterator<Item = Incarnation>,
+    ) {
+        self.silence.note(now, members);
+    }
+
+    /// Forgets a request, because its entry is applied.
+    pub(super) fn forget_request(&mut self, txid: TxId) {
+        self.decisions.forget(txid);
+    }
+
+    /// Returns the number of requests that wait for their turn.
+    pub(super) fn queue_length(&self) -> usize {
+        self.decisions.queue_length().saturating_add(self.votes.blocked_count())
+    }
+
+    /// Returns the members whose votes are missing, each with the number of the slot.
+    pub(super) fn awaited_votes(&self) -> impl Iterator<Item = (Incarnation, u64)> {
+        self.votes.awaited()
+    }
+
+    /// Returns the oldest commit that waits until the members have applied it.
+    pub(super) fn first_unacknowledged(&self) -> Option<Ack> {
+        self.decisions.first_unacknowledged()
+    }
+
+    /// Returns when an open vote, or the wait for a member, times out.
+    pub(super) fn vote_deadline(&self) -> Option<Timestamp> {
+        self.votes.deadline()
+    }
+}

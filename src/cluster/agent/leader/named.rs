@@ -1,0 +1,73 @@
+//! Changes that have a name from their client. If the client sends such a change again, it takes
+//! place only once (PROTOCOL F4).
+
+use crate::agent::asked::LeaderRequest;
+use crate::agent::fault;
+use crate::agent::status::pending_commit;
+use crate::agent::surroundings::Surroundings;
+use crate::replication::confirmed::{ConfirmedCommit, NotYours};
+use crate::replication::message::Age;
+use crate::rules::Rule;
+use quorate_model::base::ids::{Revision, SessionKey};
+use quorate_model::management::error::RequestError;
+
+/// The result of looking up a change by the name that its client gave it.
+pub(super) enum ByName {
+    /// The change has no name, or no committed or proposed change has this name.
+    New,
+    /// The same change has already taken place.
+    TookPlace,
+    /// The change is refused: another request took place under its name, the change was rolled back
+    /// or may be rolled back at the end of another session, or it is so old that its name may be
+    /// forgotten.
+    Refused(RequestError),
+    /// The name may be forgotten, but only if the request was on its way for very long. If the
+    /// origin still waits, it sends the request again, and then knows its age more exactly.
+    Late,
+}
+
+/// Looks up a change by its name among all committed and proposed changes.
+pub(super) fn look_up(around: &Surroundings, asked: &LeaderRequest) -> ByName {
+    let (Some(head), Some(named)) = (around.head.state(), &asked.head.transaction) else {
+        return ByName::New;
+    };
+    if asked.test_only {
+        return ByName::New;
+    }
+    if let Some(known) = head.names.find(&asked.head.user, &named.name) {
+        if known.request != named.request {
+            return ByName::Refused(fault::name_used(&named.name));
+        }
+        let Some(revision) = known.revision else {
+            return ByName::Refused(fault::rolled_back(&named.name));
+        };
+        let pending = head.confirmed.as_ref();
+        return match pending.filter(|pending| may_end(pending, revision, asked.session())) {
+            Some(_) => ByName::Refused(fault::not_yours(
+                &NotYours::Pending,
+                pending_commit(head).as_ref(),
+                asked.session(),
+            )),
+            None => ByName::TookPlace,
+        };
+    }
+    let time = around.head.log_time(around.now);
+    let Age { ms, on_way_ms, .. } = asked.age_at(around.now.monotonic);
+    let is_new = head.names.knows_since(time, ms.saturating_add(on_way_ms));
+    if is_new || !around.rules.hold(Rule::AgeOfNames) {
+        ByName::New
+    } else if head.names.knows_since(time, ms) {
+        ByName::Late
+    } else {
+        ByName::Refused(fault::outcome_forgotten(head.names.window_s(time)))
+    }
+}
+
+/// Returns whether a change is a part of the pending confirmed commit, and the end of another
+/// session than the asking one would roll that commit back. The asking session could not confirm
+/// it.
+fn may_end(pending: &ConfirmedCommit, known: Revision, asking: Option<SessionKey>) -> bool {
+    known > pending.base_revision
+        && pending.ends_with(pending.owner)
+        && asking != Some(pending.owner)
+}

@@ -1,0 +1,118 @@
+//! Proposes log entries, and moves the head on (PROTOCOL L7, F8).
+
+use crate::agent::head::{InFlight, NotProposed};
+use crate::agent::leader::memory::check_memory;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::LOG_ENTRY_BYTES_MAX;
+use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
+use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::entry::{Author, Task};
+use crate::replication::entry::{Body, Entry};
+use crate::replication::state::State;
+use crate::rules::Rule;
+use quorate_model::base::ids::{LogIndex, Term};
+use quorate_model::yang::tree::Tree;
+
+/// Returns the state on which changes and locks are decided, if this node is the leader and may
+/// decide. Unless the simulator disables the rule, this is the head.
+pub(super) fn to_decide_on(around: &Surroundings) -> Option<&State> {
+    let on_head = around.rules.hold(Rule::DecidesOnHead);
+    around.head.state().map(|head| if on_head { head } else { &around.state })
+}
+
+/// Proposes an entry, if it takes effect on the head, and moves the head on to the result
+/// (PROTOCOL L7, F8).
+pub(in crate::agent) fn propose(
+    around: &mut Surroundings,
+    body: Body,
+) -> Result<LogIndex, NotProposed> {
+    propose_knowing(around, body, None)
+}
+
+/// Proposes an entry as `propose` does. `result` is running after the entry, if the caller has
+/// already computed it.
+pub(super) fn propose_knowing(
+    around: &mut Surroundings,
+    body: Body,
+    result: Option<&Tree>,
+) -> Result<LogIndex, NotProposed> {
+    let propose = |node: &mut RaftNode, term, bytes| {
+        node.propose(term, bytes).map_err(|error| match error {
+            ProposeError::NotLeader { .. } => NotProposed::NoLeader,
+            ProposeError::Dropped => NotProposed::Refused(error.to_string()),
+        })
+    };
+    propose_with(around, body, result, propose)
+}
+
+/// Proposes a change of the Raft configuration together with `body`, which changes the records
+/// of the members (PROTOCOL A6).
+pub(super) fn propose_membership(
+    around: &mut Surroundings,
+    change: impl FnOnce(Vec<u8>) -> MembershipChange,
+    body: Body,
+) -> Result<LogIndex, NotProposed> {
+    propose_with(around, body, None, |node, term, context| {
+        node.propose_membership(term, &change(context)).map_err(|error| match error {
+            MembershipError::NotLeader => NotProposed::NoLeader,
+            MembershipError::Pending
+            | MembershipError::Dropped
+            | MembershipError::OwnRole
+            | MembershipError::Impossible(_) => NotProposed::Refused(error.to_string()),
+        })
+    })
+}
+
+fn propose_with(
+    around: &mut Surroundings,
+    body: Body,
+    result: Option<&Tree>,
+    append: impl FnOnce(&mut RaftNode, Term, Vec<u8>) -> Result<LogIndex, NotProposed>,
+) -> Result<LogIndex, NotProposed> {
+    let term: Term = around.node.term();
+    let state = around.head.state().ok_or(NotProposed::NoLeader)?;
+    if !around.node.is_leader() || around.node.transferring_to().is_some() {
+        return Err(NotProposed::NoLeader);
+    }
+
+    let mut entry = Entry { level: state.level, term, body };
+    let next = LogIndex(around.node.last_index().0.saturating_add(1));
+    let expected = Position { index: next, term };
+    let knowledge =
+        Knowledge { schema: &around.schema, result, settled: None, rules: around.rules };
+    let (mut after, applied) = apply(state, expected, &entry, knowledge);
+    let takes_effect = matches!(applied, Applied::Done(_));
+    let decides = matches!(entry.body, Body::Decision(_) | Body::Lock { .. } | Body::Unlock { .. });
+    if !takes_effect && (!decides || around.rules.hold(Rule::DecidesOnHead)) {
+        return Err(NotProposed::Void);
+    }
+
+    // The next save would overwrite a startup that was not loaded.
+    if let Body::Decision(decision) = &entry.body
+        && !decision.diff.is_empty()
+        && decision.request.author != Author::Agent(Task::InitialConfiguration)
+    {
+        check_memory(around, state, &mut after)?;
+    }
+
+    let bytes = entry.take_encoded().map_err(|error| NotProposed::Refused(error.to_string()))?;
+    if bytes.len() > LOG_ENTRY_BYTES_MAX {
+        return Err(NotProposed::TooBig);
+    }
+
+    let index = append(&mut around.node, term, bytes)?;
+    assert_eq!(index, next, "a proposal must become the next entry of the leader's log");
+    if !takes_effect {
+        return Ok(index);
+    }
+
+    around.head.push(InFlight { position: expected, entry, state: after, applied });
+    Ok(index)
+}
+
+/// Proposes an entry without which this node cannot start.
+pub(in crate::agent) fn propose_own(around: &mut Surroundings, body: Body) {
+    if let Err(error) = propose(around, body) {
+        around.give_up(format!("the node cannot start: {error}"));
+    }
+}

@@ -1,0 +1,177 @@
+//! The order in which the leader evaluates changes and locks (PROTOCOL L11, L13).
+
+use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::Attempt;
+use crate::agent::fault;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::conditions::{check_partial_locks, has_space_for};
+use crate::agent::leader::votes::BlockedRequest;
+use crate::agent::leader::votes::concerned::{Concern, Voters};
+use crate::agent::leader::votes::placement::Placement;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::TX_QUEUE_MAX;
+use crate::replication::confirmed::ConfirmedStep;
+use quorate_model::base::ids::SessionKey;
+use quorate_model::base::policy::Policy;
+use std::sync::Arc;
+
+/// A request that waits until the queue opens.
+pub(in crate::agent) enum WaitingRequest {
+    New(LeaderRequest),
+    /// A change that was evaluated on a thread of its own. The evaluation ended while the queue was
+    /// closed, so its result could not be used yet.
+    Evaluated(Attempt, Outcome),
+}
+
+impl WaitingRequest {
+    pub(super) fn asked(&self) -> &LeaderRequest {
+        match self {
+            Self::New(asked) => asked,
+            Self::Evaluated(attempt, _) => &attempt.asked,
+        }
+    }
+}
+
+impl LeaderRole {
+    /// Evaluates a request now, or queues it if the queue is closed.
+    pub(super) fn submit(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+        if !self.votes.is_closed() && self.decisions.waiting.is_empty() {
+            return self.begin(around, asked);
+        }
+
+        if self.queue_length() >= TX_QUEUE_MAX {
+            return self.abort(around, asked.txid(), vec![fault::queue_full()]);
+        }
+        self.decisions.waiting.push_back(WaitingRequest::New(asked));
+    }
+
+    /// Begins a request whose turn has come. A lock waits for all votes.
+    pub(super) fn begin(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+        match &asked.content {
+            RequestContent::Lock(_) if !self.votes.is_idle() => {
+                self.block(around, BlockedRequest { attempt: Attempt::first(asked), voters: None });
+            }
+            RequestContent::Lock(target) => self.evaluate_lock(around, &asked, *target),
+            RequestContent::Unlock(target) => self.evaluate_unlock(around, &asked, *target),
+            RequestContent::Change(_) => self.evaluate(around, Attempt::first(asked)),
+            RequestContent::SessionEnd(_)
+            | RequestContent::Shared(_)
+            | RequestContent::Control(_)
+            | RequestContent::Logged => unreachable!("only changes and locks wait for a slot"),
+        }
+    }
+
+    /// Lets the participants vote that a change concerns, or decides it if there are none.
+    /// `evaluated` is its result on the head.
+    pub(super) fn place_change(
+        &mut self,
+        around: &mut Surroundings,
+        attempt: Attempt,
+        evaluated: Arc<Evaluated>,
+        step: Option<ConfirmedStep>,
+    ) {
+        let asked = &attempt.asked;
+        if !has_space_for(around, asked, &evaluated, step.as_ref()) {
+            // A new snapshot can free space, because it does not contain what was deleted since the
+            // last one.
+            let is_newer = around.facts.snapshot_index < around.applied;
+            around.effects.snapshot_wanted |= is_newer && !around.room.is_full();
+            return self.abort(around, asked.txid(), vec![fault::storage_full()]);
+        }
+
+        if let Err(error) = check_partial_locks(around, asked, &evaluated) {
+            return self.abort(around, asked.txid(), vec![error]);
+        }
+
+        let head = around.head.deciding();
+        let undoes = asked.content.change().is_some_and(RequestedChange::undoes);
+        let concerned = if undoes || evaluated.is_unchecked {
+            Vec::new()
+        } else {
+            self.votes.concerned(around, &evaluated.difference.paths)
+        };
+        let starting = concerned.iter().find(|concern| !concern.participant.has_started);
+        if let Some(Concern { member, participant }) = starting
+            && head.policy == Policy::FullySynchronous
+        {
+            let reason = "it is starting, and the policy requires every participant";
+            let error = fault::refused(&member.name, &participant.name, reason);
+            return self.abort(around, asked.txid(), vec![error]);
+        }
+
+        let voters: Voters = concerned.iter().filter_map(Concern::voter).collect();
+        if !evaluated.faults.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
+            self.abort(around, asked.txid(), evaluated.faults.clone());
+        } else if voters.is_empty() {
+            self.decide_change(around, attempt.asked, evaluated, step);
+        } else {
+            match self.votes.place_vote(around, attempt, evaluated, Arc::new(voters)) {
+                Placement::Opened(end) => self.finish_vote(around, end),
+                Placement::Blocked(request) => self.block(around, *request),
+            }
+        }
+    }
+
+    fn block(&mut self, around: &mut Surroundings, request: BlockedRequest) {
+        let attempt = &request.attempt;
+        if !attempt.has_waited && self.queue_length() >= TX_QUEUE_MAX {
+            return self.abort(around, attempt.asked.txid(), vec![fault::queue_full()]);
+        }
+        self.votes.push_blocked(request);
+    }
+
+    /// Decides the votes that are complete, and then handles the requests that need not wait any
+    /// longer.
+    pub(in crate::agent) fn next_work(&mut self, around: &mut Surroundings) {
+        self.advance_slots(around);
+        for blocked in self.votes.take_blocked() {
+            if !self.votes.may_go_on(around, &blocked) {
+                self.votes.push_blocked(blocked);
+            } else if blocked.voters.is_some() {
+                self.evaluate(around, Attempt { has_waited: true, ..blocked.attempt });
+            } else {
+                self.begin(around, blocked.attempt.asked);
+            }
+        }
+
+        while !self.votes.is_closed() {
+            match self.decisions.waiting.pop_front() {
+                Some(WaitingRequest::New(asked)) => self.begin(around, asked),
+                Some(WaitingRequest::Evaluated(attempt, outcome)) => {
+                    self.take_outcome(around, attempt, outcome);
+                }
+                None => return,
+            }
+        }
+    }
+
+    /// Drops the undecided changes of a session that has ended.
+    pub(in crate::agent) fn drop_undecided(
+        &mut self,
+        around: &mut Surroundings,
+        session: SessionKey,
+    ) {
+        let is_its = |asked: &LeaderRequest| asked.session() == Some(session);
+        let over = || fault::operation_failed("the session is over");
+        for number in self.votes.slots_of(session).into_iter().rev() {
+            let end = self.votes.fail_slot(around, number, vec![over()]);
+            self.finish_vote(around, Some(end));
+        }
+
+        let mut dropped = self.stop_changes_of(around, session);
+        let mut goes = |asked: &LeaderRequest| {
+            let goes = is_its(asked);
+            dropped.extend(goes.then(|| asked.txid()));
+            goes
+        };
+        self.votes.drop_blocked(&mut goes);
+        self.decisions.waiting.retain(|waiting| !goes(waiting.asked()));
+        self.decisions.confirmations.retain(|asked| !goes(asked));
+        for txid in dropped {
+            self.abort(around, txid, vec![over()]);
+        }
+        self.next_work(around);
+    }
+}

@@ -1,0 +1,73 @@
+//! The members that nobody reaches, and when they lose their place (PROTOCOL G2, G3).
+
+use crate::limits::REPLACE_SILENCE_MS;
+use crate::replication::message::Invitee;
+use crate::replication::state::Member;
+use quorate_model::base::advice::shell_operand;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+use std::collections::BTreeMap;
+
+/// The time since when each of them is silent. Each leader counts from its election.
+#[derive(Debug, Default)]
+pub(super) struct Silence(BTreeMap<Incarnation, Timestamp>);
+
+/// The state of the name and the address that a node wants to have.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    Free,
+    /// This silent member must be removed first.
+    Left(Incarnation),
+    Taken(String),
+}
+
+impl Silence {
+    pub(super) fn note(&mut self, now: Timestamp, members: impl Iterator<Item = Incarnation>) {
+        self.0 = members.map(|it| (it, self.0.get(&it).copied().unwrap_or(now))).collect();
+    }
+
+    /// Returns the members that have been silent for this time or longer.
+    pub(super) fn lasting(&self, now: Timestamp, ms: u64) -> impl Iterator<Item = Incarnation> {
+        self.0.iter().filter(move |(_, since)| now.ms_since(**since) >= ms).map(|(it, _)| *it)
+    }
+
+    pub(super) fn place_of(&self, now: Timestamp, members: &[Member], node: &Invitee) -> Place {
+        let holder = members.iter().find(|it| it.name == node.name || it.address == node.address);
+        let Some(Member { incarnation, name, role, .. }) = holder else { return Place::Free };
+        if !self.lasting(now, REPLACE_SILENCE_MS).any(|it| it == *incarnation) {
+            Place::Taken(format!(
+                "the running member {name} has the name or the address of this node"
+            ))
+        } else if node.is_seed || role.stays_learner {
+            Place::Left(*incarnation)
+        } else {
+            Place::Taken(format!(
+                "only a seed replaces the voter {name}. To free its place: quorate cluster remove {}",
+                shell_operand(name)
+            ))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_seed_takes_the_place_of_a_voter_and_only_after_unbroken_silence() {
+        let (mut silence, voter) = (Silence::default(), Incarnation(2));
+        let place = |silence: &Silence, ms, name: &str, address: &str, is_seed| {
+            let node = Invitee { name: name.to_owned(), address: address.to_owned(), is_seed };
+            silence.place_of(Timestamp(ms), &[Member::joining(voter, "a", "a:1")], &node)
+        };
+        for (ms, silent) in [(0, Some(voter)), (400, None), (500, Some(voter)), (900, Some(voter))]
+        {
+            silence.note(Timestamp(ms), silent.into_iter());
+        }
+        assert!(matches!(place(&silence, 1499, "a", "b:1", true), Place::Taken(_)));
+        assert!(matches!(place(&silence, 1500, "a", "b:1", false), Place::Taken(_)));
+        assert_eq!(place(&silence, 1500, "a", "b:1", true), Place::Left(voter));
+        assert_eq!(place(&silence, 1500, "b", "a:1", true), Place::Left(voter));
+        assert_eq!(place(&silence, 1500, "b", "b:1", false), Place::Free);
+    }
+}

@@ -1,0 +1,288 @@
+//! Changes of running. The leader checks and evaluates them on the head, and proposes them. They
+//! take effect when their entries are applied (PROTOCOL L3 to L7).
+
+use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose};
+use crate::agent::fault;
+use crate::agent::head::NotProposed;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::conditions::{check_change, check_partial_locks, check_unchanged};
+use crate::agent::leader::duties::judge_confirmed;
+use crate::agent::leader::named::{ByName, look_up};
+use crate::agent::leader::proposals::{propose, propose_knowing, to_decide_on};
+use crate::agent::leader::subjects::{evaluation_on_head, stands, subject, undone};
+use crate::agent::notice::Notice;
+use crate::agent::surroundings::Surroundings;
+use crate::logging;
+use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::entry::{Body, Decision};
+use quorate_model::base::ids::{Revision, SessionKey};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::management::error::RequestError;
+use quorate_model::nacm::write::WriteDenied;
+use quorate_model::yang::path::InstancePath;
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+/// The result of an attempt to propose an evaluated change.
+#[derive(Debug)]
+pub(super) enum Decided {
+    /// The change is proposed. Its outcome is known when its log entry is applied.
+    Proposed,
+    /// The change has no effect, so there is nothing to log.
+    Unchanged,
+    /// The head has changed since the evaluation, so the change must be evaluated again.
+    HeadMoved,
+    /// The log does not accept the change.
+    Refused(RequestError),
+    /// This node does not lead any more, or transfers leadership. The origin sends the request to
+    /// the next leader.
+    Lost,
+}
+
+impl LeaderRole {
+    /// Evaluates a change on the head, or uses the result of an earlier evaluation. If the
+    /// evaluation would delay other requests for too long, it runs on a thread of its own (PROTOCOL
+    /// L11).
+    pub(super) fn evaluate(&mut self, around: &mut Surroundings, mut attempt: Attempt) {
+        let txid = attempt.asked.txid();
+        let RequestContent::Change(change) = &attempt.asked.content else {
+            unreachable!("only changes are evaluated")
+        };
+        let change = Arc::clone(change);
+        if matches!(*change, RequestedChange::Candidate { .. }) && !judge_confirmed(around) {
+            return self.decisions.confirmations.push_back(attempt.asked);
+        }
+        match look_up(around, &attempt.asked) {
+            ByName::New => {}
+            ByName::TookPlace => return self.unchanged(around, txid),
+            ByName::Refused(error) => return self.abort(around, txid, vec![error]),
+            ByName::Late => return self.decisions.forget(txid),
+        }
+        let step = match check_change(around, &attempt.asked, &change) {
+            Ok(step) => step,
+            Err(errors) => return self.abort(around, txid, errors),
+        };
+        if change.undoes() {
+            let Some(undone) = undone(around) else {
+                unreachable!("a change is allowed only on a head")
+            };
+            return self.place_change(around, attempt, undone, step);
+        }
+        let test_only = attempt.asked.test_only;
+        if let Some(earlier) = attempt.earlier.take_if(|known| stands(around, test_only, known)) {
+            return self.place_change(around, attempt, earlier, step);
+        }
+        if let Some((stacked, below)) = self.votes.evaluate_on_newest_stack(around, &attempt) {
+            around.rights.keep(
+                &attempt.asked.identity,
+                stacked.rights.as_ref(),
+                around.parameters.memory.rights(),
+            );
+            return self.votes.stack(around, attempt, stacked, below);
+        }
+        let subject = match subject(around, &attempt.asked, &change, attempt.earlier.clone()) {
+            Ok(subject) => subject,
+            Err(error) => return self.abort(around, txid, vec![error]),
+        };
+        let Some(evaluation) = evaluation_on_head(around, &attempt.asked, subject) else {
+            unreachable!("a change is allowed only on a head")
+        };
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(Outcome::Change(evaluated)) => {
+                around.rights.keep(
+                    &attempt.asked.identity,
+                    evaluated.rights.as_ref(),
+                    around.parameters.memory.rights(),
+                );
+                self.place_change(around, attempt, evaluated, step);
+            }
+            Ok(Outcome::Errors(errors)) => self.abort(around, txid, errors),
+            Ok(
+                Outcome::Candidate(..)
+                | Outcome::ForLeader(_)
+                | Outcome::Content(_)
+                | Outcome::Arrived(_),
+            ) => unreachable!("a change leads to a change or to errors"),
+            Err(Stopped) => self.evaluate_request_beside(
+                around,
+                LeaderPurpose::Change(Box::new(attempt)),
+                evaluation,
+            ),
+        }
+    }
+
+    /// Proposes an entry that needs no evaluation of data. Refuses the request if the log does not
+    /// accept the entry.
+    pub(super) fn propose_asked(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        body: Body,
+    ) {
+        match propose(around, body) {
+            Ok(_) => {}
+            Err(NotProposed::NoLeader) => self.decisions.forget(asked.txid()),
+            Err(error) => {
+                let txid = asked.txid();
+                logging::warn!(%error, %txid, "could not propose a request, so it was refused");
+                self.abort(around, txid, vec![fault::not_proposed(&error)]);
+            }
+        }
+    }
+
+    pub(super) fn evaluate_session_end(
+        &mut self,
+        around: &mut Surroundings,
+        asked: LeaderRequest,
+        session: SessionKey,
+    ) {
+        let known = around.head.state().and_then(|head| head.member(session.incarnation));
+        if known.is_none_or(|member| member.boot.counter != session.boot) {
+            return self.session_is_over(around, &asked, session);
+        }
+        let LeaderRequest { ref head, .. } = asked;
+        let body = Body::SessionEnd { request: head.clone(), session };
+        match propose(around, body) {
+            Ok(_) => {}
+            Err(NotProposed::Void) => self.session_is_over(around, &asked, session),
+            Err(error) => {
+                logging::warn!(
+                    %error,
+                    session = session.id.0,
+                    "could not propose the end of a session yet, trying again later"
+                );
+                self.decisions.forget(asked.txid());
+            }
+        }
+    }
+
+    /// Answers a request to end a session that has ended already. The member of the session gets
+    /// ok. A `<kill-session>` fails, because there is nothing to end.
+    fn session_is_over(
+        &mut self,
+        around: &mut Surroundings,
+        asked: &LeaderRequest,
+        session: SessionKey,
+    ) {
+        if asked.session().is_some() {
+            self.abort(around, asked.txid(), vec![fault::no_session(session.id)]);
+        } else {
+            self.unchanged(around, asked.txid());
+        }
+    }
+
+    /// Proposes a log entry for an evaluated change, or refuses the change. Returns whether it was
+    /// proposed.
+    pub(super) fn decide_change(
+        &mut self,
+        around: &mut Surroundings,
+        asked: LeaderRequest,
+        evaluated: Arc<Evaluated>,
+        step: Option<ConfirmedStep>,
+    ) -> bool {
+        let txid = asked.txid();
+        if asked.test_only {
+            self.unchanged(around, txid);
+            return false;
+        }
+        match decide(around, &asked, evaluated, step) {
+            Decided::Proposed => {
+                around.notices.push(Notice::Proposed(txid));
+                return true;
+            }
+            Decided::Unchanged if asked.empties_candidate => {
+                self.propose_step(around, &asked, None)
+            }
+            Decided::Unchanged => self.unchanged(around, txid),
+            Decided::Refused(error) => self.abort(around, txid, vec![error]),
+            Decided::HeadMoved => self.begin(around, asked),
+            Decided::Lost => self.decisions.forget(txid),
+        }
+        false
+    }
+}
+
+/// Proposes an evaluated change, if the head has not changed since the evaluation.
+pub(super) fn decide(
+    around: &mut Surroundings,
+    asked: &LeaderRequest,
+    evaluated: Arc<Evaluated>,
+    step: Option<ConfirmedStep>,
+) -> Decided {
+    assert!(evaluated.faults.is_empty(), "only valid changes are decided");
+    let Some(head) = to_decide_on(around) else { return Decided::Lost };
+    if head.revision != evaluated.base || !evaluated.views.hold_for(head) {
+        return Decided::HeadMoved;
+    }
+    // A lock may have been granted during the vote.
+    if let Err(error) = check_partial_locks(around, asked, &evaluated) {
+        return Decided::Refused(error);
+    }
+    let is_first = head.revision == Revision(0)
+        && matches!(asked.content.change(), Some(RequestedChange::Initial(_)));
+    // Even an empty first configuration ends the wait for one.
+    let is_unchanged = evaluated.difference.is_empty() && !is_first;
+    if is_unchanged && let Err(error) = check_unchanged(around, head, asked) {
+        return Decided::Refused(error);
+    }
+    // A reader must neither block others by a confirmed commit, nor fill the history.
+    let is_reader = evaluated.rights.as_ref().is_some_and(|rights| rights.are_read_only());
+    if is_reader && matches!(step, Some(ConfirmedStep::Start { .. } | ConfirmedStep::Extend { .. }))
+    {
+        return Decided::Refused(WriteDenied { path: InstancePath::default() }.into());
+    }
+    // A named change is logged even if it changes nothing, because its name must be known when
+    // it is sent again. The data may have changed by then.
+    if is_unchanged && step.is_none() && (is_reader || asked.head.transaction.is_none()) {
+        return Decided::Unchanged;
+    }
+    let origin = SmolStr::new(head.name_of(asked.txid().incarnation));
+    let has_layout = head.running.layout().is_some();
+    // Avoid a copy if nothing else needs the result any more: it is large if the change is
+    // large.
+    let Evaluated { base, views, after, index, other_indexes, difference, .. } =
+        Arc::unwrap_or_clone(evaluated);
+    let member = Some(views.member).filter(|_| has_layout);
+    let decision = Decision {
+        request: asked.head.clone(),
+        base,
+        base_digest: difference.base_digest,
+        result_digest: difference.result_digest,
+        schema_id: around.schema.schema_id,
+        held: asked.held.clone(),
+        confirmed: step,
+        time: around.head.log_time(around.now),
+        view: member.clone().filter(|member| *member != origin),
+        origin,
+        comment: asked.comment.clone(),
+        diff: difference.bytes,
+        empties_candidate: asked.empties_candidate,
+    };
+    let bytes = decision.diff.len();
+    let body = Body::Decision(Box::new(decision));
+    match propose_knowing(around, body, Some(&after)) {
+        Ok(_) => {
+            around.room = around.room.without(bytes);
+            let indexes = other_indexes.into_iter().map(|(member, index)| (Some(member), index));
+            for (member, index) in indexes.chain(index.map(|index| (member, index))) {
+                match member.filter(|member| *member != around.parameters.name) {
+                    Some(other) => drop(around.indexes.others.insert(other, index)),
+                    None => around.indexes.own = index,
+                }
+            }
+            Decided::Proposed
+        }
+        Err(NotProposed::NoLeader) => Decided::Lost,
+        Err(error) => {
+            logging::warn!(
+                %error,
+                txid = %asked.txid(),
+                "could not propose a change, so it was refused"
+            );
+            Decided::Refused(fault::not_proposed(&error))
+        }
+    }
+}

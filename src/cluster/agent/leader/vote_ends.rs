@@ -1,0 +1,125 @@
+//! Passes events to the open votes, and decides the changes whose votes have ended (PROTOCOL L6).
+
+use crate::agent::asked::RequestedChange;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::conditions::{admit, check_conditions};
+use crate::agent::leader::duties::judge_confirmed;
+use crate::agent::leader::named::{ByName, look_up};
+use crate::agent::leader::proposals::to_decide_on;
+use crate::agent::leader::votes::VoteEnd;
+use crate::agent::question::QuestionId;
+use crate::agent::surroundings::Surroundings;
+use crate::replication::message::Verdict;
+use quorate_model::base::ids::{Incarnation, Revision};
+
+impl LeaderRole {
+    /// Moves the first slot of each stack on, as far as possible.
+    pub(super) fn advance_slots(&mut self, around: &mut Surroundings) {
+        loop {
+            let count = self.votes.open_count();
+            for number in self.votes.first_slots() {
+                let end = self.votes.advance_slot(around, number);
+                self.finish_vote(around, end);
+            }
+            if self.votes.open_count() >= count {
+                return;
+            }
+        }
+    }
+
+    /// Handles the answer of the participants of a member.
+    pub(in crate::agent) fn handle_vote(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+        question: QuestionId,
+        verdict: Verdict,
+    ) {
+        if self.votes.count_vote(around, member, question, verdict) {
+            self.next_work(around);
+        }
+    }
+
+    /// Begins the votes again that wait for a member whose connection is new or lost.
+    pub(in crate::agent) fn ask_again_without(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+    ) {
+        self.votes.restart_waiting_for(around, member);
+        self.next_work(around);
+    }
+
+    /// Lets votes wait a moment for a member whose connection was lost (PROTOCOL M7).
+    pub(in crate::agent) fn await_reconnect(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+    ) {
+        self.votes.expect_reconnect(around, member);
+    }
+
+    /// Ends the votes that began before `revision`, which undoes a confirmed commit.
+    pub(in crate::agent) fn overtake_slots(
+        &mut self,
+        around: &mut Surroundings,
+        revision: Revision,
+    ) {
+        self.votes.restart_before(around, revision);
+    }
+
+    /// Handles members that do not answer in time.
+    pub(in crate::agent) fn slot_deadline(&mut self, around: &mut Surroundings) {
+        while let Some(member) = self.votes.end_reconnect(around) {
+            if !around.peers.connected().contains(&member) {
+                self.ask_again_without(around, member);
+            }
+        }
+
+        while let Some(number) = self.votes.overdue(around.now.monotonic) {
+            self.votes.time_out(around, number);
+            self.next_work(around);
+        }
+    }
+
+    /// Decides or refuses a change, if its vote has ended.
+    pub(super) fn finish_vote(&mut self, around: &mut Surroundings, end: Option<VoteEnd>) {
+        match end {
+            Some(VoteEnd::Agreed(number)) => self.close_slot(around, number),
+            Some(VoteEnd::Failed { txid, errors }) => self.abort(around, txid, errors),
+            None => {}
+        }
+    }
+
+    /// Decides the change in the first slot of a stack, because no answer is missing.
+    fn close_slot(&mut self, around: &mut Surroundings, number: u64) {
+        let change = self.votes.request_in(number).content.change();
+        // The vote took time, so the timeout of a confirmed commit may be over.
+        if matches!(change, Some(RequestedChange::Candidate { .. })) && !judge_confirmed(around) {
+            return self.votes.restart_vote(around, number);
+        }
+
+        // A leader that was quarantined during the vote has no head.
+        let Some(head) = to_decide_on(around) else { return };
+        let asked = self.votes.request_in(number);
+        let admitted =
+            asked.content.change().map(|change| admit(head, asked, change, around.rules));
+        let admitted = admitted.filter(|_| check_conditions(around, head, asked).is_ok());
+        // If the request is not allowed any more, its new evaluation finds the answer.
+        let (Some(Ok(step)), ByName::New) = (admitted, look_up(around, asked)) else {
+            return self.votes.restart_vote(around, number);
+        };
+
+        if head.revision != self.votes.base_in(number) && !asked.test_only {
+            let end = self.votes.merge_slot(around, number);
+            return self.finish_vote(around, end);
+        }
+
+        let agreed = self.votes.take_agreed(number);
+        if self.decide_change(around, agreed.asked, agreed.evaluated, step) {
+            self.votes.was_proposed(agreed.slot);
+        } else {
+            self.votes.was_dropped(around, agreed.slot);
+        }
+    }
+}

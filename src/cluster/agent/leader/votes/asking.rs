@@ -1,0 +1,432 @@
+//! The vote of participants on a change, on this member and on others (PROTOCOL L5, L6, F13 to
+//! F17). `placement.rs` opens the slot for it, and `ending.rs` closes it.
+//!
+//! The leader first asks the participants that may amend the change, one after the other in
+//! ascending priority. Then it asks all members with participants on the changed paths at the same
+//! time.
+
+use crate::agent::effects::ToPeer;
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, VotePurpose};
+use crate::agent::evaluation::queue::refused_outcome;
+use crate::agent::evaluation::{Evaluation, Outcome, Subject};
+use crate::agent::fault;
+use crate::agent::leader::votes::concerned::{Voter, Voters};
+use crate::agent::leader::votes::{Slot, VoteEnd, VoteStage, Votes};
+use crate::agent::notice::Notice;
+use crate::agent::question::{ArrivedQuestion, QuestionId};
+use crate::agent::surroundings::Surroundings;
+use crate::level::SEPARATE_VOTES;
+use crate::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTE_SILENCE_MS, VOTES_OVERTAKEN_MAX};
+use crate::logging;
+use crate::replication::message::{
+    DetailedRefusal, PeerMessage, Prepare, PrepareAsk, Verdict, VoteScope,
+};
+use crate::replication::turnout::without_stand_in;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::policy::Policy;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+impl Slot {
+    pub(super) fn new(
+        attempt: Attempt,
+        evaluated: Arc<Evaluated>,
+        voters: Arc<Voters>,
+        below: Option<u64>,
+    ) -> Self {
+        Self {
+            attempt: attempt.for_slot(),
+            evaluated,
+            voters,
+            below,
+            stage: VoteStage::Rewrite { asked: Voters::new(), waits_for: None },
+            amendments: Vec::new(),
+            is_busy: false,
+            asked: BTreeSet::new(),
+            turnouts: BTreeMap::new(),
+        }
+    }
+}
+
+impl Votes {
+    /// Begins the vote on a change.
+    pub(super) fn open_slot(&mut self, around: &mut Surroundings, slot: Slot) -> Option<VoteEnd> {
+        let number = self.last_number.saturating_add(1);
+        self.last_number = number;
+        if around.state.level < SEPARATE_VOTES || slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
+            self.exclusive = Some(number);
+        }
+
+        let may_rewrite = slot.voters.iter().any(|voter| voter.rewrites);
+        self.open.insert(number, slot);
+        if may_rewrite {
+            return self.ask_next_rewriter(around, number);
+        }
+
+        self.begin_vote(around, number);
+        None
+    }
+
+    /// Asks the next participants, or ends the vote.
+    pub(in crate::agent::leader) fn advance_slot(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+    ) -> Option<VoteEnd> {
+        // The end of another vote may have closed this slot.
+        let slot = self.open.get(&number).filter(|slot| !slot.is_busy)?;
+        let changed = &slot.evaluated.difference.paths;
+        match &slot.stage {
+            VoteStage::Rewrite { waits_for: Some((asked, _)), .. } => {
+                // If the participant is starting again, its member does not answer. Then begin the
+                // vote again (PROTOCOL F13).
+                if !self.voters(around, changed).contains(asked) {
+                    self.restart_vote(around, number);
+                }
+            }
+            VoteStage::Rewrite { .. } => return self.ask_next_rewriter(around, number),
+            VoteStage::Vote { missing, .. } => {
+                if self.has_other_voters(around, changed, &slot.voters, missing) {
+                    self.restart_vote(around, number);
+                } else if missing.is_empty() && self.may_decide(number) {
+                    return self.end_vote(around, number);
+                }
+            }
+            VoteStage::Refused(error) => {
+                let error = (**error).clone();
+                return Some(self.fail_slot(around, number, vec![error]));
+            }
+        }
+        None
+    }
+
+    /// Ends a vote that nobody has refused, unless a starting application has no stand-in
+    /// (PROTOCOL M8).
+    fn end_vote(&mut self, around: &mut Surroundings, number: u64) -> Option<VoteEnd> {
+        let turnouts = &self.slot(number).turnouts;
+        let lacking = around.head.state().and_then(|head| without_stand_in(turnouts, head));
+        let Some((member, name)) = lacking.filter(|_| around.rules.hold(Rule::StandInVotes)) else {
+            return Some(VoteEnd::Agreed(number));
+        };
+
+        let refusal = DetailedRefusal { participant: name.to_owned(), ..fault::AWAY.into() };
+        self.refuse_slot(around, number, member, refusal);
+        self.advance_slot(around, number)
+    }
+
+    /// Asks the next participant that may amend the change. If none is left, begins the vote.
+    fn ask_next_rewriter(&mut self, around: &mut Surroundings, number: u64) -> Option<VoteEnd> {
+        let slot = self.slot(number);
+        // An amendment can concern further voters. Their open votes must give way.
+        let voters = Arc::new(self.voters(around, &slot.evaluated.difference.paths));
+        let rivals = self.numbers(|other| !other.voters.is_disjoint(&voters));
+        for rival in rivals.into_iter().rev().filter(|rival| *rival != number) {
+            self.restart_vote(around, rival);
+        }
+
+        let slot = self.slot_mut(number);
+        slot.voters = voters;
+        let VoteStage::Rewrite { asked, waits_for } = &mut slot.stage else {
+            unreachable!("amendments come before the vote")
+        };
+        let Some(&next) =
+            slot.voters.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
+        else {
+            if !slot.evaluated.faults.is_empty() {
+                let errors = slot.evaluated.faults.clone();
+                return Some(self.fail_slot(around, number, errors));
+            }
+
+            // The amendments may have left no voter. Then no answer would end the vote.
+            let is_unopposed = slot.voters.is_empty();
+            self.begin_vote(around, number);
+            return if is_unopposed { self.advance_slot(around, number) } else { None };
+        };
+        let timeout_ms = around.head.voting_ms(next.member).saturating_add(PREPARE_TIMEOUT_MS);
+        asked.insert(next);
+        *waits_for = Some((next, around.now.monotonic.plus_ms(timeout_ms)));
+        let ask = PrepareAsk::Rewrite { participant: next.participant };
+        self.ask_member(around, number, next.member, ask);
+        None
+    }
+
+    fn begin_vote(&mut self, around: &mut Surroundings, number: u64) {
+        let height = self.height(self.slot(number));
+        let slot = self.slot_mut(number);
+        let members: BTreeSet<Incarnation> = slot.voters.iter().map(|voter| voter.member).collect();
+        let voting_ms = members.iter().map(|member| around.head.voting_ms(*member)).max();
+        // The voters answer for the changes below this one first.
+        let all_ms = voting_ms.unwrap_or(0).saturating_mul(u64::try_from(height).unwrap_or(1));
+        let until = around.now.monotonic.plus_ms(all_ms.saturating_add(PREPARE_TIMEOUT_MS));
+        slot.stage = VoteStage::Vote { missing: members.clone(), until };
+        let is_test = slot.attempt.asked.test_only;
+        let ask = if is_test { PrepareAsk::Validate } else { PrepareAsk::Prepare };
+        for member in members {
+            self.ask_member(around, number, member, ask);
+        }
+    }
+
+    /// Sends a question to one member, which may be this one.
+    fn ask_member(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+        to: Incarnation,
+        ask: PrepareAsk,
+    ) {
+        let slot = self.slot_mut(number);
+        slot.asked.insert(to);
+        let (asked, evaluated) = (&slot.attempt.asked, &slot.evaluated);
+        let is_own = to == around.parameters.incarnation;
+        let prepare = Box::new(Prepare {
+            term: around.node.term(),
+            slot: number,
+            base: evaluated.base,
+            base_digest: evaluated.difference.base_digest,
+            result_digest: evaluated.difference.result_digest,
+            diff: if is_own { Vec::new() } else { evaluated.difference.bytes.clone() },
+            user: asked.head.user.to_string(),
+            session: asked.session().map(|session| session.id),
+            ask,
+        });
+        let voters = slot.voters.iter().filter(|voter| voter.member == to);
+        let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(around.now.monotonic));
+        let scope = (around.state.level >= SEPARATE_VOTES).then(|| VoteScope {
+            txid: asked.txid(),
+            voters: voters.map(|voter| voter.participant).collect(),
+            below: slot.below,
+            within_ms: wait_ms.saturating_sub(VOTE_MARGIN_MS),
+            policy: around.state.policy,
+        });
+        if is_own {
+            let (result, arrived) = (
+                Some(evaluated.result.clone()),
+                ArrivedQuestion::new(around.now, to, prepare, scope),
+            );
+            let question = Box::new(ArrivedQuestion { result, ..arrived });
+            return around.notices.push(Notice::Asked(question));
+        }
+
+        let message = match scope {
+            Some(scope) if evaluated.result.layout().is_some() => {
+                PeerMessage::PrepareFor(evaluated.views.member.clone(), prepare, Box::new(scope))
+            }
+            Some(scope) => PeerMessage::ScopedPrepare(prepare, Box::new(scope)),
+            None => PeerMessage::Prepare(prepare),
+        };
+        around.effects.sends.push(ToPeer { to, message });
+    }
+
+    /// Counts the answer of the participants of a member. Returns whether a slot may move on now.
+    pub(in crate::agent::leader) fn count_vote(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+        QuestionId { term, slot: number, ask }: QuestionId,
+        verdict: Verdict,
+    ) -> bool {
+        let leads = around.leading_term() == Some(term);
+        let slot = self.open.get_mut(&number);
+        let Some(slot) = slot.filter(|_| leads) else { return false };
+        let expected = match (&mut slot.stage, ask) {
+            (VoteStage::Rewrite { waits_for, .. }, PrepareAsk::Rewrite { participant }) => {
+                let is_it = |of: &Voter| (of.member, of.participant) == (member, participant);
+                waits_for.take_if(|(of, _)| is_it(of)).is_some()
+            }
+            // A member can withdraw its agreement.
+            (VoteStage::Vote { missing, .. }, PrepareAsk::Validate | PrepareAsk::Prepare) => {
+                missing.remove(&member) || verdict == Verdict::Stale
+            }
+            (VoteStage::Rewrite { .. } | VoteStage::Vote { .. } | VoteStage::Refused(_), _) => {
+                false
+            }
+        };
+        match verdict {
+            _ if !expected => return false,
+            Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
+            Verdict::Yes => {}
+            Verdict::YesWith(turnout) => {
+                slot.turnouts.insert(member, turnout);
+                if slot.deadline().is_some() || slot.below.is_some() {
+                    return false;
+                }
+            }
+            Verdict::Amend(edit) if matches!(ask, PrepareAsk::Rewrite { .. }) => {
+                self.amend(around, number, member, edit);
+            }
+            Verdict::Amend(_) => {
+                self.refuse_slot(around, number, member, "it amended a vote".into())
+            }
+            Verdict::Stale => {
+                slot.attempt.may_stack = false;
+                self.restart_vote(around, number);
+            }
+            Verdict::No { participant, reason } => {
+                let refusal = DetailedRefusal { participant, reason, app_tag: None, path: None };
+                self.refuse_slot(around, number, member, refusal);
+            }
+            Verdict::Refuses(refusal) => self.refuse_slot(around, number, member, *refusal),
+            Verdict::RefusesWithTag(..) if !around.rules.hold(Rule::TaggedIsNo) => {}
+            Verdict::RefusesWithTag(refusal, tag) => {
+                self.refuse_slot(around, number, member, *refusal);
+                if let Some(Slot { stage: VoteStage::Refused(error), .. }) =
+                    self.open.get_mut(&number)
+                {
+                    error.tag = ErrorTag::of_application(&tag);
+                }
+            }
+        }
+        true
+    }
+
+    fn amend(&mut self, around: &mut Surroundings, number: u64, member: Incarnation, edit: Edit) {
+        let slot = self.slot_mut(number);
+        slot.is_busy = true;
+        slot.amendments.push(Arc::new(edit));
+        let evaluated = Arc::clone(&slot.evaluated);
+        let subject = Subject::Amendment {
+            after: evaluated.after.clone(),
+            change: slot.attempt.asked.content.clone(),
+            amendments: slot.amendments.clone(),
+        };
+        let evaluation = Evaluation {
+            is_amendable: !evaluated.faults.is_empty(),
+            ..around.evaluation_on(evaluated.base, evaluated.views.clone(), subject)
+        };
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(outcome) => self.amended(around, number, member, outcome),
+            Err(Stopped) => {
+                let purpose = VotePurpose::Amendment { slot: number, member };
+                if self.start_evaluation(around, LeaderPurpose::Vote(purpose), evaluation).is_err()
+                {
+                    self.amended(around, number, member, refused_outcome());
+                }
+            }
+        }
+    }
+
+    /// Handles the result of evaluating an amendment to the change in a slot.
+    pub(in crate::agent::leader) fn amended(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+        member: Incarnation,
+        outcome: Outcome,
+    ) {
+        let slot = self.slot_mut(number);
+        slot.is_busy = false;
+        let (earlier, owner) = (&slot.evaluated.result, &slot.evaluated.views.member);
+        match outcome {
+            Outcome::Change(amended)
+                if around.state.name_of(member) != owner
+                    && amended.result.local(owner) != earlier.local(owner) =>
+            {
+                let reason = format!("its amendment would change the node-local data of {owner}");
+                self.refuse_slot(around, number, member, reason.as_str().into());
+            }
+            Outcome::Change(evaluated) => slot.evaluated = evaluated,
+            Outcome::Errors(errors) => {
+                let reason = format!("its amendment cannot be made: {}", messages(&errors));
+                self.refuse_slot(around, number, member, reason.as_str().into());
+            }
+            Outcome::Candidate(..)
+            | Outcome::ForLeader(_)
+            | Outcome::Content(_)
+            | Outcome::Arrived(_) => unreachable!("a change leads to a change or to errors"),
+        }
+    }
+
+    /// Begins the votes again that wait for this member. The connection to the member is new or
+    /// lost, so the question or the answer may be lost too.
+    pub(in crate::agent::leader) fn restart_waiting_for(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+    ) {
+        let waiting = self.numbers(|slot| match &slot.stage {
+            VoteStage::Rewrite { waits_for, .. } => {
+                waits_for.is_some_and(|(of, _)| of.member == member)
+            }
+            VoteStage::Vote { missing, .. } => missing.contains(&member),
+            VoteStage::Refused(_) => false,
+        });
+        waiting.into_iter().rev().for_each(|number| self.restart_vote(around, number));
+    }
+
+    /// With `fully-synchronous`, a missing answer counts as a refusal. Otherwise the change goes on
+    /// if a majority of the voters has agreed or was not asked (PROTOCOL F17). But it does not pass
+    /// the required application of a member that is alive, and only late (M7).
+    pub(in crate::agent::leader) fn time_out(&mut self, around: &mut Surroundings, number: u64) {
+        let slot = self.slot_mut(number);
+        match &mut slot.stage {
+            VoteStage::Rewrite { waits_for, .. } => {
+                if let Some((voter, _)) = waits_for.take() {
+                    self.refuse_slot(
+                        around,
+                        number,
+                        voter.member,
+                        "it did not answer in time".into(),
+                    );
+                }
+            }
+            VoteStage::Vote { missing, .. } => {
+                let silent = std::mem::take(missing);
+                let conf = around.node.conf_state();
+                let strict = around.state.policy == Policy::FullySynchronous;
+                let is_alive = |member| {
+                    let heard = around.peers.heard_at(member);
+                    heard.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+                };
+                let required = slot.voters.iter().filter(|it| it.is_requirement);
+                let mut needed = required
+                    .map(|it| it.member)
+                    .filter(|it| is_alive(*it))
+                    .chain([around.parameters.incarnation]);
+                let needed = needed.find(|member| silent.contains(member));
+                if !strict && needed.is_none() && conf.is_majority(|voter| !silent.contains(&voter))
+                {
+                    let names =
+                        silent.iter().filter_map(|it| Some(&*around.state.member(*it)?.name));
+                    logging::warn!(
+                        silent = names.collect::<Vec<_>>().join(", "),
+                        "some members did not answer in time whether their applications accept a \
+                         change; it is committed, because a majority has accepted it"
+                    );
+                } else if let Some(member) = needed.or(silent.first().copied()) {
+                    self.refuse_slot(around, number, member, "it did not vote in time".into());
+                }
+            }
+            VoteStage::Refused(_) => {}
+        }
+    }
+
+    /// Records a refusal. The changes on top of the slot are voted on again.
+    fn refuse_slot(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+        member: Incarnation,
+        why: DetailedRefusal,
+    ) {
+        let member = around.head.state().and_then(|head| head.member(member));
+        let member = member.map_or("", |member| &member.name);
+        let mut error = fault::refused(member, &why.participant, &why.reason);
+        error.app_tag = why.app_tag.or(error.app_tag);
+        error.path = why.path;
+        self.restart_above(around, number);
+        let slot = self.slot_mut(number);
+        slot.stage = VoteStage::Refused(Box::new(error));
+        let asked = std::mem::take(&mut slot.asked);
+        self.release(around, number, &asked);
+    }
+}
+
+fn messages(errors: &[RequestError]) -> String {
+    let texts: Vec<&str> = errors.iter().map(|error| error.message.as_str()).collect();
+    texts.join("; ")
+}

@@ -1,0 +1,164 @@
+//! Finds the participants that a change concerns, on all members (PROTOCOL L5).
+
+use crate::agent::evaluated::Evaluated;
+use crate::agent::leader::votes::Votes;
+use crate::agent::question::concerns;
+use crate::agent::surroundings::Surroundings;
+use crate::agent::views::ChangedPaths;
+use crate::limits::VOTER_RECONNECT_MS;
+use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant, State};
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::yang::path_text::parse_schema_path;
+use quorate_model::yang::schema::{NodeId, Schema};
+use std::collections::BTreeSet;
+
+/// A participant that votes on changes, because it has started according to the log. After a
+/// restart of its member, it counts as another voter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::agent::leader) struct Voter {
+    priority: i32,
+    pub(in crate::agent::leader) member: Incarnation,
+    boot: u64,
+    pub(in crate::agent::leader) participant: u32,
+    pub(in crate::agent::leader) rewrites: bool,
+    pub(in crate::agent::leader) is_requirement: bool,
+}
+
+/// The voters on a change, by priority.
+pub(in crate::agent::leader) type Voters = BTreeSet<Voter>;
+
+impl Voter {
+    /// Returns whether it may be asked to amend a change. Linked participants rely on valid data.
+    pub(in crate::agent::leader) fn may_amend(&self, change: &Evaluated) -> bool {
+        self.rewrites && (change.faults.is_empty() || self.is_application())
+    }
+
+    /// Returns whether it is an application or votes like one: it can have prepared several changes at once.
+    pub(in crate::agent::leader) fn is_application(&self) -> bool {
+        self.participant >= FIRST_APPLICATION
+    }
+}
+
+/// A participant that a change concerns, with its member.
+pub(in crate::agent) struct Concern<'a> {
+    pub(in crate::agent) member: &'a Member,
+    pub(in crate::agent) participant: &'a RegisteredParticipant,
+}
+
+/// Returns the participants that a change concerns on the reachable members, by priority.
+fn concerned<'a>(
+    schema: &Schema,
+    head: &'a State,
+    changed: &ChangedPaths,
+    in_reach: &dyn Fn(Incarnation) -> bool,
+) -> Vec<Concern<'a>> {
+    let mut found = Vec::new();
+    let has_any = |member: &&Member| member.up && !member.participants.is_empty();
+    for member in head.members.iter().filter(has_any).filter(|member| in_reach(member.incarnation))
+    {
+        for participant in member.participants.iter() {
+            let paths: Vec<Vec<NodeId>> = participant
+                .paths
+                .iter()
+                .filter_map(|path| parse_schema_path(schema, path))
+                .collect();
+            // A path that this node does not know is in a module without configuration, which
+            // another version of the program has. No change concerns it.
+            let all = participant.paths.is_empty();
+            if (all || !paths.is_empty()) && concerns(&paths, changed.in_view_of(&member.name)) {
+                found.push(Concern { member, participant });
+            }
+        }
+    }
+
+    found.sort_by_key(|concern| {
+        (concern.participant.priority, concern.member.incarnation, concern.participant.number)
+    });
+    found
+}
+
+impl Concern<'_> {
+    /// Returns the participant as a voter, if it has started.
+    pub(in crate::agent::leader) fn voter(&self) -> Option<Voter> {
+        let (member, boot) = (self.member.incarnation, self.member.boot.counter);
+        let RegisteredParticipant { number, priority, rewrites, has_started, .. } =
+            *self.participant;
+        let (participant, is_requirement) = (number, self.participant.is_requirement());
+        has_started.then_some(Voter {
+            priority,
+            member,
+            boot,
+            participant,
+            rewrites,
+            is_requirement,
+        })
+    }
+}
+
+impl Votes {
+    /// Returns the participants that changes at these paths concern, according to the head. Members
+    /// that are not connected or have diverged are left out.
+    pub(in crate::agent::leader) fn concerned<'a>(
+        &self,
+        around: &'a Surroundings,
+        changed: &ChangedPaths,
+    ) -> Vec<Concern<'a>> {
+        let Some(head) = around.head.state() else { return Vec::new() };
+        let in_reach = |member| self.is_in_reach(around, member);
+        concerned(&around.schema, head, changed, &in_reach)
+    }
+
+    /// Returns the concerned participants that have started.
+    pub(super) fn voters(&self, around: &Surroundings, changed: &ChangedPaths) -> Voters {
+        self.concerned(around, changed).iter().filter_map(Concern::voter).collect()
+    }
+
+    /// Returns whether the participants have changed since the vote began: one has started that was
+    /// not asked, or one whose member has not voted yet is not registered any more (PROTOCOL L6,
+    /// F13).
+    pub(super) fn has_other_voters(
+        &self,
+        around: &Surroundings,
+        changed: &ChangedPaths,
+        voters: &Voters,
+        missing: &BTreeSet<Incarnation>,
+    ) -> bool {
+        let current = self.voters(around, changed);
+        let is_gone = |voter: &Voter| missing.contains(&voter.member) && !current.contains(voter);
+        around.rules.hold(Rule::RegistrationsCompared)
+            && (current.iter().any(|voter| !voters.contains(voter)) || voters.iter().any(is_gone))
+    }
+
+    fn is_in_reach(&self, around: &Surroundings, member: Incarnation) -> bool {
+        member == around.parameters.incarnation
+            || (around.peers.connected().contains(&member)
+                || self.reconnecting.contains_key(&member))
+                && !around.peers.has_diverged(member)
+    }
+
+    /// Lets votes wait a moment for a member with applications whose connection was lost. Otherwise
+    /// changes would pass them while the member only reconnects (PROTOCOL M7).
+    pub(in crate::agent::leader) fn expect_reconnect(
+        &mut self,
+        around: &Surroundings,
+        member: Incarnation,
+    ) {
+        let is_application = |it: &RegisteredParticipant| !it.is_linked();
+        if around.state.member(member).is_some_and(|it| it.participants.iter().any(is_application))
+        {
+            self.reconnecting.insert(member, around.now.monotonic.plus_ms(VOTER_RECONNECT_MS));
+        }
+    }
+
+    /// Ends the wait for a member whose time to reconnect is over, and returns this member.
+    pub(in crate::agent::leader) fn end_reconnect(
+        &mut self,
+        around: &Surroundings,
+    ) -> Option<Incarnation> {
+        let (&member, _) =
+            self.reconnecting.iter().find(|(_, until)| around.now.monotonic >= **until)?;
+        self.reconnecting.remove(&member);
+        Some(member)
+    }
+}

@@ -1,0 +1,214 @@
+//! The end of a vote: the change is decided, refused, or voted on again (PROTOCOL L6, L13).
+//!
+//! Other changes may have been decided during the vote. Then the change is merged with the head and
+//! validated again. The vote stands only if its voters cannot see a difference, neither before nor
+//! after the change.
+
+use crate::agent::asked::LeaderRequest;
+use crate::agent::effects::ToPeer;
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::{LeaderPurpose, VotePurpose};
+use crate::agent::leader::subjects::evaluation_of;
+use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd, Votes};
+use crate::agent::notice::Notice;
+use crate::agent::surroundings::Surroundings;
+use crate::agent::views::ChangedPaths;
+use crate::replication::message::PeerMessage;
+use crate::rules::Rule;
+use quorate_model::base::ids::{Incarnation, Revision};
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::running::Running;
+use quorate_model::management::error::RequestError;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// A change to which the voters have agreed.
+pub(in crate::agent::leader) struct AgreedChange {
+    pub(in crate::agent::leader) asked: LeaderRequest,
+    pub(in crate::agent::leader) evaluated: Arc<Evaluated>,
+    pub(in crate::agent::leader) slot: ClosedSlot,
+}
+
+/// A slot whose change the leader is deciding.
+pub(in crate::agent::leader) struct ClosedSlot {
+    number: u64,
+    /// The slot that was stacked on it.
+    above: Option<u64>,
+    /// The members that have prepared the change.
+    asked: BTreeSet<Incarnation>,
+}
+
+impl Votes {
+    /// Evaluates the change in a slot again, because the head has moved during its vote.
+    pub(in crate::agent::leader) fn merge_slot(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+    ) -> Option<VoteEnd> {
+        let slot = self.slot(number);
+        // A new evaluation would not contain the amendments.
+        let may_merge = slot.amendments.is_empty() && self.exclusive != Some(number);
+        let earlier = Some(Arc::clone(&slot.evaluated));
+        let evaluation = evaluation_of(around, &slot.attempt.asked, earlier);
+        let Some(evaluation) = evaluation.filter(|_| may_merge) else {
+            self.was_overtaken(around, number);
+            return None;
+        };
+
+        if let Ok(outcome) = evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            return self.merged(around, number, outcome);
+        }
+
+        let slot = self.slot_mut(number);
+        slot.is_busy = true;
+        let purpose = VotePurpose::Merge { slot: number, is_last: slot.attempt.count_merge() };
+        if self.start_evaluation(around, LeaderPurpose::Vote(purpose), evaluation).is_err() {
+            self.was_overtaken(around, number);
+        }
+        None
+    }
+
+    /// Handles the result of `merge_slot`.
+    pub(in crate::agent::leader) fn merged(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+        outcome: Outcome,
+    ) -> Option<VoteEnd> {
+        let slot = self.slot(number);
+        if let Outcome::Change(merged) = outcome
+            && (self.vote_stands(around, slot, &merged)
+                || !around.rules.hold(Rule::VotedIsCommitted))
+        {
+            let slot = self.slot_mut(number);
+            slot.evaluated = merged;
+            slot.is_busy = false;
+            return self.advance_slot(around, number);
+        }
+
+        self.was_overtaken(around, number);
+        None
+    }
+
+    /// Returns whether `merged` is the same change to the voters as the one that they have accepted.
+    fn vote_stands(&self, around: &Surroundings, slot: &Slot, merged: &Evaluated) -> bool {
+        let Some(head) = around.head.state() else { return false };
+        let look_alike = |one: &Running, other: &Running| {
+            self.voters(around, &ChangedPaths::between(head, one, other)).is_disjoint(&slot.voters)
+        };
+        let voted = &slot.evaluated;
+        self.voters(around, &merged.difference.paths)
+            == self.voters(around, &voted.difference.paths)
+            && look_alike(&voted.views.running, &merged.views.running)
+            && look_alike(&voted.result, &merged.result)
+    }
+
+    fn was_overtaken(&mut self, around: &mut Surroundings, number: u64) {
+        let attempt = &mut self.slot_mut(number).attempt;
+        attempt.overtaken = attempt.overtaken.saturating_add(1);
+        self.restart_vote(around, number);
+    }
+
+    /// Closes a slot after `VoteEnd::Agreed`, and returns its change. Then the leader must call
+    /// `was_proposed` or `was_dropped`.
+    pub(in crate::agent::leader) fn take_agreed(&mut self, number: u64) -> AgreedChange {
+        let above = self.above(number).next();
+        let slot = self.take(number);
+        AgreedChange {
+            asked: slot.attempt.asked,
+            evaluated: slot.evaluated,
+            slot: ClosedSlot { number, above, asked: slot.asked },
+        }
+    }
+
+    /// Makes the slot on top of a proposed change the first one of its stack.
+    pub(in crate::agent::leader) fn was_proposed(&mut self, closed: ClosedSlot) {
+        if let Some(above) = closed.above {
+            self.slot_mut(above).below = None;
+        }
+    }
+
+    /// Releases an agreed change that was not proposed. The changes on top of it are voted on again.
+    pub(in crate::agent::leader) fn was_dropped(
+        &mut self,
+        around: &mut Surroundings,
+        closed: ClosedSlot,
+    ) {
+        // A new vote on the dropped change may have restarted them already.
+        if let Some(above) = closed.above.filter(|above| self.open.contains_key(above)) {
+            self.restart_vote(around, above);
+        }
+        self.release(around, closed.number, &closed.asked);
+    }
+
+    /// Tells the members to release a change that they have prepared, because the vote has ended
+    /// without a decision.
+    pub(super) fn release(
+        &mut self,
+        around: &mut Surroundings,
+        slot: u64,
+        asked: &BTreeSet<Incarnation>,
+    ) {
+        self.stop_evaluations(around, |purpose| purpose.slot() == Some(slot));
+        let term = around.node.term();
+        for member in asked {
+            if *member == around.parameters.incarnation {
+                around.notices.push(Notice::SlotAborted { term, slot });
+            } else {
+                let message = PeerMessage::SlotAbort { term, slot };
+                around.effects.sends.push(ToPeer { to: *member, message });
+            }
+        }
+    }
+
+    /// Ends a vote, and those on top of it, because its conditions have changed. `next_work`
+    /// evaluates the changes again.
+    pub(in crate::agent::leader) fn restart_vote(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+    ) {
+        self.restart_above(around, number);
+        self.put_back(around, number);
+    }
+
+    /// Ends the votes on top of a slot, newest first.
+    pub(super) fn restart_above(&mut self, around: &mut Surroundings, number: u64) {
+        let above: Vec<u64> = self.above(number).collect();
+        above.into_iter().rev().for_each(|above| self.put_back(around, above));
+    }
+
+    fn put_back(&mut self, around: &mut Surroundings, number: u64) {
+        let slot = self.take(number);
+        self.release(around, number, &slot.asked);
+        let blocked = BlockedRequest { attempt: slot.attempt, voters: Some(slot.voters) };
+        self.blocked.push_front(blocked);
+    }
+
+    /// Ends a vote with an error for the client.
+    pub(in crate::agent::leader) fn fail_slot(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+        errors: Vec<RequestError>,
+    ) -> VoteEnd {
+        self.restart_above(around, number);
+        let slot = self.take(number);
+        self.release(around, number, &slot.asked);
+        VoteEnd::Failed { txid: slot.attempt.asked.txid(), errors }
+    }
+
+    /// Ends the votes that began before `revision`, which undoes a confirmed commit and is applied
+    /// now. Participants release what they have prepared before they get the revision (PROTOCOL N1).
+    pub(in crate::agent::leader) fn restart_before(
+        &mut self,
+        around: &mut Surroundings,
+        revision: Revision,
+    ) {
+        let is_old = |slot: &Slot| slot.below.is_none() && slot.evaluated.base < revision;
+        for number in self.numbers(is_old).into_iter().rev() {
+            self.restart_vote(around, number);
+        }
+    }
+}

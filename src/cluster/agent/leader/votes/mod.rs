@@ -1,0 +1,284 @@
+//! The votes of participants on changes (PROTOCOL L5, L6, L13).
+//!
+//! Each vote has a slot. `placement.rs` decides when a slot opens, `asking.rs` collects the answers,
+//! and `ending.rs` closes the slot. Votes decide nothing: they return a [`VoteEnd`] to the leader.
+
+mod asking;
+pub(super) mod concerned;
+mod ending;
+pub(super) mod placement;
+#[cfg(test)]
+mod tests;
+
+use crate::agent::asked::LeaderRequest;
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::Evaluation;
+use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpose};
+use crate::agent::evaluation::queue::EvaluationId;
+use crate::agent::leader::votes::concerned::{Voter, Voters};
+use crate::agent::surroundings::Surroundings;
+use crate::replication::turnout::Turnout;
+use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::error::RequestError;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// The open slots, and the requests that wait for them.
+///
+/// Invariant: two open slots have no voter in common, or they belong to one stack.
+#[derive(Default)]
+pub(super) struct Votes {
+    open: BTreeMap<u64, Slot>,
+    /// The final attempt to evaluate a change on a thread of its own. No other change is decided
+    /// until it ends (PROTOCOL L11).
+    alone: Option<EvaluationId>,
+    /// The slot during whose vote no other change is decided.
+    exclusive: Option<u64>,
+    /// The requests that wait for the end of some votes, oldest first.
+    blocked: VecDeque<BlockedRequest>,
+    /// The number of the newest slot. No number is used twice in a boot.
+    last_number: u64,
+    /// The members with applications whose connection was lost, and until when votes wait for them.
+    reconnecting: BTreeMap<Incarnation, Timestamp>,
+}
+
+/// The end of a vote, on which the leader must act.
+#[derive(Debug, PartialEq)]
+pub(super) enum VoteEnd {
+    /// Nobody has refused the change in this slot. The slot stays open until the leader takes the
+    /// change, merges it with the head, or restarts the vote.
+    Agreed(u64),
+    /// The change is refused, and its slot is closed.
+    Failed { txid: TxId, errors: Vec<RequestError> },
+}
+
+/// A change that waits for the votes of participants.
+struct Slot {
+    attempt: Attempt,
+    evaluated: Arc<Evaluated>,
+    /// The slots of a stack share this allocation.
+    voters: Arc<Voters>,
+    /// The open slot on whose result the change was evaluated. It is decided first.
+    below: Option<u64>,
+    stage: VoteStage,
+    /// The amendments of participants to the change, in this order.
+    amendments: Vec<Arc<Edit>>,
+    /// True while an amendment, or the merge with the head, is being evaluated.
+    is_busy: bool,
+    /// The members that were asked. They must be told if the vote ends without a decision.
+    asked: BTreeSet<Incarnation>,
+    /// The required applications of the members that have agreed.
+    turnouts: BTreeMap<Incarnation, Turnout>,
+}
+
+/// The stage of a vote.
+enum VoteStage {
+    /// Participants may amend the change, one after the other. `asked` are those that were asked.
+    /// `waits_for` is the one that has not answered yet, with its deadline.
+    Rewrite { asked: Voters, waits_for: Option<(Voter, Timestamp)> },
+    /// The voters vote, until the deadline `until`. `missing` are the members that have not
+    /// answered.
+    Vote { missing: BTreeSet<Incarnation>, until: Timestamp },
+    /// The change was refused. This is final only when the changes below it are decided.
+    Refused(Box<RequestError>),
+}
+
+/// A request that waits for the end of the votes with which it has a voter in common.
+pub(super) struct BlockedRequest {
+    pub(super) attempt: Attempt,
+    /// `None` for a lock, which waits for all votes.
+    pub(super) voters: Option<Arc<Voters>>,
+}
+
+impl Slot {
+    /// Returns the deadline for the participants that are being asked.
+    fn deadline(&self) -> Option<Timestamp> {
+        match &self.stage {
+            VoteStage::Rewrite { waits_for, .. } => waits_for.map(|(_, until)| until),
+            VoteStage::Vote { missing, until } => (!missing.is_empty()).then_some(*until),
+            VoteStage::Refused(_) => None,
+        }
+    }
+}
+
+impl Votes {
+    /// Returns the members whose votes are missing, each with the number of the slot.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = (Incarnation, u64)> {
+        self.open.iter().flat_map(|(number, slot)| {
+            let members: Vec<Incarnation> = match &slot.stage {
+                VoteStage::Rewrite { waits_for, .. } => {
+                    waits_for.iter().map(|it| it.0.member).collect()
+                }
+                VoteStage::Vote { missing, .. } => missing.iter().copied().collect(),
+                VoteStage::Refused(_) => Vec::new(),
+            };
+            members.into_iter().map(|member| (member, *number))
+        })
+    }
+
+    /// Returns whether new requests have to wait.
+    pub(super) fn is_closed(&self) -> bool {
+        self.exclusive.is_some() || self.alone.is_some()
+    }
+
+    /// Returns whether the change in this slot may be decided now.
+    fn may_decide(&self, number: u64) -> bool {
+        self.alone.is_none() && self.exclusive.is_none_or(|exclusive| exclusive == number)
+    }
+
+    /// Returns the numbers of the open slots for which `is_wanted` returns true, oldest first.
+    fn numbers(&self, is_wanted: impl Fn(&Slot) -> bool) -> Vec<u64> {
+        self.open.iter().filter(|(_, slot)| is_wanted(slot)).map(|(number, _)| *number).collect()
+    }
+
+    /// Returns the slots that are stacked on this one, oldest first.
+    fn above(&self, number: u64) -> impl Iterator<Item = u64> {
+        let voters = self.open.get(&number).map(|slot| &slot.voters);
+        let later = self.open.range(number.saturating_add(1)..);
+        let above =
+            later.filter(move |(_, it)| voters.is_some_and(|of| Arc::ptr_eq(of, &it.voters)));
+        above.map(|(number, _)| *number)
+    }
+
+    /// Returns the number of slots in the stack of this one.
+    fn height(&self, slot: &Slot) -> usize {
+        self.open.values().filter(|it| Arc::ptr_eq(&it.voters, &slot.voters)).count()
+    }
+
+    /// Returns whether a blocked request has a voter in common with these.
+    fn is_claimed(&self, voters: &Voters) -> bool {
+        let mut blocked = self.blocked.iter();
+        blocked.any(|it| it.voters.as_ref().is_none_or(|other| !other.is_disjoint(voters)))
+    }
+
+    /// Removes an open slot.
+    #[track_caller]
+    fn take(&mut self, number: u64) -> Slot {
+        self.exclusive.take_if(|exclusive| *exclusive == number);
+        let Some(slot) = self.open.remove(&number) else { unreachable!("slot {number} is closed") };
+        slot
+    }
+
+    /// Ends the wait for this evaluation. Returns whether other decisions waited for it.
+    pub(super) fn stop_waiting_for(&mut self, id: EvaluationId) -> bool {
+        self.alone.take_if(|alone| *alone == id).is_some()
+    }
+
+    /// Returns when an open vote, or the wait for a member, times out.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        let first_slots = self.open.values().filter(|slot| slot.below.is_none());
+        first_slots.filter_map(Slot::deadline).chain(self.reconnecting.values().copied()).min()
+    }
+
+    /// Forgets all votes, because this node does not lead any more.
+    pub(super) fn end_term(&mut self) {
+        self.open.clear();
+        self.blocked.clear();
+        self.alone = None;
+        self.exclusive = None;
+    }
+
+    /// Returns whether no vote is open, and no request waits for one.
+    pub(super) fn is_idle(&self) -> bool {
+        self.open.is_empty() && self.blocked.is_empty()
+    }
+
+    pub(super) fn open_count(&self) -> usize {
+        self.open.len()
+    }
+
+    /// Returns the first slot of each stack, oldest first.
+    pub(super) fn first_slots(&self) -> Vec<u64> {
+        self.numbers(|slot| slot.below.is_none())
+    }
+
+    /// Returns the slots with changes of this session, oldest first.
+    pub(super) fn slots_of(&self, session: SessionKey) -> Vec<u64> {
+        self.numbers(|slot| slot.attempt.asked.session() == Some(session))
+    }
+
+    /// Returns the oldest slot whose members have not answered in time.
+    pub(super) fn overdue(&self, now: Timestamp) -> Option<u64> {
+        let is_due =
+            |slot: &Slot| slot.below.is_none() && slot.deadline().is_some_and(|until| now >= until);
+        self.numbers(is_due).first().copied()
+    }
+
+    /// Returns the request in an open slot.
+    pub(super) fn request_in(&self, number: u64) -> &LeaderRequest {
+        &self.slot(number).attempt.asked
+    }
+
+    /// Returns the revision on which the change in an open slot was evaluated.
+    pub(super) fn base_in(&self, number: u64) -> Revision {
+        self.slot(number).evaluated.base
+    }
+
+    /// Returns a slot that must be open. A number from a message needs a check instead.
+    #[track_caller]
+    fn slot(&self, number: u64) -> &Slot {
+        let Some(slot) = self.open.get(&number) else { unreachable!("slot {number} is closed") };
+        slot
+    }
+
+    /// Returns a slot as `slot` does, for a change.
+    #[track_caller]
+    fn slot_mut(&mut self, number: u64) -> &mut Slot {
+        let Some(slot) = self.open.get_mut(&number) else {
+            unreachable!("slot {number} is closed")
+        };
+        slot
+    }
+
+    pub(super) fn blocked_count(&self) -> usize {
+        self.blocked.len()
+    }
+
+    /// Lets a request wait behind the other blocked ones.
+    pub(super) fn push_blocked(&mut self, request: BlockedRequest) {
+        self.blocked.push_back(request);
+    }
+
+    /// Removes all blocked requests, oldest first.
+    pub(super) fn take_blocked(&mut self) -> VecDeque<BlockedRequest> {
+        std::mem::take(&mut self.blocked)
+    }
+
+    /// Removes the blocked requests for which `goes` returns true.
+    pub(super) fn drop_blocked(&mut self, mut goes: impl FnMut(&LeaderRequest) -> bool) {
+        self.blocked.retain(|blocked| !goes(&blocked.attempt.asked));
+    }
+
+    /// Starts an evaluation of the leader. If it is a last attempt, no other change is decided until
+    /// it ends.
+    ///
+    /// # Errors
+    /// Returns the purpose if too many evaluations wait.
+    pub(super) fn start_evaluation(
+        &mut self,
+        around: &mut Surroundings,
+        purpose: LeaderPurpose,
+        evaluation: Evaluation,
+    ) -> Result<(), EvaluationPurpose> {
+        let purpose = EvaluationPurpose::Leader(purpose);
+        let is_last = purpose.is_awaited();
+        let id = around.evaluations.start(&mut around.effects, purpose, evaluation)?;
+        if is_last {
+            self.alone = Some(id);
+        }
+        Ok(())
+    }
+
+    /// Stops the evaluations for which `is_needless` returns true.
+    pub(super) fn stop_evaluations(
+        &mut self,
+        around: &mut Surroundings,
+        is_needless: impl Fn(&EvaluationPurpose) -> bool,
+    ) {
+        for id in around.evaluations.stop(&mut around.effects, is_needless) {
+            self.stop_waiting_for(id);
+        }
+    }
+}

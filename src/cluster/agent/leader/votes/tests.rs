@@ -1,0 +1,261 @@
+//! Tests of votes alone. The leader is `n1`, and the test answers for the applications on `n2` and `n3`.
+
+use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::effects::ToPeer;
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::Attempt;
+use crate::agent::input::AgentStart;
+use crate::agent::leader::subjects::evaluation_of;
+use crate::agent::leader::votes::placement::Placement;
+use crate::agent::leader::votes::{VoteEnd, Votes};
+use crate::agent::question::QuestionId;
+use crate::agent::surroundings::Surroundings;
+use crate::agent::tests::set;
+use crate::level::NEWEST;
+use crate::replication::entry::{Author, Task};
+use crate::replication::message::{PeerMessage, PrepareAsk, Verdict};
+use crate::replication::state::{FIRST_APPLICATION, Member, RegisteredParticipant};
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::policy::Policy;
+use quorate_model::base::steps::Steps;
+use quorate_model::datastore::store::Datastore;
+use std::sync::Arc;
+
+const MODEL: &str = r#"module m { namespace "urn:m"; prefix m;
+    container c { leaf both { type string; } leaf second { type string; } leaf third { type string; } } }"#;
+
+struct Bench {
+    votes: Votes,
+    around: Surroundings,
+}
+
+impl Bench {
+    /// `n2` votes on the leafs `both` and `second`, and `n3` on `both` and `third`.
+    fn new() -> Self {
+        let schema = quorate_model::yang::libyang::compile_for_test(&[("m", MODEL)]);
+        let mut around = Surroundings::new(AgentStart::for_test(&schema, 1, &[1, 2, 3])).unwrap();
+        let leader = Member::joining(Incarnation(1), "n1", "");
+        around.state.members =
+            [leader, voter(2, "second"), voter(3, "third")].into_iter().collect();
+        around.state.level = NEWEST;
+        around.head.begin(around.state.clone());
+
+        // The creation of the container would concern all voters.
+        let (_, first) = evaluate(&mut around, "both");
+        around.state.running = first.result.clone();
+        around.head.begin(around.state.clone());
+
+        around.greet(Incarnation(2));
+        around.greet(Incarnation(3));
+        around.effects.sends.clear();
+        Self { votes: Votes::default(), around }
+    }
+
+    /// Begins the vote on a new value of a leaf. Returns false if the change must wait.
+    fn open(&mut self, leaf: &str) -> bool {
+        let around = &mut self.around;
+        let (asked, evaluated) = evaluate(around, leaf);
+        let voters = self.votes.voters(around, &evaluated.difference.paths);
+        match self.votes.place_vote(around, Attempt::first(asked), evaluated, voters.into()) {
+            Placement::Opened(end) => {
+                assert_eq!(end, None);
+                true
+            }
+            Placement::Blocked(request) => {
+                self.votes.push_blocked(*request);
+                false
+            }
+        }
+    }
+
+    /// Counts an answer, and returns the votes that end by it.
+    fn vote(&mut self, member: u64, slot: u64, verdict: Verdict) -> Vec<VoteEnd> {
+        let question = QuestionId { term: self.around.node.term(), slot, ask: PrepareAsk::Prepare };
+        self.votes.count_vote(&mut self.around, Incarnation(member), question, verdict);
+        self.ends()
+    }
+
+    /// Lets the next deadline pass, and returns the votes that end by it.
+    fn wait(&mut self) -> Vec<VoteEnd> {
+        self.around.now.monotonic = self.votes.deadline().unwrap();
+        let slot = self.votes.overdue(self.around.now.monotonic).unwrap();
+        self.votes.time_out(&mut self.around, slot);
+        self.ends()
+    }
+
+    fn ends(&mut self) -> Vec<VoteEnd> {
+        let slots = self.votes.first_slots().into_iter();
+        slots.filter_map(|slot| self.votes.advance_slot(&mut self.around, slot)).collect()
+    }
+
+    /// Returns the messages since the last call.
+    fn sent(&mut self) -> Vec<String> {
+        let text = |ToPeer { to, message }| match message {
+            PeerMessage::ScopedPrepare(prepare, _) => format!("n{to} prepare {}", prepare.slot),
+            PeerMessage::SlotAbort { slot, .. } => format!("n{to} abort {slot}"),
+            other => panic!("{other:?}"),
+        };
+        self.around.effects.sends.drain(..).map(text).collect()
+    }
+}
+
+/// Returns a request for a new value of a leaf, with its result on the head.
+fn evaluate(around: &mut Surroundings, leaf: &str) -> (LeaderRequest, Arc<Evaluated>) {
+    let head = around.request_head(Author::Agent(Task::Provisional), "".into(), around.now.wall);
+    let value = head.txid.seq.to_string();
+    let mut request = set(&around.schema, Datastore::Running, leaf, Some(&value));
+    let content = RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone()));
+    let asked = LeaderRequest {
+        head,
+        content,
+        identity: Default::default(),
+        held: Vec::new(),
+        age: Default::default(),
+        test_only: false,
+        comment: None,
+        view: None,
+        conditions: Default::default(),
+        empties_candidate: false,
+    };
+
+    let outcome = evaluation_of(around, &asked, None).unwrap().run(&Steps::only(u64::MAX));
+    let Ok(Outcome::Change(evaluated)) = outcome else { panic!("the change is not valid") };
+    (asked, evaluated)
+}
+
+fn voter(id: u64, leaf: &str) -> Member {
+    let application = RegisteredParticipant {
+        number: FIRST_APPLICATION,
+        name: "app".to_owned(),
+        paths: vec!["/m:c/both".to_owned(), format!("/m:c/{leaf}")],
+        priority: 0,
+        deadline_ms: 1000,
+        rewrites: false,
+        has_started: true,
+    };
+    Member {
+        up: true,
+        participants: vec![application].into(),
+        ..Member::joining(Incarnation(id), &format!("n{id}"), "")
+    }
+}
+
+fn no() -> Verdict {
+    Verdict::No { participant: "app".to_owned(), reason: "no such port".to_owned() }
+}
+
+#[track_caller]
+fn check_refused(ends: &[VoteEnd], reason: &str) {
+    let [VoteEnd::Failed { errors, .. }] = ends else { panic!("{ends:?}") };
+    assert!(errors[0].message.contains(reason), "{errors:?}");
+}
+
+#[test]
+fn a_vote_ends_when_every_concerned_member_has_agreed() {
+    let mut bench = Bench::new();
+    assert!(bench.open("both"));
+    assert_eq!(bench.sent(), ["n2 prepare 1", "n3 prepare 1"]);
+
+    assert_eq!(bench.vote(2, 1, Verdict::Yes), []);
+    assert_eq!(bench.vote(2, 1, Verdict::Yes), [], "an answer counts once");
+    assert_eq!(bench.vote(3, 1, Verdict::Yes), [VoteEnd::Agreed(1)]);
+}
+
+#[test]
+fn one_refusal_releases_all_members_and_later_answers_are_ignored() {
+    let mut bench = Bench::new();
+    bench.open("both");
+    bench.sent();
+
+    check_refused(&bench.vote(3, 1, no()), "no such port");
+    assert_eq!(bench.sent(), ["n2 abort 1", "n3 abort 1"]);
+    assert_eq!(bench.vote(2, 1, Verdict::Yes), []);
+    assert!(bench.votes.is_idle());
+}
+
+#[test]
+fn changes_without_a_common_voter_do_not_wait_for_each_other() {
+    let mut bench = Bench::new();
+    bench.open("second");
+    assert!(bench.open("third"));
+    assert_eq!(bench.vote(3, 2, Verdict::Yes), [VoteEnd::Agreed(2)]);
+}
+
+#[test]
+fn a_change_waits_for_a_busy_voter_and_is_not_overtaken() {
+    let mut bench = Bench::new();
+    bench.open("second");
+    assert!(!bench.open("both"));
+    assert!(!bench.open("third"));
+    assert_eq!(bench.sent(), ["n2 prepare 1"]);
+}
+
+#[test]
+fn a_stacked_vote_ends_after_the_change_below_it_is_proposed() {
+    let mut bench = Bench::new();
+    bench.open("second");
+    assert!(bench.open("second"));
+    assert_eq!(bench.vote(2, 2, Verdict::Yes), []);
+    assert_eq!(bench.vote(2, 1, Verdict::Yes), [VoteEnd::Agreed(1)]);
+
+    let agreed = bench.votes.take_agreed(1);
+    bench.votes.was_proposed(agreed.slot);
+    assert_eq!(bench.ends(), [VoteEnd::Agreed(2)]);
+}
+
+#[test]
+fn a_refusal_restarts_the_votes_on_top_of_it_newest_first() {
+    let mut bench = Bench::new();
+    for _ in 0..3 {
+        bench.open("second");
+    }
+    bench.sent();
+
+    check_refused(&bench.vote(2, 1, no()), "no such port");
+    assert_eq!(bench.sent(), ["n2 abort 3", "n2 abort 2", "n2 abort 1"]);
+    let blocked = bench.votes.take_blocked();
+    let order: Vec<u64> = blocked.iter().map(|request| request.attempt.asked.txid().seq).collect();
+    assert_eq!(order, [3, 4]);
+}
+
+#[test]
+fn a_withdrawn_agreement_restarts_the_vote() {
+    let mut bench = Bench::new();
+    bench.open("both");
+    bench.vote(2, 1, Verdict::Yes);
+    bench.vote(2, 1, Verdict::Stale);
+
+    assert_eq!(bench.vote(3, 1, Verdict::Yes), []);
+    assert_eq!(bench.votes.blocked_count(), 1);
+}
+
+#[test]
+fn a_silent_minority_does_not_stop_a_change() {
+    let mut bench = Bench::new();
+    bench.open("second");
+    assert_eq!(bench.wait(), [VoteEnd::Agreed(1)]);
+}
+
+#[test]
+fn silence_is_a_refusal_of_a_majority_or_under_the_strict_policy() {
+    let mut bench = Bench::new();
+    bench.open("both");
+    check_refused(&bench.wait(), "did not vote in time");
+
+    bench.around.state.policy = Policy::FullySynchronous;
+    bench.open("second");
+    check_refused(&bench.wait(), "did not vote in time");
+}
+
+#[test]
+fn a_new_term_begins_without_votes_and_repeats_no_number() {
+    let mut bench = Bench::new();
+    bench.open("second");
+    bench.open("both");
+    bench.votes.end_term();
+    assert!(bench.votes.is_idle());
+
+    bench.open("second");
+    assert_eq!(bench.sent(), ["n2 prepare 1", "n2 prepare 2"]);
+}

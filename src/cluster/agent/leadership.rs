@@ -1,0 +1,151 @@
+//! The order in which the roles handle a change of the leader (PROTOCOL L1).
+
+use crate::agent::Agent;
+use crate::agent::leader::duties::roll_back_when_due;
+use crate::agent::leader::pair::release_partner;
+use crate::agent::leader::proposals::propose_own;
+use crate::agent::surroundings::Surroundings;
+use crate::logging;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+
+impl Agent {
+    /// Handles a change of the term or of the leader, if there was one since the last call. Sends
+    /// all open requests of this node to a new leader.
+    pub(super) fn look_around(&mut self) {
+        let seen = (self.around.node.term(), self.around.node.leader());
+        if seen == self.watched {
+            return;
+        }
+
+        let previous = std::mem::replace(&mut self.watched, seen);
+        let own = Some(self.around.parameters.incarnation);
+        if previous.1 == own {
+            self.stop_leading();
+            self.around.vacate_address();
+        }
+
+        if seen.1 == own {
+            self.around.head.elected(self.around.now.monotonic);
+            self.leader.elected();
+        }
+
+        if let Some(leader) = seen.1
+            && self.around.facts.last_leader != Some((seen.0, leader))
+        {
+            // The first leader that a node hears of may have been elected long ago.
+            let is_new = self.around.facts.last_leader.is_some() || seen.1 == own;
+            self.around.facts.last_leader = Some((seen.0, leader));
+            if !self.around.peers.alone {
+                let name = self.around.state.member(leader).map(|member| &*member.name);
+                logging::info!(leader = name, term = seen.0.0, "a leader was elected");
+            }
+            self.around.facts.last_leadership_change = is_new.then_some(self.around.now.wall);
+            self.around.facts.leadership_changes =
+                self.around.facts.leadership_changes.saturating_add(1);
+        }
+
+        self.around.leaderless_since = match (seen.1, self.around.leaderless_since) {
+            (Some(_), _) => None,
+            (None, Some(since)) => Some(since),
+            (None, None) => Some(self.around.now.monotonic),
+        };
+        self.around.view_is_stale = true;
+        self.session.ask_reads_again();
+        self.member.forget_long_entry();
+        self.around.end_contacts();
+        if seen.1.is_some() && seen.1 != own {
+            self.session.give_all(&mut self.around);
+            self.pass_on();
+        }
+
+        if seen.1 == own && !self.around.rules.hold(Rule::NoOpFirst) {
+            self.begin_to_lead();
+        }
+    }
+
+    /// Begins to decide requests, because this node leads and has applied everything before its
+    /// term (PROTOCOL L1).
+    pub(super) fn begin_to_lead(&mut self) {
+        self.around.head.begin(self.around.state.clone());
+        self.around.begin_contacts();
+        if self.around.state.schema_id != self.around.schema.schema_id {
+            let Some(body) = self.member.entry_for_own_models(&mut self.around) else { return };
+            propose_own(&mut self.around, body);
+        }
+
+        self.around.follow_with_index();
+        release_partner(&mut self.around);
+        // A learner without data needs a snapshot. The leader that added the learner may have
+        // failed before it could send one.
+        if self
+            .around
+            .node
+            .conf_state()
+            .learners
+            .iter()
+            .any(|it| !self.around.state.role_of(*it).stays_learner)
+        {
+            self.around.effects.snapshot_wanted = true;
+        }
+
+        if self.around.rules.hold(Rule::AgeBeforeRequests) {
+            roll_back_when_due(&mut self.around);
+        }
+
+        self.session.give_all(&mut self.around);
+        self.pass_on();
+
+        self.leader.take_early_requests(&mut self.around);
+        self.pass_on();
+        self.duties();
+    }
+
+    /// Discards everything that this node keeps as the leader of this term (PROTOCOL L1).
+    pub(super) fn stop_leading(&mut self) {
+        if !self.around.rules.hold(Rule::HeadEnds) {
+            return;
+        }
+
+        self.around.stop_deciding();
+        self.leader.end_term(&mut self.around);
+        self.around.own_votes.clear();
+        self.around.switchover.stop_leading();
+        self.member.forget_transfers();
+    }
+
+    /// Returns whether the process can end without a transfer of leadership: this node does not
+    /// lead, or no other voter can take over.
+    pub fn may_end(&self) -> bool {
+        self.member.may_end(&self.around) && !self.around.owes_vote()
+    }
+
+    /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
+    pub fn is_card_of_pair(&self) -> bool {
+        self.around.partner_in_pair().is_some()
+    }
+}
+
+impl Surroundings {
+    /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
+    /// applied may have made it so.
+    pub(super) fn lead_alone(&mut self) {
+        let is_alone =
+            self.peers.alone || self.partner_in_pair().is_some() && self.node.is_only_voter();
+        if is_alone && self.node.leader().is_none() && self.takes_part() {
+            self.node.campaign();
+        }
+    }
+
+    /// Stops deciding. Entries that were proposed may still be committed.
+    pub(super) fn stop_deciding(&mut self) {
+        self.head.end();
+        self.indexes.others.clear();
+    }
+
+    /// Returns the best voter to lead after this node. Diverged members and witnesses are left
+    /// out, because they would not decide anything.
+    pub(super) fn best_successor(&self) -> Option<Incarnation> {
+        self.node.best_voter_of(|voter| !self.peers.has_diverged(voter) && !self.is_witness(voter))
+    }
+}

@@ -1,0 +1,259 @@
+//! The applications of this member that vote or are required (PROTOCOL M7).
+//!
+//! The log contains their registrations. Only this member knows which of them are present, and it
+//! answers for those that are away. So an application that restarts in a loop writes no log entry.
+
+use crate::agent::member::MemberRole;
+use crate::agent::notice::Notice;
+use crate::agent::question::RequiredData;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
+use crate::replication::state::FIRST_APPLICATION;
+use crate::rules::Rule;
+use quorate_model::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId};
+use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::yang::schema::NodeId;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The applications of this member, by their numbers in the log.
+///
+/// Invariant: a number is used for only one registration in a boot, and a name occurs only once in
+/// `attached`.
+pub(super) struct Applications {
+    /// The names and data of the required ones. The log lists these as participants too, so that the
+    /// leader asks this member about changes of their paths.
+    pub(super) required: BTreeMap<u32, (String, RequiredData)>,
+    pub(super) attached: BTreeMap<u32, Application>,
+    next_number: u32,
+    /// The required applications that have not taken part in this boot.
+    pub(super) unseen: Vec<String>,
+}
+
+/// An application that is connected, or was connected a short time ago.
+pub(super) struct Application {
+    pub(super) registration: Attached,
+    /// Its latest connection.
+    pub(super) connection: ParticipantId,
+    pub(super) presence: Attendance,
+    /// The unanswered calls, oldest first. The application works on one at a time.
+    calls: VecDeque<CallId>,
+    /// The time at which the turn of the oldest call came, or at which the connection was closed.
+    since: Timestamp,
+    /// True if its last answer came so soon that calls for several changes may queue up for it.
+    pub(super) is_quick: bool,
+}
+
+/// Whether an application takes part in votes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Attendance {
+    /// It waits for its registration in the log, and for the end of votes that began without it.
+    Waiting,
+    Voting,
+    /// It has missed the deadline of its oldest call.
+    Late,
+    Gone,
+}
+
+impl Application {
+    /// Returns whether it can refuse changes. Otherwise it is known only because it is required.
+    pub(super) fn votes(&self) -> bool {
+        self.registration.validates || self.registration.prepares || self.registration.rewrites
+    }
+
+    /// Records a call that it must answer.
+    pub(super) fn called(&mut self, now: Now, call: CallId) {
+        if self.calls.is_empty() {
+            self.since = now.monotonic;
+        }
+        self.calls.push_back(call);
+    }
+
+    /// Returns when its oldest call times out, or when its registration ends.
+    fn deadline(&self) -> Option<Timestamp> {
+        match self.presence {
+            Attendance::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
+            Attendance::Late => None,
+            Attendance::Waiting | Attendance::Voting => {
+                self.calls.front().map(|_| self.since.plus_ms(self.registration.deadline_ms))
+            }
+        }
+    }
+}
+
+impl Applications {
+    pub(super) fn new(required: Vec<(String, RequiredData)>) -> Self {
+        let unseen = required.iter().map(|(name, _)| name.clone()).collect();
+        let required: BTreeMap<u32, _> = (FIRST_APPLICATION..).zip(required).collect();
+        let last = required.keys().next_back();
+        let next_number = last.map_or(FIRST_APPLICATION, |last| last.saturating_add(1));
+        Self { required, attached: BTreeMap::new(), next_number, unseen }
+    }
+
+    /// Returns the earliest deadline of an application.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        self.attached.values().filter_map(Application::deadline).min()
+    }
+
+    /// Returns the applications for whose vote a change waits, each with its oldest call.
+    pub(super) fn awaited(&self) -> impl Iterator<Item = (&str, CallId)> {
+        let voting = self.attached.values().filter(|it| it.presence == Attendance::Voting);
+        voting.filter_map(|it| Some((&*it.registration.name, *it.calls.front()?)))
+    }
+
+    /// Returns the numbers and paths of everything that the log must list.
+    pub(super) fn paths(&self) -> impl Iterator<Item = (u32, &[Vec<NodeId>])> {
+        let voters = self.attached.iter().filter(|(_, it)| it.votes());
+        let voters = voters.map(|(number, it)| (*number, &*it.registration.paths));
+        self.required.iter().map(|(number, (_, data))| (*number, &*data.watched)).chain(voters)
+    }
+
+    /// Returns the required applications that do not take part.
+    pub(super) fn missing(&self) -> impl Iterator<Item = &(String, RequiredData)> {
+        self.required.values().filter(|(name, _)| {
+            let mut voting = self.attached.values().filter(|it| it.presence == Attendance::Voting);
+            !voting.any(|it| it.registration.name == *name)
+        })
+    }
+
+    /// Returns the names of the required applications with these numbers that take part.
+    pub(super) fn present_among(&self, numbers: &[u32]) -> BTreeSet<String> {
+        let required = numbers.iter().filter_map(|number| self.required.get(number));
+        let names = required.map(|(name, _)| name);
+        names.filter(|name| self.missing().all(|(missing, _)| missing != *name)).cloned().collect()
+    }
+
+    /// Records the answer to a call, if it was a call to an application. `awaited` is this call if
+    /// a question still waits for it.
+    pub(super) fn answered(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {
+        let Some(it) = self.attached.values_mut().find(|it| it.calls.contains(&call)) else {
+            return;
+        };
+        let is_oldest = it.calls.front() == Some(&call);
+        it.calls.retain(|open| *open != call);
+        if !is_oldest {
+            // The socket answers for an edit of the application itself, before older calls.
+            return;
+        }
+        // The socket answers a withdrawn call at once, which says nothing about the application.
+        it.is_quick = now.monotonic.ms_since(it.since) <= VOTER_QUICK_MS
+            && (it.is_quick || awaited == Some(call));
+        it.since = now.monotonic;
+        if it.presence == Attendance::Late {
+            it.presence = Attendance::Waiting;
+        }
+    }
+
+    /// Adds an application. It keeps its number if it comes back with the same registration.
+    fn attach(&mut self, now: Now, connection: ParticipantId, registration: Attached) {
+        let known = self.attached.iter().find(|(_, it)| it.registration == registration);
+        let number = known.map_or(self.next_number, |(number, _)| *number);
+        self.next_number = self.next_number.max(number.saturating_add(1));
+        self.attached.retain(|_, it| it.registration.name != registration.name);
+        if self.attached.len() >= PARTICIPANTS_MAX {
+            self.attached.retain(|_, it| it.presence != Attendance::Gone);
+        }
+        let (presence, calls, since) = (Attendance::Waiting, VecDeque::new(), now.monotonic);
+        let application =
+            Application { registration, connection, presence, calls, since, is_quick: false };
+        self.attached.insert(number, application);
+    }
+}
+
+impl MemberRole {
+    /// Returns whether a required application takes no part.
+    pub(super) fn lacks_application(&self) -> bool {
+        self.participants.applications.missing().next().is_some()
+    }
+
+    /// Adds an application, in place of an earlier connection with its name.
+    pub(in crate::agent) fn application_came(
+        &mut self,
+        around: &mut Surroundings,
+        connection: ParticipantId,
+        registration: Attached,
+    ) {
+        self.disconnect(around, |known| known.registration.name == registration.name);
+        self.participants.applications.attach(around.now, connection, registration);
+    }
+
+    /// Handles the end of the connection of an application.
+    pub(in crate::agent) fn application_left(
+        &mut self,
+        around: &mut Surroundings,
+        connection: ParticipantId,
+    ) {
+        self.disconnect(around, |known| known.connection == connection);
+    }
+
+    fn disconnect(&mut self, around: &mut Surroundings, is_it: impl Fn(&Application) -> bool) {
+        let mut all = self.participants.applications.attached.iter_mut();
+        let Some((&number, it)) = all.find(|(_, it)| it.presence != Attendance::Gone && is_it(it))
+        else {
+            return;
+        };
+        (it.presence, it.since) = (Attendance::Gone, around.now.monotonic);
+        it.calls.clear();
+        if around.rules.hold(Rule::DeadIsNo) {
+            self.refuse_for(around, number, "it disconnected before it answered");
+        } else {
+            self.participants.forget_calls_to(number);
+        }
+    }
+
+    /// Lets the applications vote whose registration is applied, unless a vote that concerns them
+    /// has begun without them (PROTOCOL M7).
+    pub(super) fn admit_newcomers(&mut self, around: &mut Surroundings) {
+        let participants = &self.participants;
+        let waits = |number: u32| {
+            !is_in_log(around, number)
+                || participants.has_begun_with(number) && around.rules.hold(Rule::NewcomersWait)
+        };
+        let all = participants.applications.attached.iter();
+        let admitted: Vec<u32> = all
+            .filter(|(number, it)| {
+                it.presence == Attendance::Waiting && !(it.votes() && waits(**number))
+            })
+            .map(|(number, _)| *number)
+            .collect();
+        for number in admitted {
+            let Applications { attached, unseen, .. } = &mut self.participants.applications;
+            let Some(it) = attached.get_mut(&number) else {
+                unreachable!("an admitted application is attached")
+            };
+            unseen.retain(|name| *name != it.registration.name);
+            it.presence = Attendance::Voting;
+            around.view_is_stale = true;
+            around.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
+        }
+    }
+
+    /// Handles applications that have missed a deadline, or have been gone for long.
+    pub(super) fn application_deadlines(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        let is_due = |it: &Application| it.deadline().is_some_and(|due| now >= due);
+        loop {
+            let attached = &mut self.participants.applications.attached;
+            let Some((&number, it)) = attached.iter_mut().find(|(_, it)| is_due(it)) else {
+                return;
+            };
+            if let Some(&of) = it.calls.front() {
+                it.presence = Attendance::Late;
+                let reason = format!("it did not answer within {} ms", it.registration.deadline_ms);
+                let call = HookCall { participant: it.connection, call: Hook::Late { of } };
+                around.effects.hooks.push(call);
+                self.refuse_for(around, number, &reason);
+            } else {
+                attached.remove(&number);
+                around.notices.push(Notice::ParticipantsChanged);
+            }
+        }
+    }
+}
+
+/// Returns whether the applied log lists this number for this boot.
+pub(super) fn is_in_log(around: &Surroundings, number: u32) -> bool {
+    around.state.member(around.parameters.incarnation).is_some_and(|record| {
+        record.boot == around.parameters.boot
+            && record.participants.iter().any(|participant| participant.number == number)
+    })
+}

@@ -1,0 +1,319 @@
+//! Puts the questions of the leader to the participants of this member, in their order (PROTOCOL
+//! M1, M7).
+//!
+//! A stacked change follows the one below it call by call. It does not wait for the answers to that
+//! one, because an answer takes a round through the agent's thread, which also waits for the disk.
+
+use crate::agent::fault::AWAY;
+use crate::agent::member::MemberRole;
+use crate::agent::member::applications::{Attendance, is_in_log};
+use crate::agent::member::participants::{
+    Answering, AskingStage, CallKind, OpenCall, Pace, Participants, SlotId,
+};
+use crate::agent::member::questions::send_verdict;
+use crate::agent::surroundings::Surroundings;
+use crate::level::SAFE_UPDATES;
+use crate::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
+use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
+use crate::rules::Rule;
+use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, Proposed};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::time::Now;
+use std::collections::VecDeque;
+
+impl Participants {
+    /// Returns the calls for a question, in their order.
+    fn calls_for(&self, answering: &Answering) -> VecDeque<(CallKind, u32)> {
+        let ask = answering.question.ask;
+        let mut calls = Vec::new();
+        for &voter in &answering.voters {
+            let application = self.applications.attached.get(&voter).map(|it| &it.registration);
+            let application = application.map(|it| (it.priority, it.validates, it.prepares));
+            let linked = || self.linked(voter).map(|it| (it.priority, true, true));
+            let Some((priority, validates, prepares)) = application.or_else(linked) else {
+                continue;
+            };
+            let is_rewrite = matches!(ask, PrepareAsk::Rewrite { .. });
+            let kinds = [
+                (CallKind::Rewrite, ask == PrepareAsk::Rewrite { participant: voter }),
+                (CallKind::Validate, validates && !is_rewrite),
+                (CallKind::Prepare, prepares && ask == PrepareAsk::Prepare),
+            ];
+            let wanted = kinds.into_iter().filter(|(_, is_wanted)| *is_wanted);
+            calls.extend(wanted.map(|(kind, _)| (kind, priority, voter)));
+        }
+        calls.sort_unstable();
+        calls.into_iter().map(|(kind, _, voter)| (kind, voter)).collect()
+    }
+
+    /// Returns whether the next call for a question, or its answer if no call is left, must wait
+    /// for the question below it.
+    fn waits_for_below(&self, answering: &Answering) -> bool {
+        let below = self.below(answering).filter(|below| below.progress != AskingStage::Agreed);
+        let Some(below) = below else { return false };
+        answering.to_ask.front().is_none_or(|call| {
+            // Calls for later changes must not delay the first change beyond the leader's timeout.
+            let application = self.applications.attached.get(&call.1);
+            let is_slow = |presence, is_quick: bool| presence == Attendance::Voting && !is_quick;
+            below.to_ask.contains(call)
+                || application.is_some_and(|it| is_slow(it.presence, it.is_quick))
+                || self.linked(call.1).is_some()
+                    && !self.paces.get(&call.1).is_some_and(|it| it.is_quick)
+        })
+    }
+
+    /// Records the answer to a call, if it was in the pipeline of a linked participant.
+    fn note_pace(&mut self, now: Now, call: OpenCall) {
+        if self.linked(call.voter).is_some_and(|it| it.has_pipeline) {
+            let is_quick = now.monotonic.ms_since(self.turn_of(call)) <= VOTER_QUICK_MS;
+            self.paces.insert(call.voter, Pace { answered_at: now.monotonic, is_quick });
+        }
+    }
+}
+
+impl MemberRole {
+    /// Makes all calls that are due, and answers the questions for which none is left.
+    pub(in crate::agent) fn go_on_asking(&mut self, around: &mut Surroundings) {
+        self.admit_newcomers(around);
+        let all = self.participants.answering.iter();
+        let idle = all.filter(|(_, it)| it.progress != AskingStage::Agreed && it.asked.is_none());
+        let idle: Vec<SlotId> = idle.map(|(slot, _)| *slot).collect();
+        let count = self.participants.answering.len();
+        for slot in idle {
+            while self.take_step(around, slot) {}
+        }
+        if self.participants.answering.len() < count {
+            // A voter may have waited for the end of these questions.
+            self.go_on_asking(around);
+        }
+    }
+
+    /// Takes the next step for a question. Returns whether another one may follow at once.
+    fn take_step(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+        let participants = &self.participants;
+        let Some(answering) = participants.answering.get(&slot) else { return false };
+        if answering.progress == AskingStage::NotBegun {
+            return self.may_begin(around, answering) && self.begin_asking(around, slot);
+        }
+        if participants.waits_for_below(answering) {
+            return false;
+        }
+        let Some(answering) = self.participants.answering.get_mut(&slot) else {
+            unreachable!("the question was just read")
+        };
+        if let Some((kind, voter)) = answering.to_ask.pop_front() {
+            return !self.call_voter(around, slot, kind, voter)
+                && !self.refuse_for_missing(around, slot);
+        }
+        answering.progress = AskingStage::Agreed;
+        answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        let (leader, question) = (answering.leader, answering.question.id());
+        let verdict = answering.agreement();
+        if question.ask != PrepareAsk::Prepare {
+            self.participants.answering.remove(&slot);
+        }
+        send_verdict(around, leader, question, verdict);
+        false
+    }
+
+    /// Returns false if a voter is about to take part. A linked one starts, or the log says soon
+    /// that it is starting. An application waits for the end of earlier votes.
+    fn may_begin(&self, around: &Surroundings, answering: &Answering) -> bool {
+        let participants = &self.participants;
+        let comes = |voter: &u32| match participants.applications.attached.get(voter) {
+            Some(it) => it.presence == Attendance::Waiting && is_in_log(around, *voter),
+            None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
+        };
+        participants.below(answering).is_none_or(|below| below.progress != AskingStage::NotBegun)
+            && !answering.voters.iter().any(comes)
+    }
+
+    /// Returns false if the change is refused at once.
+    fn begin_asking(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+        let participants = &mut self.participants;
+        let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
+        if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
+            (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
+            if around.state.level >= SAFE_UPDATES {
+                answering.turnout.present =
+                    participants.applications.present_among(&answering.voters);
+            }
+        }
+        !self.refuse_for_missing(around, slot)
+    }
+
+    /// Refuses a change if it needs a required application that is away, and returns true then. The
+    /// initial configuration and startup, which have no session, need none.
+    fn refuse_for_missing(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
+        let participants = &self.participants;
+        let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
+            unreachable!("only open questions are refused")
+        };
+        let is_first =
+            around.state.revision == Revision(0) || around.peers.alone && !around.is_open;
+        if is_first && question.session.is_none() || !around.rules.hold(Rule::RequiredBlocks) {
+            return false;
+        }
+
+        let mut starting = Vec::new();
+        let missing: Vec<_> = participants.applications.missing().collect();
+        for (name, data) in missing {
+            if self.is_new_learner_without(around, name)
+                || !data.is_altered(&around.schema, [&question.before, &question.after])
+            {
+                continue;
+            }
+            if !self.may_abstain(around, name, data, question) {
+                let verdict = Verdict::No { participant: name.clone(), reason: AWAY.to_owned() };
+                self.end_question(around, slot, verdict);
+                return true;
+            }
+            starting.push(name.clone());
+        }
+
+        if let Some(answering) = self.participants.answering.get_mut(&slot) {
+            answering.turnout.starting.extend(starting);
+        }
+        false
+    }
+
+    /// Calls a participant. Returns false if it is away.
+    fn call_voter(
+        &mut self,
+        around: &mut Surroundings,
+        slot: SlotId,
+        kind: CallKind,
+        voter: u32,
+    ) -> bool {
+        let participants = &mut self.participants;
+        let id = participants.next_call();
+        let linked = participants.linked(voter).map(|it| it.id);
+        let participant = match participants.applications.attached.get_mut(&voter) {
+            Some(application) if application.presence == Attendance::Voting => {
+                application.called(around.now, id);
+                Some(application.connection)
+            }
+            Some(_) | None => linked,
+        };
+        let Some(participant) = participant else { return false };
+        let Some(answering) = participants.answering.get_mut(&slot) else {
+            unreachable!("voters are called only for open questions")
+        };
+        let question = &answering.question;
+        let origin =
+            question.scope.as_ref().and_then(|it| around.state.member(it.txid.incarnation));
+        let change = Proposed {
+            before: question.before.clone(),
+            after: question.after.clone(),
+            user: question.user.clone(),
+            session: question.session,
+            is_provisional: false,
+            origin: origin.map(|member| member.name.clone()).unwrap_or_default(),
+        };
+        let call = match kind {
+            CallKind::Rewrite => Hook::Rewrite { id, change },
+            CallKind::Validate => Hook::Validate { id, change },
+            CallKind::Prepare => {
+                answering.prepared.push((participant, id));
+                Hook::Prepare { id, change }
+            }
+        };
+        answering.asked = Some(OpenCall { id, voter, made_at: around.now.monotonic });
+        around.effects.hooks.push(HookCall { participant, call });
+        true
+    }
+
+    /// Handles the answer of a participant.
+    pub(in crate::agent) fn participant_answered(
+        &mut self,
+        around: &mut Surroundings,
+        call: CallId,
+        answer: HookAnswer,
+    ) {
+        let participants = &mut self.participants;
+        let asked = participants.answering.iter_mut().find_map(|(slot, answering)| {
+            let open = answering.asked.take_if(|open| open.id == call)?;
+            answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+            Some((*slot, open))
+        });
+        participants.applications.answered(around.now, call, asked.map(|_| call));
+        if let Some((slot, open @ OpenCall { voter, .. })) = asked {
+            participants.note_pace(around.now, open);
+            let name = || participants.name_of(voter).to_owned();
+            let verdict = match answer {
+                HookAnswer::Yes => None,
+                HookAnswer::Amend(edit) => Some(Verdict::Amend(edit)),
+                HookAnswer::No(reason) => Some(Verdict::No { participant: name(), reason }),
+                HookAnswer::Refuses { reason, tag, app_tag, path } => {
+                    let refusal = DetailedRefusal { participant: name(), reason, app_tag, path };
+                    Some(match tag {
+                        Some(tag) => Verdict::RefusesWithTag(Box::new(refusal), tag),
+                        None => Verdict::Refuses(Box::new(refusal)),
+                    })
+                }
+            };
+            let application = participants.applications.attached.get(&voter);
+            if let Some(it) =
+                application.filter(|_| !matches!(verdict, None | Some(Verdict::Amend(_))))
+            {
+                around
+                    .effects
+                    .hooks
+                    .push(HookCall { participant: it.connection, call: Hook::Refused });
+            }
+            verdict.into_iter().for_each(|verdict| self.end_question(around, slot, verdict));
+        }
+        self.go_on_asking(around);
+    }
+
+    /// Handles timeouts. A participant that does not answer in time has refused. If calls for other
+    /// changes have used up the time of a question, or if no decision arrives, the member withdraws.
+    pub(in crate::agent) fn participant_deadline(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        let is_due = |deadline: Option<_>| deadline.is_some_and(|due| now >= due);
+        if !is_due(self.participants.deadline()) {
+            return;
+        }
+        self.application_deadlines(around);
+        loop {
+            let participants = &self.participants;
+            let mut all = participants.answering.iter();
+            let Some((&slot, due)) = all.find(|(_, it)| is_due(participants.deadline_of(it)))
+            else {
+                return self.go_on_asking(around);
+            };
+            match due.asked {
+                Some(call @ OpenCall { voter, .. })
+                    if is_due(participants.deadline_of_call(call)) =>
+                {
+                    let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
+                    self.participants.paces.remove(&voter);
+                    self.refuse_for(
+                        around,
+                        voter,
+                        &format!("it did not answer within {waited} ms"),
+                    );
+                }
+                Some(_) | None => self.withdraw(around, slot),
+            }
+        }
+    }
+
+    /// Refuses the changes that wait for an answer of this voter, in its name.
+    pub(super) fn refuse_for(&mut self, around: &mut Surroundings, voter: u32, reason: &str) {
+        let waits = |it: &Answering| it.asked.is_some_and(|call| call.voter == voter);
+        while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
+            let participant = self.participants.name_of(voter).to_owned();
+            self.end_question(around, slot, Verdict::No { participant, reason: reason.to_owned() });
+        }
+    }
+
+    /// Releases a question and answers it. The leader must ask again about the changes on top of it.
+    fn end_question(&mut self, around: &mut Surroundings, slot: SlotId, verdict: Verdict) {
+        let mut verdict = Some(verdict);
+        for it in self.release_question(around, slot).iter().rev() {
+            let verdict = verdict.take().unwrap_or(Verdict::Stale);
+            send_verdict(around, it.leader, it.question.id(), verdict);
+        }
+    }
+}

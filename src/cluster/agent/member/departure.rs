@@ -1,0 +1,59 @@
+//! After the removal of a leader is committed, keeps the leader running until another voter knows
+//! of the removal (PROTOCOL A8).
+//!
+//! A leader never proposes its own removal, but it can be elected with that entry of its
+//! predecessor in its log. If it left at once, the others might not know yet that its vote is not
+//! needed any more, and the last member of a cluster of two would wait for that vote for ever. So
+//! the leader stays until another voter has applied the entry, or tells the leader of its removal.
+//! Until then it answers no reads and applies nothing.
+
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
+use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, RoleChange};
+use quorate_model::base::ids::LogIndex;
+use std::collections::VecDeque;
+
+impl MemberRole {
+    /// Keeps the entry for later if the others do not know yet that this node was removed. Returns
+    /// whether the entry was kept.
+    pub(in crate::agent) fn stays_for_others(
+        &mut self,
+        around: &Surroundings,
+        committed: &EntryToApply,
+    ) -> bool {
+        let own = RoleChange::Removed(around.parameters.incarnation);
+        let removes_own = matches!(
+            &committed.entry,
+            CommittedEntry::Membership(MembershipChange::Simple { role, .. }) if *role == own
+        );
+        let begins =
+            removes_own && around.node.is_leader() && !another_voter_has(around, committed.index);
+        if !begins && self.departure.is_empty() {
+            return false;
+        }
+        self.departure.push_back(committed.clone());
+        true
+    }
+
+    /// Returns the kept entries, to be applied, once another voter has applied the removal. Call it
+    /// after each event.
+    pub(in crate::agent) fn take_departure(
+        &mut self,
+        around: &Surroundings,
+    ) -> VecDeque<EntryToApply> {
+        let is_known =
+            self.departure.front().is_some_and(|first| another_voter_has(around, first.index));
+        if is_known { std::mem::take(&mut self.departure) } else { VecDeque::new() }
+    }
+
+    /// Returns true if this node has been removed, and is waiting until another voter knows of it.
+    pub(in crate::agent) fn is_departing(&self) -> bool {
+        !self.departure.is_empty()
+    }
+}
+
+fn another_voter_has(around: &Surroundings, index: LogIndex) -> bool {
+    let voters = around.node.conf_state().voters;
+    let own = around.parameters.incarnation;
+    voters.iter().any(|voter| *voter != own && around.peers.applied_by(*voter) >= index)
+}

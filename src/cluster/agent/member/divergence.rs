@@ -1,0 +1,348 @@
+//! Handles members whose data differ from what the log states (PROTOCOL A7, F36). Such a member has
+//! diverged. It answers no reads and applies nothing, but it continues to acknowledge log entries,
+//! and it reports its state to all members.
+//!
+//! If a majority has the data that the log states, the leader tells the diverged member to request
+//! a snapshot. If a majority has the same data, but not those that the log states, it continues
+//! with its data, and the other members request a snapshot. If the leader is one of these, it
+//! transfers leadership first. If there is no such majority, the diverged members wait for the
+//! voters that have not reported.
+//!
+//! A member that was away while the others used other YANG modules cannot read the entries from that
+//! time. It behaves like a diverged member, but reports nothing. When an entry says that its own
+//! modules are in force again, it requests a snapshot. It must not do so before: a member that has
+//! requested a snapshot acknowledges nothing until it comes, and the others may need this member to
+//! commit that entry.
+
+use crate::agent::effects::{DivergedData, ToPeer};
+use crate::agent::member::MemberRole;
+use crate::agent::notice::Notice;
+use crate::agent::peers::claims::{Claim, Heard};
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{DIVERGED_AGAIN_MS, DIVERGED_COUNTS_MS, REBUILD_PAUSE_MS};
+use crate::logging;
+use crate::raft::{CommittedEntry, EntryToApply};
+use crate::replication::entry::{Body, Entry};
+use crate::replication::message::PeerMessage;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
+use quorate_model::base::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The state of a member that has diverged.
+pub(super) struct Divergence {
+    claim: Claim,
+    /// The committed entries that are not applied yet, beginning with the one that differs.
+    held: VecDeque<EntryToApply>,
+    /// The time of the next report to the other members.
+    say_at: Timestamp,
+    /// The modules of this member, if the entry was made under others that it does not have.
+    lacks_others_than: Option<Digest>,
+    /// True if a snapshot may replace the data of this member.
+    may_resync: bool,
+}
+
+impl MemberRole {
+    /// Handles an entry at `index` that states other data than this member has. The other members
+    /// get the report with the next tick.
+    pub(super) fn diverge(
+        &mut self,
+        around: &mut Surroundings,
+        index: LogIndex,
+        stated: Digest,
+        found: Digest,
+    ) {
+        logging::error!(
+            %index,
+            %stated,
+            %found,
+            "diverged: the data differ from the log, so this member answers no reads until the \
+             members have found out which data are right"
+        );
+        around.effects.diverged = Some(DivergedData {
+            index,
+            revision: around.state.revision,
+            stated,
+            found,
+            running: around.state.view(around.parameters.incarnation).clone(),
+        });
+        self.hold_from(around, Claim { index, found }, None);
+    }
+
+    /// Handles an entry at `index` that was made under YANG modules that this member does not have.
+    pub(super) fn lack_models(&mut self, around: &mut Surroundings, index: LogIndex, reason: &str) {
+        logging::warn!(
+            %index,
+            reason,
+            "this member does not have the YANG modules of a log entry: it serves nobody until a \
+             majority runs with the modules of this member, and then gets the data from the leader. \
+             If no member has the modules of the entry, start all members with them"
+        );
+        let found = around.state.running.digest(around.state.models(&around.schema));
+        self.hold_from(around, Claim { index, found }, Some(around.schema.schema_id));
+    }
+
+    /// Applies no entries from now on, until a snapshot or the other members have settled the data.
+    fn hold_from(
+        &mut self,
+        around: &mut Surroundings,
+        claim: Claim,
+        lacks_others_than: Option<Digest>,
+    ) {
+        self.abort_prepared(around);
+        around.notices.push(Notice::Diverged(claim.index));
+        self.divergence = Some(Divergence {
+            claim,
+            held: VecDeque::new(),
+            say_at: around.now.monotonic,
+            lacks_others_than,
+            may_resync: false,
+        });
+        around.is_diverged = true;
+        around.previews.clear();
+        around.view_is_stale = true;
+    }
+
+    /// Records the report of another member that it has diverged.
+    pub(in crate::agent) fn note_claim(
+        &self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        claim: Claim,
+    ) {
+        // A member that repeats the claim of the majority is in service again. Do not treat it as
+        // diverged.
+        let stands = self.passed.is_none_or(|(passed, _)| passed != claim);
+        let heard = Heard { claim, at: around.now.monotonic, stands };
+        let previous = around.peers.claims.insert(from, heard);
+        if previous.is_none_or(|known| known.claim != claim) {
+            let Claim { index, found } = claim;
+            logging::error!(
+                member = %from,
+                %index,
+                %found,
+                "another member has diverged: its data differ from the log"
+            );
+        }
+    }
+
+    /// Tells a diverged member how to go on, if this member knows that.
+    pub(in crate::agent) fn answer_claim(
+        &mut self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        claim: Claim,
+    ) {
+        if self.divergence.is_none()
+            && let Some((passed, said)) = self.passed
+            && passed == claim
+            && around.now.monotonic.ms_since(said) >= DIVERGED_AGAIN_MS / 2
+        {
+            // The member does not know yet that others have found the same data. Members with other
+            // data may not know it either, so repeat the report to all.
+            self.passed = Some((claim, around.now.monotonic));
+            say_claim(around, claim);
+        }
+        let decides = around.leading_term().is_some() && self.divergence.is_none();
+        if decides && claim.index <= around.applied && self.log_prevails(around, claim.index) {
+            let message = PeerMessage::Rebuild { index: claim.index };
+            around.effects.sends.push(ToPeer { to: from, message });
+        }
+    }
+
+    /// Allows a snapshot to replace the data, because the leader has confirmed that the log is right.
+    pub(in crate::agent) fn may_rebuild(
+        &mut self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        index: LogIndex,
+    ) {
+        let again = |at: Timestamp| around.now.monotonic.ms_since(at) >= REBUILD_PAUSE_MS;
+        if around.node.leader() == Some(from)
+            && self.rebuilt_at.is_none_or(again)
+            && let Some(own) = self.divergence.as_mut().filter(|own| own.claim.index == index)
+        {
+            own.may_resync = true;
+            self.resync(around);
+        }
+    }
+
+    /// Requests a snapshot if it may replace the data. Call it again until the snapshot has come.
+    pub(in crate::agent) fn resync(&self, around: &mut Surroundings) {
+        if let Some(own) = &self.divergence
+            && own.may_resync
+            && around.node.request_snapshot()
+        {
+            logging::info!(index = %own.claim.index, "resync: getting the data from the leader");
+        }
+    }
+
+    /// Compares the data of this member with the reports of the others. If a majority has diverged
+    /// in the same way, returns the entries that were held back. The caller applies them, and then
+    /// calls `held_entries_applied`.
+    pub(in crate::agent) fn compare_claims(
+        &mut self,
+        around: &mut Surroundings,
+    ) -> Option<VecDeque<EntryToApply>> {
+        if self.divergence.as_ref().is_some_and(|own| own.lacks_others_than.is_some()) {
+            self.say_divergence(around);
+            return None;
+        }
+
+        let own = self.divergence.as_ref().map(|own| own.claim);
+        match (own, self.claim_of_majority(around)) {
+            (Some(own), Some(claim)) if own == claim => return self.go_on_with(around, claim),
+            // A majority has found other data than this member. This cannot happen for entries that
+            // came in a snapshot, because their data are those of the others.
+            (None, Some(claim))
+                if claim.index <= around.applied
+                    && claim.index > self.received
+                    && self.passed.is_none_or(|(passed, _)| passed != claim) =>
+            {
+                let found = around.state.running.digest(around.state.models(&around.schema));
+                self.diverge(around, claim.index, claim.found, found);
+            }
+            (Some(_) | None, _) => self.say_divergence(around),
+        }
+        None
+    }
+
+    fn say_divergence(&mut self, around: &mut Surroundings) {
+        let Some(own) = &mut self.divergence else { return };
+        if around.now.monotonic < own.say_at {
+            return;
+        }
+        own.say_at = around.now.monotonic.plus_ms(DIVERGED_AGAIN_MS);
+        if own.lacks_others_than.is_none() {
+            let claim = own.claim;
+            say_claim(around, claim);
+        }
+        if let Some(to) = around.best_successor().filter(|_| around.node.is_leader()) {
+            logging::warn!(%to, "transferring leadership, because this member cannot apply the log");
+            // If this fails, the next report tries it again.
+            around.node.transfer_leader(to).unwrap_or_default();
+        }
+    }
+
+    /// Makes a diverged leader transfer leadership at once, because another member can lead now.
+    pub(in crate::agent) fn may_give_leadership_away(&mut self, around: &Surroundings) {
+        if around.node.is_leader()
+            && let Some(own) = &mut self.divergence
+        {
+            own.say_at = around.now.monotonic;
+        }
+    }
+
+    /// Continues with the data of this member, because a majority has the same data, although the
+    /// log states others.
+    fn go_on_with(
+        &mut self,
+        around: &mut Surroundings,
+        claim: Claim,
+    ) -> Option<VecDeque<EntryToApply>> {
+        let held = self.divergence.take()?.held;
+        logging::error!(
+            index = %claim.index,
+            digest = %claim.found,
+            "digest mismatch, but a majority has the same data: continuing with the data of the \
+             majority"
+        );
+        around.is_diverged = false;
+        around.peers.claims.clear();
+        // The other members need the report of this one to see the majority. It may not have been
+        // sent yet.
+        say_claim(around, claim);
+        self.passed = Some((claim, around.now.monotonic));
+        self.settled = Some(claim.found);
+        Some(held)
+    }
+
+    /// Completes the return to service that `compare_claims` has begun.
+    pub(in crate::agent) fn held_entries_applied(&mut self, around: &mut Surroundings) {
+        self.settled = None;
+        around.view_is_stale = true;
+        // With a snapshot, a restart does not apply this entry again.
+        around.effects.snapshot_wanted = true;
+    }
+
+    /// Returns the report in which more than half of the voters agree.
+    fn claim_of_majority(&self, around: &Surroundings) -> Option<Claim> {
+        if around.peers.claims.is_empty() {
+            return None;
+        }
+        let mut groups: BTreeMap<Claim, BTreeSet<Incarnation>> = BTreeMap::new();
+        for (member, claim) in self.all_claims(around) {
+            groups.entry(claim).or_default().insert(member);
+        }
+        groups.into_iter().find(|(_, group)| is_majority(around, group)).map(|(claim, _)| claim)
+    }
+
+    fn all_claims(&self, around: &Surroundings) -> impl Iterator<Item = (Incarnation, Claim)> {
+        let own = self.divergence.as_ref().filter(|own| own.lacks_others_than.is_none());
+        let own = own.map(|own| (around.parameters.incarnation, own.claim));
+        let counts =
+            move |heard: &Heard| around.now.monotonic.ms_since(heard.at) < DIVERGED_COUNTS_MS;
+        let others = around.peers.claims.iter().filter(move |(_, heard)| counts(heard));
+        others.map(|(member, heard)| (*member, heard.claim)).chain(own)
+    }
+
+    /// Returns whether the log is right at `index`: more than half of the voters have the data that
+    /// it states, or all voters have reported, and no larger group agrees on other data.
+    fn log_prevails(&self, around: &Surroundings, index: LogIndex) -> bool {
+        let heard: BTreeMap<Incarnation, Claim> = self.all_claims(around).collect();
+        let claims: BTreeMap<Incarnation, Claim> = heard
+            .iter()
+            .map(|(it, claim)| (*it, *claim))
+            .filter(|(_, it)| it.index == index)
+            .collect();
+        let voters = around.node.conf_state().voters;
+        let agrees = |member: &Incarnation| {
+            *member == around.parameters.incarnation
+                || !heard.contains_key(member)
+                    && !around.peers.has_diverged(*member)
+                    && around.shown_by(*member) >= index
+        };
+        let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
+        let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));
+        let of_the_same = |claim: &Claim| claims.values().filter(|other| *other == claim).count();
+        let greatest = claims.values().map(of_the_same).max().unwrap_or(0);
+        is_majority(around, &agree) || !silent && agree.len() >= greatest
+    }
+
+    /// Ends the divergence after a snapshot has replaced the data, if there was one.
+    pub(super) fn end_divergence(&mut self, around: &mut Surroundings) {
+        let Some(Divergence { claim, .. }) = self.divergence.take() else { return };
+        logging::warn!(index = %claim.index, "resync complete, serving reads again");
+        around.is_diverged = false;
+        around.peers.claims.clear();
+        self.rebuilt_at = Some(around.now.monotonic);
+    }
+
+    /// Keeps the entry for later if this member has diverged. Returns whether the entry was kept.
+    pub(in crate::agent) fn holds_back(&mut self, committed: &EntryToApply) -> bool {
+        match &mut self.divergence {
+            Some(divergence) => {
+                if let (Some(own), CommittedEntry::Data(bytes)) =
+                    (divergence.lacks_others_than, &committed.entry)
+                    && let Ok(Entry { body: Body::Schema { schema_id, .. }, .. }) =
+                        Entry::decode(bytes)
+                {
+                    divergence.may_resync = schema_id == own;
+                }
+                divergence.held.push_back(committed.clone());
+                true
+            }
+            None => false,
+        }
+    }
+}
+
+fn say_claim(around: &mut Surroundings, Claim { index, found }: Claim) {
+    for to in around.peers.connected().clone() {
+        let message = PeerMessage::Diverged { index, found };
+        around.effects.sends.push(ToPeer { to, message });
+    }
+}
+
+fn is_majority(around: &Surroundings, group: &BTreeSet<Incarnation>) -> bool {
+    around.node.conf_state().is_majority(|voter| group.contains(&voter))
+}

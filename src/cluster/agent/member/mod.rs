@@ -1,0 +1,210 @@
+//! The work of every member: it applies the log, asks its participants, and keeps contact with the
+//! others.
+
+mod applications;
+pub(super) mod applied;
+mod awaited;
+mod calls;
+mod commit_index;
+mod departure;
+pub(in crate::agent) mod divergence;
+mod fallback;
+pub(super) mod feed;
+pub(in crate::agent) mod long_entries;
+pub(in crate::agent) mod opening;
+pub mod overload;
+mod own_data;
+pub mod participants;
+pub(super) mod previews;
+pub(super) mod quarantine;
+mod questions;
+mod refusal;
+mod shortage;
+pub mod start;
+pub(super) mod writes;
+
+use crate::agent::evaluated::ReadEntry;
+use crate::agent::event::ReplyTo;
+use crate::agent::input::SnapshotContent;
+use crate::agent::member::commit_index::CommitIndex;
+use crate::agent::member::divergence::Divergence;
+use crate::agent::member::long_entries::LongEntries;
+use crate::agent::member::overload::Overload;
+use crate::agent::member::own_data::OwnData;
+use crate::agent::member::participants::Participants;
+use crate::agent::member::start::Conversion;
+use crate::agent::member::writes::Writes;
+use crate::agent::peers::claims::Claim;
+use crate::raft::{EntryPayload, EntryToApply};
+use quorate_model::api::hook::CallId;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
+use quorate_model::base::time::Timestamp;
+use std::collections::VecDeque;
+
+/// The state of this member and of its contact to the others.
+pub(super) struct MemberRole {
+    participants: Participants,
+    /// The `cluster-init` that founded the cluster here. It is answered when NETCONF opens.
+    founder: Option<ReplyTo>,
+    own_data: OwnData,
+    divergence: Option<Divergence>,
+    /// The committed removal of this node and the entries after it. They are applied when another
+    /// voter knows of the removal (PROTOCOL A8).
+    departure: VecDeque<EntryToApply>,
+    /// The time of the last resync of this member.
+    rebuilt_at: Option<Timestamp>,
+    /// The time since which the disk of this member has had no room for the next log entry. On the
+    /// leader, this is about the disks of the others. Each attempt to help with a snapshot sets it
+    /// to the current time.
+    short_since: Option<Timestamp>,
+    /// The last time at which this member had no room for the next log entry. `None` after it has
+    /// had room for a while.
+    lacked_room_at: Option<Timestamp>,
+    /// The time at which a quarantined member sends its next request to be replaced.
+    say_quarantined_at: Timestamp,
+    /// The time at which this quarantined node ends after its removal.
+    ends_at: Option<Timestamp>,
+    /// The index of the last snapshot that was received since the start. Up to this index, this
+    /// member has the data of the others.
+    received: LogIndex,
+    /// The last data that differ from the log, but with which this member and a majority have
+    /// continued, and the time at which this member last reported them.
+    passed: Option<(Claim, Timestamp)>,
+    long_entries: LongEntries,
+    writes: Writes,
+    /// The last log entry that could not be decoded, with the member that sent it.
+    refused_entry: Option<(Incarnation, LogIndex)>,
+    /// The digest that a majority has found, if the next entry to apply states another one. The
+    /// entry is applied nevertheless.
+    settled: Option<Digest>,
+    /// A snapshot that was received and will replace the state.
+    incoming: Option<SnapshotContent>,
+    conversion: Option<Conversion>,
+    commit_index: CommitIndex,
+    overload: Overload,
+}
+
+impl MemberRole {
+    pub(super) fn new(participants: Participants, conversion: Option<Conversion>) -> Self {
+        Self {
+            participants,
+            founder: None,
+            own_data: OwnData::default(),
+            divergence: None,
+            departure: VecDeque::new(),
+            rebuilt_at: None,
+            short_since: None,
+            lacked_room_at: None,
+            say_quarantined_at: Timestamp::default(),
+            ends_at: None,
+            received: LogIndex(0),
+            passed: None,
+            long_entries: LongEntries::default(),
+            writes: Writes::default(),
+            refused_entry: None,
+            settled: None,
+            incoming: None,
+            conversion,
+            commit_index: CommitIndex::default(),
+            overload: Overload::new(),
+        }
+    }
+
+    /// Keeps a received snapshot until Raft installs it.
+    pub(super) fn received_snapshot(&mut self, snapshot: SnapshotContent) {
+        self.incoming = Some(snapshot);
+    }
+
+    pub(super) fn forget_long_entry(&mut self) {
+        self.long_entries.forget();
+    }
+
+    /// Returns the size of the messages that wait until long log entries are decoded.
+    #[cfg(test)]
+    pub(super) fn waiting_bytes(&self) -> usize {
+        self.long_entries.waiting_bytes()
+    }
+
+    pub(super) fn forget_transfers(&mut self) {
+        self.overload.forget_transfers();
+    }
+
+    /// Returns the time at which a quarantined member sends its next request to be replaced.
+    pub(super) fn say_quarantined_at(&self) -> Timestamp {
+        self.say_quarantined_at
+    }
+
+    /// Returns the time at which the current call to a participant, or a prepared change, times
+    /// out.
+    pub(super) fn participants_deadline(&self) -> Option<Timestamp> {
+        self.participants.deadline()
+    }
+
+    /// Returns the term of the newest question that the participants of this member answer, or for
+    /// which they have prepared a change.
+    #[cfg(any(test, feature = "sim"))]
+    pub(super) fn asked_in(&self) -> Option<quorate_model::base::ids::Term> {
+        self.participants.answering.keys().next_back().map(|(term, _)| *term)
+    }
+
+    /// Returns whether an application is connected, but does not vote yet.
+    pub(super) fn has_newcomers(&self) -> bool {
+        self.participants
+            .applications
+            .attached
+            .values()
+            .any(|it| it.presence == applications::Attendance::Waiting)
+    }
+
+    /// Returns the applications for whose vote a change waits, each with its oldest call.
+    pub(super) fn awaited_applications(&self) -> impl Iterator<Item = (&str, CallId)> {
+        self.participants.applications.awaited()
+    }
+
+    /// Returns whether readers may see the data of this node, under a read lease or with a read
+    /// index.
+    pub(in crate::agent) fn may_answer_reads(&self) -> bool {
+        self.divergence.is_none() && !self.is_departing()
+    }
+
+    /// Returns whether the participants use a change that is not in the log.
+    pub(super) fn is_provisional(&self) -> bool {
+        self.own_data.is_provisional()
+    }
+
+    /// Returns whether the participants have got a configuration in this boot.
+    pub(super) fn has_delivered(&self) -> bool {
+        self.participants.delivered.is_some()
+    }
+
+    /// Removes and returns a long entry, if it was decoded when it arrived.
+    pub(super) fn take_read_entry(&mut self, payload: &EntryPayload) -> Option<ReadEntry> {
+        self.long_entries.take(payload)
+    }
+
+    /// Keeps the `cluster-init` that has founded the cluster, until NETCONF opens.
+    pub(super) fn set_founder(&mut self, reply: Option<ReplyTo>) {
+        self.founder = reply;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{HardState, LogWrite, WaitForSync};
+    use quorate_model::base::time::{Now, WallTime};
+
+    #[test]
+    fn a_commit_index_in_memory_is_due_since_the_first_write_without_sync() {
+        let mut member = MemberRole::new(Participants::new(Vec::new(), Vec::new()), None);
+        let write = LogWrite { hard_state: Some(HardState::default()), ..LogWrite::default() };
+        let mut note = |ms, sync| {
+            let now = Now { monotonic: Timestamp(ms), wall: WallTime(0) };
+            member.note_commit_index(now, &write, sync);
+            member.commit_index.in_memory_since
+        };
+        assert_eq!(note(10, WaitForSync::No), Some(Timestamp(10)));
+        assert_eq!(note(20, WaitForSync::No), Some(Timestamp(10)));
+        assert_eq!(note(30, WaitForSync::Yes), None);
+    }
+}

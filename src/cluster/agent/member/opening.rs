@@ -1,0 +1,197 @@
+//! Decides when the participants of this member get the configuration, and when NETCONF opens
+//! (PROTOCOL M3, U0).
+//!
+//! Both happen when the `NodeUp` of this boot is applied, which needs a leader. If there is no
+//! leader for `START_WAIT_MS`, the member does both without one, because its participants may
+//! configure the network between the members. Until there is a leader, its clients can read what
+//! the setting `minority-reads` allows, and change nothing.
+//!
+//! A participant may take a long time to start. Only NETCONF clients of this member wait for it.
+//! Meanwhile, the member votes, applies entries and reports its state. Changes on other members do
+//! not wait either: the log states for each participant whether it has started, and only those that
+//! have started are asked about changes.
+
+use crate::agent::event::Answer;
+use crate::agent::member::MemberRole;
+use crate::agent::notice::Notice;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::limits::{PARTICIPANT_START_TIMEOUT_S, START_WAIT_MS};
+use crate::logging;
+use crate::rules::Rule;
+use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId};
+use quorate_model::base::ids::LogIndex;
+use quorate_model::base::time::Timestamp;
+use quorate_model::yang::tree::Tree;
+use std::collections::BTreeMap;
+
+/// Milliseconds for which NETCONF waits for participants that start slowly.
+const START_TIMEOUT_MS: u64 = PARTICIPANT_START_TIMEOUT_S * 1000;
+
+/// The configuration that the participants have got.
+pub(in crate::agent) struct Delivered {
+    at: Timestamp,
+    /// The configuration that the participants use, or will use when they have processed all calls.
+    pub(in crate::agent) tree: Tree,
+    /// The `generation` of the pending confirmed commit, if `tree` leaves this commit out, because
+    /// the member cannot know whether it was confirmed.
+    pub(super) without: Option<LogIndex>,
+    /// The participants that have not processed the full configuration yet.
+    starting: BTreeMap<CallId, ParticipantId>,
+}
+
+impl Delivered {
+    /// Records that the participants get a new revision. Returns the configuration that they have
+    /// used until then.
+    pub(in crate::agent) fn follow(&mut self, tree: &Tree) -> Tree {
+        self.without = None;
+        std::mem::replace(&mut self.tree, tree.clone())
+    }
+
+    /// Returns whether the participant has processed the full configuration.
+    pub(super) fn has_started(&self, participant: ParticipantId) -> bool {
+        !self.starting.values().any(|starting| *starting == participant)
+    }
+}
+
+impl MemberRole {
+    /// Gives every participant the full configuration: at the start, or because a snapshot has
+    /// replaced the state. Without a leader, this is the configuration from before a pending
+    /// confirmed commit, as after the restart of a single node (RFC 6241, 8.4.1).
+    pub(in crate::agent) fn start_participants(&mut self, around: &mut Surroundings) {
+        self.withdraw_all(around, |_| true);
+        let stale = goes_on_without_leader(around);
+        let pending = around.state.confirmed.as_ref().filter(|_| stale);
+        let without = pending.map(|pending| pending.generation);
+        let (revision, tree) = match pending {
+            Some(pending) => (pending.base_revision, pending.base.view(around.own_name())),
+            None => (around.state.revision, around.own_view()),
+        };
+        let tree = self.with_provisional(around, tree);
+        let mut starting = BTreeMap::new();
+        for participant in self.participants.ids() {
+            let id = self.participants.next_call();
+            starting.insert(id, participant);
+            let call = Hook::Start { id, revision, tree: tree.clone(), stale };
+            around.effects.hooks.push(HookCall { participant, call });
+        }
+        // Nothing waits for applications, so this call needs no id of its own.
+        let call = Hook::Start { id: CallId(0), revision, tree: tree.clone(), stale };
+        around.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
+        self.participants.delivered =
+            Some(Delivered { at: around.now.monotonic, tree, without, starting });
+        around.origin.are_participants_known = false;
+        around.notices.push(Notice::ParticipantsChanged);
+    }
+
+    /// Handles a snapshot that has replaced the state. The participants get the full configuration
+    /// again if the snapshot has changed the data, or if the confirmed commit that was left out is
+    /// no longer pending.
+    pub(in crate::agent) fn participants_follow_snapshot(
+        &mut self,
+        around: &mut Surroundings,
+        has_other_data: bool,
+    ) {
+        let Some(delivered) = &self.participants.delivered else { return };
+        let pending = around.state.confirmed.as_ref().map(|pending| pending.generation);
+        let is_decided = delivered.without.is_some() && delivered.without != pending;
+        if is_decided || delivered.without.is_none() && has_other_data {
+            self.start_participants(around);
+        }
+    }
+
+    /// Handles the answer to a call, if that call has started a participant.
+    pub(in crate::agent) fn participant_started(
+        &mut self,
+        around: &mut Surroundings,
+        call: CallId,
+    ) {
+        let delivered = self.participants.delivered.as_mut();
+        if delivered.and_then(|delivered| delivered.starting.remove(&call)).is_some() {
+            around.notices.push(Notice::ParticipantsChanged);
+        }
+    }
+
+    /// Returns running as readers see it. Without a leader, this is the configuration that the
+    /// participants use.
+    pub(in crate::agent) fn in_force(&self, around: &Surroundings) -> Tree {
+        match around.leaderless_since {
+            Some(_) => self.with_provisional(around, self.view_in_use(around)),
+            None => around.own_view(),
+        }
+    }
+
+    /// Opens NETCONF when this node is ready or has waited long enough for a leader, and when the
+    /// participants have started or have had enough time to start.
+    pub(in crate::agent) fn open_netconf_when_due(&mut self, around: &mut Surroundings) {
+        if around.is_open {
+            return;
+        }
+        let goes_on_without_leader = goes_on_without_leader(around);
+        if self.participants.delivered.is_none() && goes_on_without_leader {
+            let revision = around.state.revision.0;
+            logging::warn!(
+                revision,
+                "no leader: starting with the local configuration, which cannot be changed until \
+                 there is a leader"
+            );
+            self.start_participants(around);
+        }
+        let Some(delivered) = &self.participants.delivered else { return };
+        let is_late = around.now.monotonic.ms_since(delivered.at) >= START_TIMEOUT_MS;
+        let is_up = goes_on_without_leader || around.phase == Phase::Ready;
+        let has_started = delivered.starting.is_empty()
+            && (goes_on_without_leader || around.origin.are_participants_known);
+        let may_open = is_up && (has_started || is_late);
+        if !may_open
+            || around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state())
+        {
+            return;
+        }
+        let are_connected = around.state.members.iter().all(|it| around.reaches(it.incarnation));
+        if around.switchover.delays_opening(around.now.monotonic, &around.state, are_connected) {
+            return;
+        }
+        for participant in delivered.starting.values() {
+            let name = self.participants.name_of_linked(*participant);
+            logging::error!(
+                participant = name,
+                "participant did not start in time: NETCONF opens nevertheless, and the \
+                 participant is not asked about changes until it has started"
+            );
+        }
+        around.is_open = true;
+        around.effects.ready = true;
+        around.view_is_stale = true;
+        self.answer_founder(around);
+    }
+
+    /// Answers the `cluster-init` that has founded the cluster here, if it still waits.
+    pub(in crate::agent) fn answer_founder(&mut self, around: &mut Surroundings) {
+        if let Some(reply) = self.founder.take() {
+            around.answer(reply, Answer::Ok);
+        }
+    }
+
+    /// Returns when NETCONF opens even if participants have not started.
+    pub(in crate::agent) fn opening_due(&self, around: &Surroundings) -> Option<Timestamp> {
+        let delivered = self.participants.delivered.as_ref().filter(|_| !around.is_open)?;
+        let awaits_seeds =
+            around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state());
+        (!awaits_seeds).then(|| delivered.at.plus_ms(START_TIMEOUT_MS))
+    }
+}
+
+/// Returns whether there has been no leader for so long that this member goes on without one.
+fn goes_on_without_leader(around: &Surroundings) -> bool {
+    let is_long = |since: Timestamp| around.now.monotonic.ms_since(since) >= START_WAIT_MS;
+    around.leaderless_since.is_some_and(is_long)
+            && around.takes_part()
+            // A node that has joined, but has no state yet, has no configuration either.
+            && around.state.member(around.parameters.incarnation).is_some()
+            // A node without data and without a cluster may have lost its disk.
+            && !around.is_unfounded()
+            // The participants do not know the earlier YANG modules. The cluster must convert the
+            // data first.
+            && around.state.former.is_none()
+            && around.rules.hold(Rule::StartsAlone)
+}

@@ -1,0 +1,221 @@
+//! A leader transfers leadership if its own disk or thread is too slow (PROTOCOL L10).
+//!
+//! The daemon measures the delays, and this module compares moving averages with limits. So a
+//! single pause has no effect. A node that was too slow counts as slow until it is clearly fast
+//! again. A follower reports in its keepalives that it is too slow, and then the leader does not
+//! choose it. If all voters are too slow, the leader goes on, because transfers of leadership would
+//! only add to the load.
+//!
+//! A node that is about to end transfers leadership too. So a planned restart does not make writers
+//! wait for an election.
+
+use crate::agent::member::MemberRole;
+use crate::agent::peers::MemberCondition;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS};
+use crate::logging;
+use quorate_model::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
+use quorate_model::base::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// A measurement by the daemon.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Measured {
+    /// Milliseconds that a durable write took.
+    Write(u64),
+    /// Milliseconds by which the agent's thread was late for its next tick.
+    Lateness(u64),
+}
+
+/// The averages that are over their limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::agent) struct Slowness {
+    pub(in crate::agent) of_disk: bool,
+    pub(in crate::agent) of_thread: bool,
+}
+
+/// The maximum value that counts for a single measurement, as a multiple of the limit. So two slow
+/// measurements in a row raise the average above the limit, and one does not.
+const MEASURED_LIMITS_MAX: u64 = 5;
+/// The weight of the newest measurement in an average: 8 means an eighth.
+const NEWEST_PART: u64 = 8;
+
+/// A moving average of milliseconds.
+#[derive(Debug)]
+struct Average {
+    limit: u64,
+    /// `NEWEST_PART` times the average.
+    sum: u64,
+    /// True if the average was over its limit, and has not been down to half of the limit since.
+    is_over: bool,
+}
+
+impl Average {
+    fn new(limit: u64) -> Self {
+        Self { limit, sum: 0, is_over: false }
+    }
+
+    fn take(&mut self, measured: u64) {
+        let measured = measured.min(self.limit.saturating_mul(MEASURED_LIMITS_MAX));
+        let forgotten = self.sum.div_ceil(NEWEST_PART);
+        self.sum = self.sum.saturating_sub(forgotten).saturating_add(measured);
+        let average = self.sum / NEWEST_PART;
+        self.is_over = average > if self.is_over { self.limit / 2 } else { self.limit };
+    }
+}
+
+/// The reasons why this node should not lead, and the state of its attempts to transfer leadership.
+#[derive(Debug)]
+pub(super) struct Overload {
+    disk: Average,
+    thread: Average,
+    /// True if this node has tried to transfer leadership in this term.
+    offered: bool,
+    /// True if this node has found no other voter that is fit to lead, and has logged this.
+    has_no_successor: bool,
+    /// True if the process was asked to end.
+    ends: bool,
+}
+
+impl Overload {
+    pub(in crate::agent) fn new() -> Self {
+        let (disk, thread) = (Average::new(SLOW_DISK_MS), Average::new(SLOW_THREAD_MS));
+        Self { disk, thread, offered: false, has_no_successor: false, ends: false }
+    }
+
+    /// Forgets the earlier attempts to transfer leadership.
+    pub(in crate::agent) fn forget_transfers(&mut self) {
+        (self.offered, self.has_no_successor) = (false, false);
+    }
+}
+
+impl MemberRole {
+    /// Returns whether the process was asked to end.
+    pub(in crate::agent) fn is_about_to_end(&self) -> bool {
+        self.overload.ends
+    }
+
+    /// Adds a measurement by the daemon.
+    pub(in crate::agent) fn measured(&mut self, around: &mut Surroundings, measured: Measured) {
+        let (was, slowness) = (self.is_overloaded(around), self.slowness());
+        match measured {
+            Measured::Write(ms) => {
+                self.overload.disk.take(ms);
+                if let Some(fence_after_ms) = around.parameters.seeds.fence_after_ms {
+                    around.pair.disk_speed.flushed(around.now.monotonic, ms, fence_after_ms);
+                }
+            }
+            Measured::Lateness(ms) => self.overload.thread.take(ms),
+        }
+        around.view_is_stale |= self.slowness() != slowness;
+        match self.why_strained(around) {
+            _ if around.peers.alone => {}
+            Some(why) if !was => logging::warn!("this node is {why}, so it should not lead now"),
+            None if was => logging::info!("this node is fast enough to lead again"),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Returns which parts of this node are too slow.
+    pub(in crate::agent) fn slowness(&self) -> Slowness {
+        let Overload { disk, thread, .. } = &self.overload;
+        Slowness { of_disk: disk.is_over, of_thread: thread.is_over }
+    }
+
+    /// Records that the process was asked to end. From now on, this node should not lead.
+    pub(in crate::agent) fn prepare_to_end(&mut self) {
+        // A leader that found no successor earlier must search again when it shuts down.
+        self.overload.forget_transfers();
+        self.overload.ends = true;
+    }
+
+    /// Returns whether the process can end without a transfer of leadership: this node does not
+    /// lead, or no other voter can take over.
+    pub(in crate::agent) fn may_end(&self, around: &Surroundings) -> bool {
+        around.peers.alone || !around.node.is_leader() || self.overload.has_no_successor
+    }
+
+    /// Returns whether this node should not lead.
+    fn is_overloaded(&self, around: &Surroundings) -> bool {
+        self.why_strained(around).is_some()
+    }
+
+    fn why_strained(&self, around: &Surroundings) -> Option<&'static str> {
+        if self.overload.ends {
+            Some("about to end")
+        } else if around.is_witness(around.parameters.incarnation) {
+            Some("a witness")
+        } else if around.attend_trouble().is_some() {
+            Some("not able to serve at the virtual addresses")
+        } else if around.room.is_full() {
+            Some("out of disk space")
+        } else if around.yield_reason().is_some() {
+            Some("about to give up its vote")
+        } else if self.overload.disk.is_over {
+            Some("slow to write to its disk")
+        } else if self.overload.thread.is_over {
+            Some("slow: its thread gets too little processor time")
+        } else {
+            None
+        }
+    }
+
+    /// Transfers leadership to the best voter that is fit to lead, if this node should not lead
+    /// (PROTOCOL L10). If that voter does not take over, this node steps down, and every voter may
+    /// stand for election. Returns whether it has stepped down.
+    pub(in crate::agent) fn hand_over_if_overloaded(&mut self, around: &mut Surroundings) -> bool {
+        let led_ms = around.now.monotonic.ms_since(around.head.since());
+        // A new leader takes all members for fit, until their keepalives have come or are overdue.
+        let least_ms = around.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
+        let partner = around.successor_in_pair();
+        let is_urgent = self.overload.ends || partner.is_some();
+        let is_new = led_ms < least_ms && !is_urgent && around.parameters.leads;
+        let idle = around.peers.alone || !self.is_overloaded(around) || is_new;
+        if idle || around.node.transferring_to().is_some() || around.awaits_successor() {
+            return false;
+        }
+        if self.overload.offered {
+            logging::warn!(
+                "the transfer of leadership failed: this node steps down, and the voters elect a \
+                 leader"
+            );
+            around.node.step_down();
+            return true;
+        }
+        let since = Timestamp(around.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
+        let is_fit = |voter| {
+            around.peers.is_fit_to_lead(voter, since)
+                && !around.peers.has_diverged(voter)
+                && !around.partner_yields()
+        };
+        let best =
+            around.node.best_voter_of(is_fit).or(partner).or_else(|| around.take_last_resort());
+        let why = self.why_strained(around).unwrap_or_default();
+        if let Some(best) = best
+            && around.node.transfer_leader(best).is_ok()
+        {
+            if self.overload.ends || !around.parameters.leads {
+                logging::info!(to = best.0, "this node is {why}: leadership is handed over");
+            } else {
+                logging::warn!(to = best.0, "this node is {why}: leadership is handed over");
+            }
+            self.overload.offered = true;
+        } else if !std::mem::replace(&mut self.overload.has_no_successor, true) {
+            logging::warn!(
+                "this node is {why}, but remains the leader, because no other voter is fit to lead"
+            );
+        }
+        false
+    }
+
+    /// Returns what this member can do now, for its contact with the others.
+    pub(in crate::agent) fn condition(&self, around: &Surroundings) -> MemberCondition {
+        MemberCondition {
+            writes_long: self.writes_long(),
+            is_overloaded: self.is_overloaded(around),
+            is_slow: self.overload.disk.is_over || self.overload.thread.is_over,
+            may_answer_reads: self.may_answer_reads(),
+            lacks_application: self.lacks_application(),
+        }
+    }
+}

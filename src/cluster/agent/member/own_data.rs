@@ -1,0 +1,533 @@
+//! Provisional changes while there is no leader: of the node-local data of this member (PROTOCOL D8),
+//! or back to an earlier revision (U5). Also checks whether the view of this member is valid (D4).
+
+use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent, decode_tree};
+use crate::agent::evaluated::Evaluated;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::event::{Answer, Sender};
+use crate::agent::fault;
+use crate::agent::member::MemberRole;
+use crate::agent::notice::Notice;
+use crate::agent::origin::Order;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::views::Views;
+use crate::limits::OWN_DATA_RETRY_MS;
+use crate::logging;
+use crate::replication::confirmed::CommitParameters;
+use crate::replication::entry::Task;
+use crate::rules::Rule;
+use quorate_model::api::hook::Proposed;
+use quorate_model::base::ids::{Lineage, Revision, SessionKey};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::overlay::Overlay;
+use quorate_model::datastore::stated::Stated;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::view::OwnDataState;
+use quorate_model::yang::tree::{Tree, encode_tree};
+use quorate_model::yang::validate::check_values;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+const CHANGED_BY_OTHERS: &str = "the cluster has changed these data in the meantime";
+
+/// The state of the node-local data of this member.
+#[derive(Default)]
+pub(super) struct OwnData {
+    provisional: Option<Provisional>,
+    /// The reason why the last provisional change was taken back.
+    refusal: Option<String>,
+    validity: Validity,
+    /// Nothing is proposed or checked again before this time.
+    not_before: Timestamp,
+}
+
+/// A change that the participants use, although it is not in the log.
+struct Provisional {
+    user: SmolStr,
+    /// Its sides are node-local data of this member, or whole views if it has `back_to`.
+    change: Overlay,
+    /// The revision to which an operator has made this member fall back.
+    back_to: Option<Revision>,
+    proposal: Proposal,
+}
+
+/// How far the cluster has come with a provisional change.
+#[derive(Clone)]
+enum Proposal {
+    Due,
+    Open,
+    /// The leader has reported a conflict. Another member may have requested the same rollback.
+    InConflict,
+    /// More edits have followed since it was proposed. This is the view before them.
+    Overtaken(Tree),
+}
+
+/// The state of the last provisional change in the form for the disk. A digest follows it there.
+#[derive(Serialize, Deserialize)]
+enum ProvisionalRecord {
+    InUse { lineage: Lineage, user: SmolStr, sides: [Vec<u8>; 2] },
+    TakenBack(String),
+    FallenBack { lineage: Lineage, user: SmolStr, sides: [Vec<u8>; 2], to: Revision },
+}
+
+/// The result of checking the view of this member, as long as the log does not say that it is valid.
+#[derive(Default)]
+struct Validity {
+    /// The revision that was checked last.
+    revision: Revision,
+    is_checking: bool,
+    /// The first error in it.
+    error: Option<String>,
+}
+
+impl OwnData {
+    pub(in crate::agent) fn is_provisional(&self) -> bool {
+        self.provisional.is_some()
+    }
+}
+
+impl ProvisionalRecord {
+    fn encode(&self) -> Vec<u8> {
+        let bytes = postcard::to_allocvec(self).unwrap_or_default();
+        [&bytes, &Sha256::digest(&bytes)[..]].concat()
+    }
+
+    fn decode(bytes: &[u8]) -> Self {
+        let whole = bytes
+            .split_last_chunk::<32>()
+            .filter(|(bytes, digest)| Sha256::digest(bytes)[..] == digest[..]);
+        let record = whole.and_then(|(bytes, _)| postcard::from_bytes(bytes).ok());
+        record.unwrap_or_else(|| Self::TakenBack("its file is damaged".to_owned()))
+    }
+}
+
+impl MemberRole {
+    /// Continues with the provisional change of an earlier boot.
+    pub(in crate::agent) fn load_provisional(&mut self, around: &mut Surroundings) {
+        let bytes = std::mem::take(&mut around.parameters.provisional);
+        let (lineage, user, sides, back_to) = match ProvisionalRecord::decode(&bytes) {
+            _ if bytes.is_empty() => return,
+            ProvisionalRecord::TakenBack(reason) => {
+                return self.own_data.refusal = Some(reason);
+            }
+            ProvisionalRecord::InUse { lineage, user, sides } => (lineage, user, sides, None),
+            ProvisionalRecord::FallenBack { lineage, user, sides, to } => {
+                (lineage, user, sides, Some(to))
+            }
+        };
+        if lineage != around.parameters.lineage {
+            return self.end_provisional(
+                around,
+                Some("it was made in another cluster, or before a takeover".to_owned()),
+            );
+        }
+        // The YANG modules may have changed since.
+        let read = |bytes: Vec<u8>| {
+            let tree = decode_tree(&bytes, &around.schema, around.state.running.shared.seed)?;
+            match check_values(&around.schema, &tree.root, &Steps::only(u64::MAX)) {
+                Ok(Err(error)) => Err(around.first_error(&fault::of_data(vec![error]))),
+                Ok(Ok(())) | Err(Stopped) => Ok(tree),
+            }
+        };
+        match sides.map(read) {
+            [Ok(before), Ok(after)] => {
+                let change = Overlay::new(&around.schema, [before, after]);
+                self.own_data.provisional =
+                    Some(Provisional { user, change, back_to, proposal: Proposal::Due });
+            }
+            [Err(reason), _] | [_, Err(reason)] => {
+                self.end_provisional(
+                    around,
+                    Some(format!("the data do not fit the new YANG modules: {reason}")),
+                );
+            }
+        }
+    }
+
+    /// Returns a view of this member with its provisional change.
+    pub(in crate::agent) fn with_provisional(&self, around: &Surroundings, view: Tree) -> Tree {
+        match self.own_data.provisional.as_ref().filter(|_| around.state.former.is_none()) {
+            Some(provisional) => provisional.change.applied(&around.schema, view),
+            None => view,
+        }
+    }
+
+    /// Returns what operators are told about the node-local data of this member.
+    pub(in crate::agent) fn own_data_state(&self, around: &Surroundings) -> OwnDataState {
+        let OwnData { provisional, refusal, validity, .. } = &self.own_data;
+        let invalid = validity.error.clone().filter(|_| !is_own_view_valid(around));
+        let back_to = provisional.as_ref().and_then(|it| it.back_to).map(|revision| revision.0);
+        OwnDataState {
+            is_provisional: provisional.is_some(),
+            back_to,
+            refusal: refusal.clone(),
+            invalid,
+        }
+    }
+
+    /// Changes the node-local data of this member without the log. The edit must touch only these data.
+    pub(in crate::agent) fn edit_provisionally(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        edit: Edit,
+    ) {
+        let change = Arc::new(RequestedChange::Edit(edit));
+        self.change_provisionally(
+            around,
+            from,
+            Subject::Change { change, restored: None, earlier: None },
+            None,
+        );
+    }
+
+    /// Lets this member use an earlier revision without the log.
+    ///
+    /// # Errors
+    /// If there is a leader, or if the revision is not kept.
+    pub(in crate::agent) fn fall_back(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        revision: Revision,
+    ) -> Result<(), RequestError> {
+        if let Some(leader) = around.node.leader() {
+            return Err(fault::operation_failed(format!(
+                "fall-back works only without a leader, but {} leads the cluster. To restore the \
+                 revision on all members: quorate cluster rollback {revision}",
+                around.state.name_of(leader)
+            )));
+        }
+        if around.state.former.is_some() || around.is_diverged {
+            return Err(fault::not_ready());
+        }
+        let kept = around.state.recall(revision).ok_or_else(|| {
+            fault::invalid_value(format!(
+                "this member does not have revision {revision}: see `quorate cluster history`"
+            ))
+        })?;
+        let (change, restored) = (
+            Arc::new(RequestedChange::Restore(revision)),
+            Some((kept, around.own_name().to_owned())),
+        );
+        self.change_provisionally(
+            around,
+            from,
+            Subject::Change { change, restored, earlier: None },
+            Some(revision),
+        );
+        Ok(())
+    }
+
+    fn change_provisionally(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        subject: Subject,
+        back_to: Option<Revision>,
+    ) {
+        let mut views = Views::of(&around.state, around.own_name());
+        views.running = views.running.with_view(
+            &views.member,
+            self.in_force(around),
+            around.rules.local_owner(),
+        );
+        let evaluation = around.evaluation_on(around.state.revision, views, subject);
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(outcome) => self.provisional_was_evaluated(around, from, back_to, outcome),
+            Err(Stopped) => {
+                around
+                    .evaluate_beside(EvaluationPurpose::Provisional { from, back_to }, evaluation);
+            }
+        }
+    }
+
+    /// Lets the participants use a provisional change, if it is valid.
+    pub(in crate::agent) fn provisional_was_evaluated(
+        &mut self,
+        around: &mut Surroundings,
+        Sender { reply, session }: Sender,
+        back_to: Option<Revision>,
+        outcome: Outcome,
+    ) {
+        let answer = match outcome {
+            Outcome::Change(it)
+                if around.leaderless_since.is_some() && it.before == self.in_force(around) =>
+            {
+                self.take_provisional(around, session, back_to, &it)
+            }
+            Outcome::Errors(errors) => Answer::Errors(errors),
+            Outcome::Change(_)
+            | Outcome::Candidate(..)
+            | Outcome::ForLeader(_)
+            | Outcome::Content(_)
+            | Outcome::Arrived(_) => Answer::Errors(vec![fault::in_use(
+                "the configuration or the leader has just changed: try again",
+            )]),
+        };
+        around.answer(reply, answer);
+    }
+
+    fn take_provisional(
+        &mut self,
+        around: &mut Surroundings,
+        session: SessionKey,
+        back_to: Option<Revision>,
+        evaluated: &Evaluated,
+    ) -> Answer {
+        let Evaluated { before, after, views, .. } = evaluated;
+        if evaluated.difference.is_empty() && !self.own_data.is_provisional() {
+            self.end_provisional(around, None);
+            return Answer::Ok;
+        }
+        let earlier = self.own_data.provisional.as_ref();
+        let back_to = back_to.or(earlier.and_then(|it| it.back_to));
+        let side = |view: Tree| match back_to {
+            Some(_) => view,
+            None => views
+                .running
+                .with_view(&views.member, view, around.rules.local_owner())
+                .local(&views.member),
+        };
+        // The log can already contain the earlier change, although this boot has not seen its outcome.
+        let open = earlier.filter(|_| *before != around.own_view());
+        let base = open
+            .map_or_else(|| before.clone(), |it| it.change.undone(&around.schema, before.clone()));
+        let proposal = match earlier.map(|it| it.proposal.clone()) {
+            Some(Proposal::Open) => Proposal::Overtaken(before.clone()),
+            other => other.unwrap_or(Proposal::Due),
+        };
+        let change = Overlay::new(&around.schema, [side(base), side(after.clone())]);
+        let provisional =
+            Provisional { user: around.origin.user(session.id), change, back_to, proposal };
+        if !store(around, &record_of(around, &provisional)) {
+            return Answer::Errors(vec![fault::storage_full()]);
+        }
+        let user = provisional.user.to_string();
+        logging::warn!(
+            user,
+            back_to = back_to.map(|revision| revision.0),
+            "configuration changed provisionally: the change is proposed when there is a leader"
+        );
+        (self.own_data.provisional, self.own_data.refusal) = (Some(provisional), None);
+        around.view_is_stale = true;
+        let (before, after, origin) = (before.clone(), after.clone(), views.member.clone());
+        self.tell_outside_log(
+            around,
+            Proposed {
+                before,
+                after,
+                user,
+                session: Some(session.id),
+                origin,
+                is_provisional: true,
+            },
+        );
+        Answer::Provisional
+    }
+
+    /// Returns when `look_after_own_data` has something to do.
+    pub(in crate::agent) fn own_data_due(&self, around: &Surroundings) -> Option<Timestamp> {
+        let OwnData { provisional, validity, not_before, .. } = &self.own_data;
+        let has_work = match provisional {
+            Some(provisional) => {
+                matches!(provisional.proposal, Proposal::Due | Proposal::InConflict)
+                    && around.node.leader().is_some()
+                    && !self.has_newcomers()
+            }
+            // Changes of others keep a valid view valid.
+            None => {
+                !is_own_view_valid(around)
+                    && !validity.is_checking
+                    && validity.revision != around.state.revision
+                    && (validity.revision == Revision(0) || validity.error.is_some())
+            }
+        };
+        (has_work && around.phase == Phase::Ready).then_some(*not_before)
+    }
+
+    /// Proposes the provisional change, or checks the view of this member.
+    pub(in crate::agent) fn look_after_own_data(&mut self, around: &mut Surroundings) {
+        if self.own_data_due(around).is_none_or(|due| around.now.monotonic < due) {
+            return;
+        }
+        self.own_data.not_before = around.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        if self.own_data.is_provisional() {
+            return self.propose_provisional(around);
+        }
+        (self.own_data.validity.revision, self.own_data.validity.is_checking) =
+            (around.state.revision, true);
+        let change = Arc::new(RequestedChange::Validate(ValidatedContent::Tree(
+            around.own_view(),
+            Stated::Everything,
+        )));
+        let evaluation =
+            around.evaluation_here(Subject::Change { change, restored: None, earlier: None });
+        around.evaluate_beside(EvaluationPurpose::OwnView, evaluation);
+    }
+
+    /// Handles the result of checking the view of this member.
+    pub(in crate::agent) fn own_view_was_checked(
+        &mut self,
+        around: &mut Surroundings,
+        outcome: &Outcome,
+    ) {
+        let error = if let Outcome::Errors(errors) = outcome {
+            Some(around.first_error(errors))
+        } else {
+            None
+        };
+        if error.is_some() && self.own_data.validity.error.is_none() {
+            logging::warn!(
+                "the configuration of this member is not valid yet: see `quorate cluster status`"
+            );
+        }
+        (self.own_data.validity.error, self.own_data.validity.is_checking) = (error, false);
+        self.own_data.not_before = around.now.monotonic.plus_ms(OWN_DATA_RETRY_MS);
+        around.view_is_stale = true;
+    }
+
+    fn propose_provisional(&mut self, around: &mut Surroundings) {
+        let view = around.own_view();
+        let Some(Provisional { user, change, back_to, proposal }) = &mut self.own_data.provisional
+        else {
+            unreachable!("there is a provisional change")
+        };
+        let Some(candidate) = change.candidate(&around.schema, &view) else {
+            return self.end_provisional(around, Some(CHANGED_BY_OTHERS.to_owned()));
+        };
+        // An earlier boot may have proposed it already.
+        if *candidate.tree() == view
+            || back_to.is_some() && !around.rules.hold(Rule::AsksForRollback)
+        {
+            return self.end_provisional(around, None);
+        }
+        if matches!(proposal, Proposal::InConflict)
+            && candidate.rebase(&around.schema, around.state.revision, &view).is_err()
+        {
+            return self.end_provisional(around, Some(CHANGED_BY_OTHERS.to_owned()));
+        }
+        *proposal = Proposal::Open;
+        let parameters = CommitParameters { confirmed: None, persist_id: None };
+        let change = RequestedChange::Candidate {
+            candidate: Box::new(candidate),
+            parameters,
+            confirms: false,
+        };
+        let mut order = Order::of_agent(around.now, Task::Provisional, RequestContent::of(change));
+        order.identity.user = user.clone();
+        order.comment = Some(match back_to {
+            Some(revision) => format!("rollback to revision {revision}, made without a leader"),
+            None => "provisional change, made without a leader".to_owned(),
+        });
+        around.notices.push(Notice::ProvisionalDue(Box::new(order)));
+    }
+
+    /// Handles the outcome of the proposal.
+    pub(in crate::agent) fn provisional_was_decided(
+        &mut self,
+        around: &mut Surroundings,
+        outcome: Result<(), Vec<RequestError>>,
+    ) {
+        let Some(provisional) = &mut self.own_data.provisional else { return };
+        match (std::mem::replace(&mut provisional.proposal, Proposal::Due), outcome) {
+            (Proposal::Overtaken(mut committed), Ok(())) => {
+                if provisional.back_to.is_none() {
+                    let name = around.state.name_of(around.parameters.incarnation);
+                    committed = around
+                        .state
+                        .running
+                        .with_view(name, committed, around.rules.local_owner())
+                        .local(name);
+                }
+                provisional.change = Overlay::new(
+                    &around.schema,
+                    [committed, provisional.change.sides()[1].clone()],
+                );
+                let record = self.own_data.provisional.as_ref().map(|it| record_of(around, it));
+                // Without space, the older record stays, which is only worse after a crash.
+                if let Some(record) = record {
+                    store(around, &record);
+                }
+            }
+            (Proposal::Overtaken(_), Err(_)) => {}
+            (_, Ok(())) => {
+                logging::info!("the cluster has accepted the provisional change");
+                self.end_provisional(around, None);
+            }
+            (_, Err(errors)) if errors.iter().any(fault::is_passing) => {}
+            (_, Err(errors)) if provisional.back_to.is_some() && errors.iter().any(is_conflict) => {
+                provisional.proposal = Proposal::InConflict;
+            }
+            (_, Err(mut errors)) => {
+                let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
+                conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
+                self.end_provisional(around, Some(around.first_error(&errors)));
+            }
+        }
+    }
+
+    /// Forgets why a provisional change was taken back, because a session has changed the same data since.
+    pub(in crate::agent) fn forget_refusal(&mut self, around: &mut Surroundings) {
+        if self.own_data.refusal.is_some() {
+            self.end_provisional(around, None);
+        }
+    }
+
+    /// Lets the participants use running again. `refusal` is the reason why they lose the change.
+    fn end_provisional(&mut self, around: &mut Surroundings, refusal: Option<String>) {
+        let (before, after) =
+            (self.with_provisional(around, self.view_in_use(around)), self.view_in_use(around));
+        around.effects.provisional = Some(Vec::new());
+        if let Some(reason) = &refusal {
+            logging::error!("the provisional change is taken back: see `quorate cluster status`");
+            store(around, &ProvisionalRecord::TakenBack(reason.clone()));
+        }
+        (self.own_data.provisional, self.own_data.refusal) = (None, refusal);
+        around.view_is_stale = true;
+        if before != after && around.rules.hold(Rule::ProvisionalEnds) {
+            let (user, origin) = Default::default();
+            self.tell_outside_log(
+                around,
+                Proposed { before, after, user, session: None, origin, is_provisional: false },
+            );
+        }
+    }
+}
+
+fn record_of(around: &Surroundings, provisional: &Provisional) -> ProvisionalRecord {
+    let sides = provisional.change.sides().each_ref().map(|side| {
+        let mut bytes = Vec::new();
+        encode_tree(side, &*around.schema, &mut |piece| bytes.extend_from_slice(piece));
+        bytes
+    });
+    let (lineage, user) = (around.parameters.lineage, provisional.user.clone());
+    match provisional.back_to {
+        Some(to) => ProvisionalRecord::FallenBack { lineage, user, sides, to },
+        None => ProvisionalRecord::InUse { lineage, user, sides },
+    }
+}
+
+/// Writes the record to the disk. Returns false if there is no space for it.
+fn store(around: &mut Surroundings, record: &ProvisionalRecord) -> bool {
+    let bytes = record.encode();
+    let has_room = u64::try_from(bytes.len()).is_ok_and(|bytes| bytes < around.room.change);
+    if has_room {
+        around.effects.provisional = Some(bytes);
+    }
+    has_room
+}
+
+fn is_own_view_valid(around: &Surroundings) -> bool {
+    around.state.running.layout().is_none()
+        || around.state.running.is_valid_for(around.own_name(), Some(around.parameters.incarnation))
+}
+
+fn is_conflict(error: &RequestError) -> bool {
+    error.app_tag.as_deref() == Some("quorate:conflict")
+}

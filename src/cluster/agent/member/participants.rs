@@ -1,0 +1,495 @@
+//! The participants of this member, and the changes about which they are asked. `questions.rs`
+//! accepts the questions of the leader, and `calls.rs` puts them to the participants. This file
+//! tells the participants how a vote has ended (PROTOCOL N1).
+
+use crate::agent::member::MemberRole;
+use crate::agent::member::applications::Applications;
+use crate::agent::member::opening::Delivered;
+use crate::agent::member::questions::send_verdict;
+use crate::agent::question::{ArrivedQuestion, Question, RequiredData, changed_paths, concerns};
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
+use crate::replication::message::{PrepareAsk, Verdict};
+use crate::replication::state::{FIRST_PIPELINED, RegisteredParticipant};
+use crate::replication::turnout::Turnout;
+use crate::rules::Rule;
+use quorate_model::api::hook::{CallId, Hook, HookCall, ParticipantId, Proposed};
+use quorate_model::base::ids::{Incarnation, Revision, Term, TxId};
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::running::Running;
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::{KeyPath, Tree};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The participants of this member.
+///
+/// Invariant: the questions in `answering` that have a voter in common are stacked, each on the one
+/// before it.
+pub(in crate::agent) struct Participants {
+    pub(super) linked: Vec<LocalParticipant>,
+    /// The latest answers of those with a pipeline, by their numbers.
+    pub(super) paces: BTreeMap<u32, Pace>,
+    pub(super) applications: Applications,
+    /// `None` until the participants have got the configuration.
+    pub(in crate::agent) delivered: Option<Delivered>,
+    pub(super) answering: BTreeMap<SlotId, Answering>,
+    /// The questions whose base revision is not applied here yet, oldest first.
+    pub(super) early: VecDeque<ArrivedQuestion>,
+    next_call: u64,
+}
+
+/// The term of a leader, and the number of one of its slots.
+pub(super) type SlotId = (Term, u64);
+
+/// A participant that is linked into the agent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LocalParticipant {
+    pub id: ParticipantId,
+    pub name: String,
+    /// Schema nodes. Changes at, below or above them concern the participant. If the list is empty,
+    /// every change does.
+    pub paths: Vec<Vec<NodeId>>,
+    /// Participants with a lower priority are called first.
+    pub priority: i32,
+    pub deadline_ms: u64,
+    pub rewrites: bool,
+    /// True if it can have prepared several changes at once. Then it does not rewrite.
+    #[serde(default)]
+    pub has_pipeline: bool,
+}
+
+impl LocalParticipant {
+    /// Returns its number in the log and in votes.
+    fn number(&self) -> u32 {
+        if self.has_pipeline { FIRST_PIPELINED.saturating_add(self.id.0) } else { self.id.0 }
+    }
+}
+
+/// The latest answer of a linked participant with a pipeline.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    pub(super) answered_at: Timestamp,
+    /// True if it came so soon that calls for several changes may queue up.
+    pub(super) is_quick: bool,
+}
+
+/// A question that the participants are answering, or a change that they have prepared and that
+/// waits for the decision.
+pub(super) struct Answering {
+    pub(super) leader: Incarnation,
+    pub(super) question: Question,
+    /// The numbers of the participants that the change concerns.
+    pub(super) voters: Vec<u32>,
+    pub(super) progress: AskingStage,
+    pub(super) turnout: Turnout,
+    pub(super) to_ask: VecDeque<(CallKind, u32)>,
+    pub(super) asked: Option<OpenCall>,
+    /// The calls of `Prepare`, including an unanswered one.
+    pub(super) prepared: Vec<(ParticipantId, CallId)>,
+    /// The time at which the change is released if nothing happens.
+    pub(super) until: Timestamp,
+}
+
+impl Answering {
+    /// Returns the answer after all participants have agreed.
+    pub(super) fn agreement(&self) -> Verdict {
+        let is_rewrite = matches!(self.question.ask, PrepareAsk::Rewrite { .. });
+        if is_rewrite || self.turnout == Turnout::default() {
+            return Verdict::Yes;
+        }
+        Verdict::YesWith(self.turnout.clone())
+    }
+}
+
+/// How far the participants have come with a question.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AskingStage {
+    /// A voter is about to take part, and the question waits for it.
+    NotBegun,
+    Asking,
+    Agreed,
+}
+
+/// The kind of a call to a participant in a vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum CallKind {
+    Rewrite,
+    Validate,
+    Prepare,
+}
+
+/// A call that a participant has not answered yet.
+#[derive(Clone, Copy)]
+pub(super) struct OpenCall {
+    pub(super) id: CallId,
+    pub(super) voter: u32,
+    pub(super) made_at: Timestamp,
+}
+
+impl Participants {
+    pub(in crate::agent) fn new(
+        mut linked: Vec<LocalParticipant>,
+        required: Vec<(String, RequiredData)>,
+    ) -> Self {
+        linked.sort_by_key(|participant| (participant.priority, participant.id));
+        let applications = Applications::new(required);
+        let (answering, early) = (BTreeMap::new(), VecDeque::new());
+        let paces = BTreeMap::new();
+        Self { linked, paces, applications, delivered: None, answering, early, next_call: 1 }
+    }
+
+    /// Returns when the next call, prepared change or registration times out.
+    pub(in crate::agent) fn deadline(&self) -> Option<Timestamp> {
+        let of_questions = self.answering.values().filter_map(|it| self.deadline_of(it));
+        of_questions.chain(self.applications.deadline()).min()
+    }
+
+    /// Returns when a question times out. A stacked one lasts as long as the one below it.
+    pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
+        let due = answering.question.due;
+        if let Some(due) = due.filter(|_| answering.progress != AskingStage::Agreed) {
+            let of_call = answering.asked.and_then(|call| self.deadline_of_call(call));
+            return Some(of_call.map_or(due, |until| until.min(due)));
+        }
+        // The lease lasts at least as long as the leader may wait for other members.
+        let lease =
+            due.map_or(answering.until, |due| answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS)));
+        match answering.asked {
+            Some(call) => self.deadline_of_call(call),
+            None => self.below(answering).is_none().then_some(lease),
+        }
+    }
+
+    /// Returns when a call to a linked participant times out. `Applications` watches the other calls.
+    pub(super) fn deadline_of_call(&self, call: OpenCall) -> Option<Timestamp> {
+        Some(self.turn_of(call).plus_ms(self.linked(call.voter)?.deadline_ms))
+    }
+
+    /// Returns when the time for a call has begun. In a pipeline, it waits for the calls before it.
+    pub(super) fn turn_of(&self, call: OpenCall) -> Timestamp {
+        self.paces.get(&call.voter).map_or(call.made_at, |it| it.answered_at.max(call.made_at))
+    }
+
+    /// Returns the undecided question on whose result this one is made.
+    pub(super) fn below(&self, answering: &Answering) -> Option<&Answering> {
+        self.answering.get(&answering.question.below()?)
+    }
+
+    pub(super) fn linked(&self, number: u32) -> Option<&LocalParticipant> {
+        self.linked.iter().find(|participant| participant.number() == number)
+    }
+
+    fn with_pipeline(&self, id: ParticipantId) -> Option<&LocalParticipant> {
+        self.linked.iter().find(|it| it.id == id && it.has_pipeline)
+    }
+
+    /// Returns all linked participants, in the order in which they are called.
+    pub(in crate::agent) fn ids(&self) -> Vec<ParticipantId> {
+        self.linked.iter().map(|participant| participant.id).collect()
+    }
+
+    /// Returns the name of the participant with this number, for log lines and errors.
+    pub(in crate::agent) fn name_of(&self, number: u32) -> &str {
+        match self.applications.attached.get(&number) {
+            Some(application) => &application.registration.name,
+            None => self.linked(number).map_or("", |known| &known.name),
+        }
+    }
+
+    /// Returns the name of a linked participant.
+    pub(super) fn name_of_linked(&self, id: ParticipantId) -> &str {
+        self.linked.iter().find(|it| it.id == id).map_or("", |it| &it.name)
+    }
+
+    /// Returns the id for the next call.
+    pub(super) fn next_call(&mut self) -> CallId {
+        let id = CallId(self.next_call);
+        self.next_call = id.0.saturating_add(1);
+        id
+    }
+
+    /// Returns whether a linked participant has processed the full configuration.
+    pub(super) fn has_started(&self, id: ParticipantId) -> bool {
+        self.delivered.as_ref().is_some_and(|delivered| delivered.has_started(id))
+    }
+
+    /// Returns whether an undecided vote that concerns this voter has begun.
+    pub(super) fn has_begun_with(&self, voter: u32) -> bool {
+        let mut all = self.answering.values();
+        all.any(|it| it.progress != AskingStage::NotBegun && it.voters.contains(&voter))
+    }
+
+    /// Lets votes go on without the answers of this voter.
+    pub(super) fn forget_calls_to(&mut self, voter: u32) {
+        for answering in self.answering.values_mut() {
+            answering.asked.take_if(|call| call.voter == voter);
+        }
+    }
+
+    /// Returns the numbers of the participants that changes at these paths concern.
+    pub(super) fn concerned(&self, changed: &[KeyPath]) -> Vec<u32> {
+        let linked = self.linked.iter().map(|it| (it.number(), &*it.paths));
+        let all = linked.chain(self.applications.paths());
+        all.filter(|(_, paths)| concerns(paths, changed)).map(|(number, _)| number).collect()
+    }
+
+    /// Returns the numbers of the participants that a change concerns. If none of them has paths, the
+    /// trees need not be compared.
+    fn concerned_by(&self, Proposed { before, after, .. }: &Proposed) -> Vec<u32> {
+        let all_want_all = self.linked.iter().all(|it| it.paths.is_empty())
+            && self.applications.paths().all(|(_, paths)| paths.is_empty());
+        if all_want_all && before.root.known_different(&after.root) {
+            return self.concerned(&[KeyPath(Vec::new())]);
+        }
+        self.concerned(&changed_paths(before, after))
+    }
+
+    /// Returns whether two trees look the same to these voters.
+    pub(super) fn look_alike(&self, voters: &[u32], one: &Tree, other: &Tree) -> bool {
+        one == other
+            || !self.concerned(&changed_paths(one, other)).iter().any(|it| voters.contains(it))
+    }
+
+    /// Returns the data after the change of this transaction, if a vote on it is open.
+    pub(super) fn result_of_vote(&self, txid: TxId) -> Option<&Running> {
+        let mut questions = self.answering.values().map(|it| &it.question);
+        let question = questions.find(|it| it.scope.as_ref().is_some_and(|it| it.txid == txid));
+        question.map(|it| &it.result)
+    }
+
+    /// Returns the vote that has led to a revision with the content `after`.
+    fn vote_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
+        let is_it = |it: &Answering| match &it.question.scope {
+            None => it.question.after == *after,
+            Some(scope) => {
+                Some(scope.txid) == txid
+                    && it.question.ask == PrepareAsk::Prepare
+                    && self.below(it).is_none()
+                    && self.look_alike(&it.voters, &it.question.after, after)
+            }
+        };
+        self.answering.iter().find(|(_, it)| is_it(it)).map(|(slot, _)| *slot)
+    }
+
+    /// Returns the unanswered call of `Validate` to an application or into a pipeline. If its change is
+    /// released, the voter must be spared this call, which would delay the next vote.
+    fn open_validation(&self, answering: &Answering) -> Option<(ParticipantId, CallId)> {
+        let call = answering.asked?;
+        let application = self.applications.attached.get(&call.voter).map(|it| it.connection);
+        let linked = self.linked(call.voter).filter(|it| it.has_pipeline).map(|it| it.id);
+        let is_prepare = answering.prepared.iter().any(|(_, id)| *id == call.id);
+        application.or(linked).filter(|_| !is_prepare).map(|voter| (voter, call.id))
+    }
+
+    /// Returns the question that is stacked on this one.
+    fn above(&self, slot: SlotId) -> Option<SlotId> {
+        let mut later = self.answering.range(slot..);
+        later.find(|(_, it)| it.question.below() == Some(slot)).map(|(above, _)| *above)
+    }
+}
+
+impl MemberRole {
+    /// Returns the registrations of the participants in the form for the log. The linked ones come
+    /// first.
+    pub(in crate::agent) fn registered_participants(
+        &self,
+        around: &Surroundings,
+    ) -> Vec<RegisteredParticipant> {
+        let participants = &self.participants;
+        let text = |nodes: &Vec<NodeId>| {
+            let steps =
+                nodes.iter().map(|node| InstanceStep { node: *node, selector: Selector::None });
+            quorate_model::yang::path_text::print(&around.schema, &InstancePath(steps.collect()))
+        };
+        let record = |number: u32, name: &str, paths: &[Vec<NodeId>]| RegisteredParticipant {
+            number,
+            name: name.to_owned(),
+            paths: paths.iter().map(text).collect(),
+            priority: 0,
+            deadline_ms: 0,
+            rewrites: false,
+            has_started: true,
+        };
+        let linked = participants.linked.iter().map(|it| RegisteredParticipant {
+            priority: it.priority,
+            deadline_ms: it.deadline_ms,
+            rewrites: it.rewrites,
+            has_started: participants.has_started(it.id),
+            ..record(it.number(), &it.name, &it.paths)
+        });
+        let Applications { required, attached, .. } = &participants.applications;
+        let required =
+            required.iter().map(|(number, (name, data))| record(*number, name, &data.watched));
+        let voters = attached.iter().filter(|(_, it)| it.votes()).map(|(number, it)| {
+            let it = &it.registration;
+            let (priority, deadline_ms) = (it.priority, it.deadline_ms);
+            RegisteredParticipant {
+                priority,
+                deadline_ms,
+                rewrites: it.rewrites,
+                ..record(*number, &it.name, &it.paths)
+            }
+        });
+        linked.chain(required).chain(voters).collect()
+    }
+
+    /// Handles the end of a vote without a decision.
+    pub(in crate::agent) fn slot_aborted(
+        &mut self,
+        around: &mut Surroundings,
+        term: Term,
+        slot: u64,
+    ) {
+        self.participants.early.retain(|it| it.slot() != (term, slot));
+        self.release_question(around, (term, slot));
+        self.go_on_asking(around);
+    }
+
+    /// Releases a question and those that are stacked on it, newest first. Returns them in this
+    /// order.
+    pub(super) fn release_question(
+        &mut self,
+        around: &mut Surroundings,
+        slot: SlotId,
+    ) -> Vec<Answering> {
+        let participants = &mut self.participants;
+        let mut stack: Vec<SlotId> =
+            std::iter::successors(Some(slot), |slot| participants.above(*slot)).collect();
+        if around.rules.hold(Rule::NewestAbortsFirst) {
+            stack.reverse();
+        }
+        let released: Vec<Answering> =
+            stack.iter().filter_map(|slot| participants.answering.remove(slot)).collect();
+        for it in &released {
+            let calls =
+                participants.open_validation(it).into_iter().chain(it.prepared.iter().copied());
+            let abort = |(participant, of)| HookCall { participant, call: Hook::Abort { of } };
+            around.effects.hooks.extend(calls.map(abort));
+        }
+        released
+    }
+
+    /// Releases a question although the leader has not ended its vote. Tells the leader to ask
+    /// again.
+    pub(super) fn withdraw(&mut self, around: &mut Surroundings, slot: SlotId) {
+        for it in self.release_question(around, slot).iter().rev() {
+            send_verdict(around, it.leader, it.question.id(), Verdict::Stale);
+        }
+    }
+
+    /// Withdraws from the votes for which `is_void` returns true.
+    pub(super) fn withdraw_all(
+        &mut self,
+        around: &mut Surroundings,
+        is_void: impl Fn(&Answering) -> bool,
+    ) {
+        let all = self.participants.answering.iter();
+        let void: Vec<SlotId> = all.filter(|(_, it)| is_void(it)).map(|(slot, _)| *slot).collect();
+        void.into_iter().for_each(|slot| self.withdraw(around, slot));
+    }
+
+    /// Releases what was prepared for a leader of an earlier term, because an entry of `term` is
+    /// applied. No decision of the earlier leader can follow (PROTOCOL M1, S5).
+    pub(in crate::agent) fn end_prepared_before(&mut self, around: &mut Surroundings, term: Term) {
+        while let Some(&slot) = self.participants.answering.keys().next()
+            && slot.0 < term
+            && around.rules.hold(Rule::PreparedEnds)
+        {
+            self.slot_aborted(around, slot.0, slot.1);
+        }
+    }
+
+    /// Releases everything that the participants have prepared.
+    pub(in crate::agent) fn abort_prepared(&mut self, around: &mut Surroundings) {
+        while let Some(&slot) = self.participants.answering.keys().next() {
+            self.release_question(around, slot);
+        }
+    }
+
+    /// Tells the participants about a new revision that concerns them, in their order. Before that,
+    /// those of them that have prepared another change release it (PROTOCOL N1).
+    pub(super) fn tell_participants(
+        &mut self,
+        around: &mut Surroundings,
+        txid: Option<TxId>,
+        mut change: Proposed,
+    ) {
+        if let Some(delivered) = &mut self.participants.delivered {
+            change.before = delivered.follow(&change.after);
+        }
+        let participants = &self.participants;
+        // The participants have voted on running, but they use other data.
+        let is_provisional = self.own_data.is_provisional();
+        let vote = participants.vote_for(txid, &change.after).filter(|_| !is_provisional);
+        let overtakes = vote.is_none() && !participants.answering.is_empty();
+        let mut concerned = Vec::new();
+        if overtakes || !participants.linked.is_empty() {
+            concerned = participants.concerned_by(&change);
+        }
+        match vote {
+            Some(slot) => self.vote_was_decided(around, slot, &mut concerned),
+            None => self.withdraw_all(around, |it| {
+                it.question.scope.as_ref().is_none_or(|scope| Some(scope.txid) == txid)
+                    || it.voters.iter().any(|voter| concerned.contains(voter))
+            }),
+        }
+        self.deliver_commit(around, concerned, change);
+    }
+
+    /// Gives the participants a change that makes no revision. They release what they have prepared.
+    pub(super) fn tell_outside_log(&mut self, around: &mut Surroundings, mut change: Proposed) {
+        self.withdraw_all(around, |_| true);
+        let Some(delivered) = &mut self.participants.delivered else { return };
+        change.before = std::mem::replace(&mut delivered.tree, change.after.clone());
+        let concerned = self.participants.concerned_by(&change);
+        self.deliver_commit(around, concerned, change);
+    }
+
+    fn deliver_commit(&self, around: &mut Surroundings, concerned: Vec<u32>, change: Proposed) {
+        let participants = &self.participants;
+        if participants.delivered.is_none() {
+            return;
+        }
+        let revision: Revision = around.state.revision;
+        let bytes = around.state.kept.newest().map_or(0, |kept| kept.weight());
+        for linked in concerned.into_iter().filter_map(|number| participants.linked(number)) {
+            let call = Hook::Commit { revision, change: change.clone(), bytes };
+            around.effects.hooks.push(HookCall { participant: linked.id, call });
+        }
+        let call = Hook::Commit { revision, change, bytes };
+        around.effects.hooks.push(HookCall { participant: ParticipantId::APPLICATIONS, call });
+    }
+
+    /// Ends a vote whose change is committed. The leader may have decided without this member. Adds
+    /// those to `concerned` whose pipeline has the change, because only a commit takes it out.
+    fn vote_was_decided(
+        &mut self,
+        around: &mut Surroundings,
+        slot: SlotId,
+        concerned: &mut Vec<u32>,
+    ) {
+        let participants = &mut self.participants;
+        let above = participants.above(slot);
+        let Some(decided) = participants.answering.remove(&slot) else {
+            unreachable!("the decided vote is open")
+        };
+        if let Some(next) = above.and_then(|above| participants.answering.get_mut(&above)) {
+            next.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
+        }
+        if let Some(above) = above.filter(|_| decided.progress != AskingStage::Agreed) {
+            self.withdraw(around, above);
+        }
+        for (participant, of) in decided.prepared {
+            let is_open = decided.asked.is_some_and(|call| call.id == of);
+            let call = if is_open { Hook::Abort { of } } else { Hook::Decided { of } };
+            if participant >= ParticipantId::FIRST_CONNECTION {
+                around.effects.hooks.push(HookCall { participant, call });
+            } else if let Some(linked) = self.participants.with_pipeline(participant) {
+                around.effects.hooks.push(HookCall { participant, call: Hook::Decided { of } });
+                concerned.extend(Some(linked.number()).filter(|it| !concerned.contains(it)));
+            }
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Applies entries before they are committed, for a receipt (PROTOCOL ACK).
+//!
+//! A receipt lets the leader answer ok. So it must prove as much as `Applied`: that the entry leads to
+//! the data that it states. Otherwise a leader with damaged memory could answer ok for a change that
+//! has no effect on the others. The result is kept, so each entry is still applied only once.
+
+use crate::agent::access::ACCESS_MODULES;
+use crate::agent::head::InFlight;
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{PREVIEWS_MAX, RAFT_LARGE_BYTES};
+use crate::raft::EntryKind;
+use crate::replication::apply::{Applied, Knowledge, Position, apply};
+use crate::replication::entry::{Body, Entry};
+use crate::replication::state::State;
+use crate::rules::Rule;
+use quorate_model::base::ids::LogIndex;
+use quorate_model::datastore::running::Running;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{ChildRef, Container, NodeNames};
+use std::collections::VecDeque;
+
+/// The results of the entries after the last applied one, without a gap. Nobody sees them.
+#[derive(Default)]
+pub(in crate::agent) struct Previews {
+    entries: VecDeque<InFlight>,
+    /// An entry that has no preview. Nor have later ones, until it is applied.
+    obstacle: LogIndex,
+}
+
+impl Previews {
+    /// Returns the position of the last entry that has a preview.
+    pub(in crate::agent) fn last(&self) -> Option<Position> {
+        self.entries.back().map(|preview| preview.position)
+    }
+
+    /// Returns the result of the next committed entry. If a later leader has replaced that entry, all
+    /// previews are wrong.
+    pub(super) fn take(&mut self, position: Position) -> Option<InFlight> {
+        let next = self.entries.pop_front().filter(|next| next.position == position);
+        if next.is_none() {
+            self.clear();
+        }
+        next
+    }
+
+    /// Drops all previews. Call this when the state changes without an entry.
+    pub(in crate::agent) fn clear(&mut self) {
+        self.entries.clear();
+    }
+}
+
+impl MemberRole {
+    /// Computes the previews of new entries, if this member gives receipts.
+    pub(in crate::agent) fn preview_entries(&self, around: &mut Surroundings) {
+        let is_replaced = |last: Position| around.node.term_at(last.index) != Some(last.term);
+        if around.previews.last().is_some_and(is_replaced) {
+            around.previews.clear();
+        }
+        if !around.gives_receipts(self.condition(around)) {
+            return;
+        }
+
+        while around.previews.obstacle <= around.applied
+            && around.previews.entries.len() < PREVIEWS_MAX
+        {
+            let last = around.previews.last().map_or(around.applied, |last| last.index);
+            if last >= around.node.last_index() {
+                return;
+            }
+
+            let next = LogIndex(last.0.saturating_add(1));
+            match self.preview(around, next) {
+                Some(preview) => around.previews.entries.push_back(preview),
+                None => around.previews.obstacle = next,
+            }
+        }
+    }
+
+    /// Returns `None` if the entry is long, belongs to Raft, does not fit the data, or must be applied
+    /// before its ok.
+    fn preview(&self, around: &Surroundings, index: LogIndex) -> Option<InFlight> {
+        let logged = around.node.entry(index)?;
+        if logged.kind != EntryKind::Normal || !(1..RAFT_LARGE_BYTES).contains(&logged.data.len()) {
+            return None;
+        }
+
+        let position = Position { index, term: logged.term };
+        let entry = Entry::decode(&logged.data).ok()?;
+        let result = self.voted_result(around, &entry.body);
+        let knowledge = Knowledge {
+            schema: &around.schema,
+            result: result.as_ref(),
+            settled: None,
+            rules: around.rules,
+        };
+
+        let before = around.previews.entries.back().map_or(&around.state, |last| &last.state);
+        if before.former.is_some() || !may_apply_late(&entry.body) {
+            return None;
+        }
+
+        let (state, applied) = apply(before, position, &entry, knowledge);
+        let fits = matches!(applied, Applied::Done(_) | Applied::Void | Applied::Known);
+        let is_usable = fits
+            && !changes_timer(around, before, &state)
+            && !changes_access(around, &before.running, &state.running);
+        is_usable.then_some(InFlight { position, entry, state, applied })
+    }
+}
+
+/// Returns whether a member without a leader would do nothing wrong for lack of such an entry.
+fn may_apply_late(body: &Body) -> bool {
+    match body {
+        Body::Decision(_)
+        | Body::Candidate { .. }
+        | Body::Lock { .. }
+        | Body::Unlock { .. }
+        | Body::Partial { .. }
+        | Body::SessionEnd { .. }
+        | Body::SessionIds { .. }
+        | Body::NodeUp { .. }
+        | Body::NodeDown { .. }
+        | Body::Token { .. }
+        | Body::LearnerToken { .. }
+        | Body::Policy { .. }
+        | Body::Seat { .. } => true,
+
+        // These decide on logins and provisional changes, which need no leader.
+        Body::Logins { .. }
+        | Body::HostKeys { .. }
+        | Body::Init { .. }
+        | Body::Layout { .. }
+        | Body::Level { .. }
+        | Body::Schema { .. }
+        | Body::Switch { .. } => false,
+    }
+}
+
+/// Returns whether a confirmed commit begins, is extended or ends. A member starts and stops its timer
+/// when it applies the entry (F30), and falls back by that timer without a leader (U2).
+fn changes_timer(around: &Surroundings, before: &State, after: &State) -> bool {
+    let generation = |state: &State| state.confirmed.as_ref().map(|pending| pending.generation);
+    generation(before) != generation(after) && around.rules.hold(Rule::TimerBeforeOk)
+}
+
+/// Returns whether users, their rights, or what the listeners trust may differ for this member. Such a
+/// change must be applied before its ok: if the majority is lost right afterwards, nobody tells this
+/// member of the commit, but it still accepts logins.
+fn changes_access(around: &Surroundings, before: &Running, after: &Running) -> bool {
+    let own_part = |running: &Running| running.local_root(around.own_name());
+
+    differs_in_access(&around.schema, &before.shared.root, &after.shared.root)
+        || differs_in_access(&around.schema, &own_part(before), &own_part(after))
+}
+
+fn differs_in_access(schema: &Schema, before: &Container, after: &Container) -> bool {
+    let is_same = |node| match (before.get(node), after.get(node)) {
+        (Some(ChildRef::Container(one)), Some(ChildRef::Container(other))) => {
+            one.known_equal(other)
+        }
+        _ => false,
+    };
+
+    let mut nodes = before.iter().chain(after.iter()).map(|(node, _)| node);
+    nodes.any(|node| !is_same(node) && ACCESS_MODULES.contains(&NodeNames::name(schema, node).0))
+}

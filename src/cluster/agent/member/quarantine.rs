@@ -1,0 +1,104 @@
+//! A member whose disk is an older copy, which lacks entries that the member has acknowledged
+//! (PROTOCOL M3, F39). It no longer votes or acknowledges log entries, because a majority may
+//! depend on the lost entries.
+//!
+//! The member asks the leader to remove it. Its certificate proves which member it is. It also
+//! sends the digest of a join token. The file `rejoin` keeps the token, and the next start of the
+//! node uses it to join again. If the node cannot join then, it is quarantined again at the first
+//! message from another member. It does not rely on the others to detect the old disk again,
+//! because a new leader does not know what the member had acknowledged.
+//!
+//! A member that may have committed changes of its own is removed too, but joins only by a command.
+
+use crate::agent::effects::{Rejoin, ToPeer};
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::limits::{QUARANTINED_AGAIN_MS, REJOIN_PAUSE_MS};
+use crate::logging;
+use crate::replication::message::PeerMessage;
+use quorate_model::base::advice::shell_operand;
+use quorate_model::base::ids::Digest;
+use quorate_model::base::token::{JoinToken, secret_digest};
+use sha2::Digest as _;
+
+impl MemberRole {
+    /// Handles the removal of this quarantined member: the node ends, and joins again at its next
+    /// start. If it was quarantined already when it started, it ends after a pause, because a
+    /// supervisor does not restart a service any more if it ends too often.
+    pub(in crate::agent) fn end_after_removal(&mut self, around: &Surroundings) {
+        if around.parameters.keeps_data {
+            return;
+        }
+
+        let pause_ms = if around.parameters.was_quarantined { REJOIN_PAUSE_MS } else { 0 };
+        self.ends_at.get_or_insert(around.now.monotonic.plus_ms(pause_ms));
+    }
+
+    /// Asks the connected members for the removal of this member, again and again. Ends the node
+    /// after the removal.
+    pub(in crate::agent) fn say_quarantined(&mut self, around: &mut Surroundings) {
+        if around.phase != Phase::Quarantined {
+            return;
+        }
+        if self.ends_at.is_some_and(|at| at <= around.now.monotonic) {
+            let why = "this quarantined member was removed: start it again, and it joins by itself";
+            return around.give_up(why.to_owned());
+        }
+        if around.now.monotonic < self.say_quarantined_at {
+            return;
+        }
+        self.say_quarantined_at = around.now.monotonic.plus_ms(QUARANTINED_AGAIN_MS);
+        let token = secret_digest(&around.parameters.rejoin_secret);
+        for to in around.peers.connected().clone() {
+            around.effects.sends.push(ToPeer { to, message: PeerMessage::Quarantined { token } });
+        }
+    }
+}
+
+/// Stores the token with which this node joins again. If there is nobody to join, ends the node and
+/// returns false.
+pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> bool {
+    let others =
+        around.state.members.iter().filter(|it| it.incarnation != around.parameters.incarnation);
+    let mut members: Vec<String> = others.map(|member| member.address.to_string()).collect();
+    let Some(cluster_identity) =
+        around.state.cluster_identity.as_ref().filter(|_| !members.is_empty())
+    else {
+        around.give_up(format!(
+            "{why}. Remove this member with `quorate cluster remove` on another member, then \
+             start it again with --join, --token and --discard-local-data"
+        ));
+        return false;
+    };
+    let name = &around.parameters.name;
+    let voters = around.node.conf_state().voters;
+    if around.parameters.keeps_data {
+        members.clear();
+        logging::error!(
+            "quarantined: {why}. This node keeps its data, because the others may lack some of its \
+             changes: see `quorate cluster status`"
+        );
+    } else if around.partner_in_pair().is_some() {
+        logging::error!(
+            "quarantined: {why}. This card joins again by itself when its partner takes writes: \
+             see `quorate cluster status` there"
+        );
+    } else if voters.len() == 2 && voters.contains(&around.parameters.incarnation) {
+        logging::error!(
+            "quarantined: {why}. The other member has no majority alone: see `man quorate-lost-majority`"
+        );
+    } else {
+        logging::error!(
+            "quarantined: {why}. When a majority of the other voters has agreed to remove this \
+             node, it ends, and joins again by itself at its next start. If that does not \
+             happen, run `quorate cluster remove {}` and `quorate cluster token` on another \
+             member, then start this node with --join, --token and --discard-local-data",
+            shell_operand(name)
+        );
+    }
+    let authority = Digest(sha2::Sha256::digest(&cluster_identity.authority.certificate).into());
+    let token = JoinToken { secret: around.parameters.rejoin_secret, authority };
+    let former = around.parameters.incarnation;
+    around.effects.rejoin = Some(Rejoin { former, token, members });
+    true
+}

@@ -1,0 +1,248 @@
+//! Accepts the questions of the leader to the participants of this member, and sends the answers
+//! (PROTOCOL M1). The leader asks its own participants in the same way.
+
+use crate::agent::effects::ToPeer;
+use crate::agent::member::MemberRole;
+use crate::agent::member::participants::{Answering, AskingStage};
+use crate::agent::question::{ArrivedQuestion, Question, QuestionId, changed_paths};
+use crate::agent::surroundings::Surroundings;
+use crate::level::{AMENDMENTS, SEPARATE_VOTES};
+use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
+use crate::logging;
+use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
+use crate::replication::turnout::Turnout;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::policy::Policy;
+use quorate_model::datastore::running::Running;
+use quorate_model::yang::tree::decode_diff;
+use std::collections::VecDeque;
+
+impl MemberRole {
+    /// Handles a question of the leader to the participants of this member.
+    pub(in crate::agent) fn prepare(
+        &mut self,
+        around: &mut Surroundings,
+        arrived: ArrivedQuestion,
+    ) {
+        if self.is_early(around, &arrived) {
+            if around.node.lacks_room() {
+                // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
+                let policy = arrived.scope.as_ref().map_or(around.state.policy, |it| it.policy);
+                let verdict = without_asking(policy, arrived.prepare.ask, "its disk is full");
+                return send_verdict(around, arrived.leader, arrived.id(), verdict);
+            }
+            let early = &mut self.participants.early;
+            if early.len() >= TX_QUEUE_MAX {
+                early.pop_front();
+            }
+            return early.push_back(arrived);
+        }
+        let (leader, id) = (arrived.leader, arrived.id());
+        match self.read_question(around, arrived) {
+            Ok(question) => self.member_asked(around, leader, question),
+            Err(verdict) => send_verdict(around, leader, id, verdict),
+        }
+    }
+
+    /// Handles the questions that wait for their base revision, and the voters that wait for their
+    /// registration. To be called after an entry or a snapshot is applied.
+    pub(in crate::agent) fn prepare_early(&mut self, around: &mut Surroundings) {
+        for arrived in std::mem::take(&mut self.participants.early) {
+            self.prepare(around, arrived);
+        }
+        self.go_on_asking(around);
+    }
+
+    /// Returns whether the data on which the change is made will be known here later.
+    fn is_early(&self, around: &Surroundings, arrived: &ArrivedQuestion) -> bool {
+        let early = &self.participants.early;
+        let comes = |below| early.iter().rev().any(|it| it.slot() == below);
+        arrived.prepare.term >= around.node.term()
+            && around.state.revision < arrived.prepare.base
+            && arrived.below().is_none_or(comes)
+    }
+
+    /// Returns the question with the data before and after the change, or the answer if the
+    /// participants cannot be asked.
+    fn read_question(
+        &self,
+        around: &Surroundings,
+        arrived: ArrivedQuestion,
+    ) -> Result<Question, Verdict> {
+        let running = self.base_of(around, &arrived).ok_or(Verdict::Stale)?;
+        let is_stacked = arrived.below().is_some();
+        let ArrivedQuestion { prepare, scope, due, result, member, .. } = arrived;
+        let Prepare { term, slot, base, base_digest, diff, user, session, ask, .. } = *prepare;
+        if running.digest(&around.schema) != base_digest {
+            return Err(if is_stacked { Verdict::Stale } else { on_other_data(around, ask) });
+        }
+        let result = match result {
+            Some(result) => result,
+            None => decode_diff(&diff, &*around.schema, running.shared.seed)
+                .map_err(|error| error.to_string())
+                .and_then(|diff| running.changed(&member, &diff, around.rules.local_owner()))
+                .map_err(|reason| Verdict::No { participant: String::new(), reason })?,
+        };
+        let is_current =
+            base == around.state.revision && !is_stacked && !self.own_data.is_provisional();
+        let before = match &self.participants.delivered {
+            Some(delivered) if is_current => delivered.tree.clone(),
+            Some(_) | None => running.view(around.own_name()),
+        };
+        let after = result.view(around.own_name());
+        Ok(Question { term, slot, before, after, result, user, session, ask, scope, due })
+    }
+
+    /// Returns the data on which a change is made, unless they are unknown or out of date for its
+    /// voters.
+    fn base_of<'a>(
+        &'a self,
+        around: &'a Surroundings,
+        arrived: &ArrivedQuestion,
+    ) -> Option<&'a Running> {
+        let participants = &self.participants;
+        let Prepare { term, base, .. } = *arrived.prepare;
+        if term < around.node.term() {
+            return None;
+        }
+        if let Some(below) = arrived.below().and_then(|below| participants.answering.get(&below)) {
+            return Some(&below.question.result);
+        }
+        let running = &around.state.running;
+        if base == around.state.revision {
+            return Some(running);
+        }
+        let voters = &arrived.scope.as_ref()?.voters;
+        let looks_alike = |kept: &&Running| {
+            participants.look_alike(voters, &kept.view(around.own_name()), &around.own_view())
+        };
+        around.state.running_at(base).filter(looks_alike)
+    }
+
+    /// Begins to ask the participants of this member. They release what they have prepared before,
+    /// unless the change is stacked on it.
+    pub(in crate::agent) fn member_asked(
+        &mut self,
+        around: &mut Surroundings,
+        leader: Incarnation,
+        question: Question,
+    ) {
+        let (id, slot) = (question.id(), (question.term, question.slot));
+        let answering = &self.participants.answering;
+        if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
+            if known.progress == AskingStage::Agreed {
+                send_verdict(around, leader, id, known.agreement());
+            }
+            return;
+        }
+        let voters = self.voters_of(around, &question);
+        let is_ordered = around.rules.hold(Rule::VotesInOrder);
+        let txid_of = |question: &Question| question.scope.as_ref().map(|scope| scope.txid);
+        let is_rival = |it: &Answering| {
+            let other = (it.question.term, it.question.slot);
+            let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
+            let is_alone = question.scope.is_none() || it.question.scope.is_none();
+            // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
+            let is_repeated = txid_of(&it.question) == txid_of(&question);
+            other == slot
+                || !is_below
+                    && (is_alone
+                        || is_repeated
+                        || is_ordered && it.voters.iter().any(|voter| voters.contains(voter)))
+        };
+        if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
+            return;
+        }
+        self.withdraw_all(around, is_rival);
+        let answering = Answering {
+            leader,
+            question,
+            voters,
+            progress: AskingStage::NotBegun,
+            turnout: Turnout::default(),
+            to_ask: VecDeque::new(),
+            asked: None,
+            prepared: Vec::new(),
+            until: around.now.monotonic.plus_ms(PREPARE_LEASE_MS),
+        };
+        self.participants.answering.insert(slot, answering);
+        self.go_on_asking(around);
+    }
+
+    /// Returns the numbers of the participants that a question is for. Below the feature level
+    /// `SEPARATE_VOTES`, the leader does not name them.
+    fn voters_of(&self, around: &Surroundings, question: &Question) -> Vec<u32> {
+        if let Some(scope) = &question.scope {
+            return scope.voters.clone();
+        }
+        let participants = &self.participants;
+        let record = around.state.member(around.parameters.incarnation);
+        let has_started_in_log = |number: u32| {
+            let mut known = record.into_iter().flat_map(|member| member.participants.iter());
+            known.any(|participant| participant.number == number && participant.has_started)
+        };
+        let mut voters = participants.concerned(&changed_paths(&question.before, &question.after));
+        voters.retain(|number| {
+            participants.linked(*number).is_none_or(|it| participants.has_started(it.id))
+                || has_started_in_log(*number)
+        });
+        voters
+    }
+}
+
+/// Returns the answer of a member that has other data than the leader.
+///
+/// The participants cannot vote on data that they do not have. When the change is in the log,
+/// all members can see whether this member or the leader has the wrong data (PROTOCOL F36). So
+/// this member agrees, to get the change into the log. It refuses if the policy requires the
+/// agreement of every member, or if the change is only validated and never gets into the log.
+fn on_other_data(around: &Surroundings, ask: PrepareAsk) -> Verdict {
+    let reason = "this member has other data than the leader";
+    logging::error!(
+        revision = around.state.revision.0,
+        reason,
+        "this member could not ask its participants about a change; the policy of the cluster \
+         determines whether it is committed without them"
+    );
+    without_asking(around.state.policy, ask, reason)
+}
+
+/// Sends the answer of this member to the leader, which may be this member.
+pub(super) fn send_verdict(
+    around: &mut Surroundings,
+    to: Incarnation,
+    question: QuestionId,
+    verdict: Verdict,
+) {
+    if to == around.parameters.incarnation {
+        return around.own_votes.push_back((question, verdict));
+    }
+    let verdict = match verdict {
+        Verdict::RefusesWithTag(refusal, _) if around.state.level < AMENDMENTS => {
+            return send_verdict(around, to, question, Verdict::Refuses(refusal));
+        }
+        Verdict::Refuses(refusal) if around.state.level < SEPARATE_VOTES => {
+            Verdict::No { participant: refusal.participant, reason: refusal.reason }
+        }
+        Verdict::Yes
+        | Verdict::YesWith(_)
+        | Verdict::Amend(_)
+        | Verdict::Stale
+        | Verdict::No { .. }
+        | Verdict::Refuses(_)
+        | Verdict::RefusesWithTag(..) => verdict,
+    };
+    let QuestionId { term, slot, ask } = question;
+    let message = PeerMessage::Vote { term, slot, ask, verdict };
+    around.effects.sends.push(ToPeer { to, message });
+}
+
+/// Returns the answer of a member that cannot ask its participants, for this reason.
+fn without_asking(policy: Policy, ask: PrepareAsk, reason: &str) -> Verdict {
+    if policy == Policy::FullySynchronous || ask == PrepareAsk::Validate {
+        Verdict::No { participant: String::new(), reason: reason.to_owned() }
+    } else {
+        Verdict::Yes
+    }
+}

@@ -1,0 +1,51 @@
+//! Passes frames to Raft. Refuses log entries that no member could apply, and a log that contradicts
+//! the log of this member.
+
+use crate::agent::member::MemberRole;
+use crate::agent::notice::Notice;
+use crate::agent::surroundings::Surroundings;
+use crate::logging;
+use crate::raft::{EntryPayload, StepError};
+use quorate_model::base::ids::Incarnation;
+
+impl MemberRole {
+    /// Handles a Raft frame, with the bytes of its long entries, which could be decoded.
+    pub(in crate::agent) fn consensus_came(
+        &mut self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        frame: &[u8],
+        large: Vec<EntryPayload>,
+    ) {
+        let lacked = around.node.lacks_room();
+        let result = around.node.step(from, frame, large);
+        around.view_is_stale |= around.node.lacks_room() != lacked;
+        if around.node.lacks_room() && !lacked {
+            self.prepare_early(around);
+        }
+        match result {
+            Ok(()) => {}
+            Err(error @ StepError::LogLost { .. }) => {
+                around.notices.push(Notice::DiskIsOlder(error.to_string()));
+            }
+            Err(error @ (StepError::CommittedConflict { .. } | StepError::TwoLeaders { .. })) => {
+                around.notices.push(Notice::LogContradicts(error.to_string()));
+            }
+            Err(error @ StepError::OtherHistory { .. }) => {
+                around.peer_refused(from, error.to_string());
+            }
+            Err(StepError::Unreadable { from, index, reason }) => {
+                // The leader sends the entry again and again, but the refusal is logged only once.
+                if self.refused_entry.replace((from, index)) != Some((from, index)) {
+                    logging::error!(
+                        %from,
+                        %index,
+                        reason,
+                        "refused a log entry of another member that could not be decoded"
+                    );
+                }
+            }
+            Err(error) => logging::debug!(%error, "dropped a Raft frame"),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! A member whose disk has no room for the log entries of the leader. It falls behind, and catches
+//! up when there is space.
+//!
+//! The member acknowledges only what it has stored. It gets no read lease, so that changes do not
+//! wait for it. Its clients have to read and write through other members.
+
+use crate::agent::member::MemberRole;
+use crate::agent::peers::Peers;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::SHORTAGE_MS;
+use crate::logging;
+use crate::raft::EntryPayload;
+use crate::replication::state::Member;
+use quorate_model::base::ids::Incarnation;
+
+impl MemberRole {
+    /// Logs when this member begins to fall behind for lack of disk space, and when it has had room
+    /// again for a while. On a nearly full disk, only the short entries fit, and both would alternate.
+    fn log_shortage(&mut self, around: &Surroundings) {
+        let lacked_at = &mut self.lacked_room_at;
+        if around.node.lacks_room() {
+            if lacked_at.replace(around.now.monotonic).is_none() {
+                logging::error!(
+                    "disk full: this member cannot store new log entries, and falls behind until \
+                     there is space"
+                );
+            }
+        } else if lacked_at
+            .take_if(|at| around.now.monotonic.ms_since(*at) >= SHORTAGE_MS)
+            .is_some()
+        {
+            logging::info!("the disk has space again: this member catches up");
+        }
+    }
+
+    /// Helps a member whose disk is not full, but has had no room for the next entry for a while. A
+    /// snapshot may be smaller than the missing entries, so the member requests one, and the leader
+    /// takes a new one.
+    pub(in crate::agent) fn look_after_shortage(&mut self, around: &mut Surroundings) {
+        self.log_shortage(around);
+        let leads = around.node.is_leader();
+        let is_short = match leads {
+            true => has_short_member(around),
+            // A diverged member requests a snapshot when it may.
+            false => around.node.lacks_room() && !around.room.is_full() && !around.is_diverged,
+        };
+        if !is_short {
+            self.short_since = None;
+            return;
+        }
+        let since = *self.short_since.get_or_insert(around.now.monotonic);
+        if around.now.monotonic.ms_since(since) < SHORTAGE_MS {
+            return;
+        }
+        if leads {
+            around.effects.snapshot_wanted |= around.facts.snapshot_index < around.applied;
+        } else if around.node.request_snapshot() {
+            logging::info!(
+                "the disk has no space for the next log entry: requesting a snapshot instead, \
+                 which may be smaller"
+            );
+        }
+        self.short_since = Some(around.now.monotonic);
+    }
+}
+
+fn has_short_member(around: &Surroundings) -> bool {
+    let is_short = |member: &Member| {
+        around.peers.scarce_room(member.incarnation).is_some_and(|room| !room.is_full())
+    };
+    around.state.members.iter().any(is_short)
+}
+
+impl Peers {
+    /// Returns false if the member has reported that its disk has no space for these entries. Do
+    /// not send them then, because they would be sent again with each heartbeat.
+    pub(in crate::agent) fn has_room_for(
+        &self,
+        member: Incarnation,
+        large: &[EntryPayload],
+    ) -> bool {
+        let bytes = large.iter().map(|payload| payload.len()).fold(0, usize::saturating_add);
+        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
+        self.scarce_room(member).is_none_or(|room| room.entry > bytes)
+    }
+}

@@ -1,0 +1,114 @@
+//! Checks that the stored data fit the YANG modules of this node, or converts them (PROTOCOL M3).
+
+use crate::agent::effects::ModelsNote;
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
+use crate::replication::entry::{Body, NewData};
+use quorate_model::base::ids::{Digest, LogIndex, Revision};
+use quorate_model::datastore::running::{LocalDifference, Running};
+use quorate_model::yang::tree::encode_tree;
+
+/// The number of schema mismatches that the startup error lists. `quorate verify` lists all.
+const MISFITS_SHOWN: usize = 8;
+
+/// The advice for an operator if the stored data do not fit the new YANG modules.
+pub const WAY_OUT: &str = "start with the earlier models, change the data that do not fit, \
+     and start with these models again";
+
+/// Stored data that were written under other YANG modules, converted to the modules of this node.
+#[derive(Debug, Clone)]
+pub struct Conversion {
+    /// The digest of the data before the conversion.
+    pub of: Digest,
+    /// The converted content of running and the comment for the history, or `None` if the data fit
+    /// as they are.
+    pub data: Option<(Running, String)>,
+}
+
+/// Returns the error for a log entry or a snapshot with nodes that the YANG modules do not have.
+pub(crate) fn unreadable(index: LogIndex, reason: &str) -> String {
+    format!(
+        "log entry {index} does not fit the models: {reason}. To keep the stored data, {WAY_OUT}"
+    )
+}
+
+/// Returns the error for a configuration that does not fit the YANG modules, in one line.
+fn misfit_text(misfits: &[String]) -> String {
+    let shown: Vec<&str> = misfits.iter().take(MISFITS_SHOWN).map(String::as_str).collect();
+    let more = match misfits.len().saturating_sub(shown.len()) {
+        0 => String::new(),
+        more => format!(" and {more} more (`quorate verify` lists them)"),
+    };
+    let shown = shown.join("; ");
+    format!(
+        "the stored configuration does not fit the models: {shown}{more}. To keep it, {WAY_OUT}"
+    )
+}
+
+impl MemberRole {
+    /// Returns the entry that puts the YANG modules of this node in force. If the data cannot be
+    /// converted, ends the agent instead.
+    pub(in crate::agent) fn entry_for_own_models(&self, around: &mut Surroundings) -> Option<Body> {
+        if around.parameters.models.cannot_convert {
+            around.take_switch_back();
+            return None;
+        }
+
+        match self.new_data(around) {
+            Ok(data) => Some(Body::Schema { schema_id: around.schema.schema_id, data }),
+            Err(why) => {
+                // The conversion is outdated, so the next start has a better one.
+                let models = around.switchover.served(&around.state, around.applied);
+                let on_loss = around.parameters.models.note.unwrap_or_default().on_loss;
+                let note = ModelsNote { models, on_loss, ..ModelsNote::default() };
+                around.effects.models = self.conversion.as_ref().map(|_| note);
+                around.give_up(why);
+                None
+            }
+        }
+    }
+
+    /// Returns running in its new form for the YANG modules of this node, or `None` if the data fit
+    /// as they are.
+    ///
+    /// # Errors
+    /// Returns the reason why this node cannot convert the data.
+    fn new_data(&self, around: &Surroundings) -> Result<Option<Box<NewData>>, String> {
+        let (state, own) = (&around.state, &around.schema);
+        match &self.conversion {
+            // Before the first revision, running is empty. It is not checked, because the modules
+            // may have mandatory nodes.
+            _ if state.revision == Revision(0) => Ok(None),
+            None if state.former.is_none() => check_fit(around),
+            Some(made) if made.of == state.running.digest(state.models(own)) => {
+                Ok(made.data.as_ref().map(|(running, comment)| {
+                    let mut tree = Vec::new();
+                    let mut keep = |chunk: &[u8]| tree.extend_from_slice(chunk);
+                    encode_tree(&running.shared, &**own, &mut keep);
+                    let local = LocalDifference::of(running, own);
+                    Box::new(NewData { at: around.now.wall, comment: comment.clone(), tree, local })
+                }))
+            }
+            Some(_) | None => {
+                Err("this node was started with other models, and the data that it has \
+                                   received since then are not converted yet"
+                    .to_owned())
+            }
+        }
+    }
+}
+
+/// Checks whether stored data that could be read without earlier YANG modules are valid under
+/// the modules of this node.
+fn check_fit(around: &Surroundings) -> Result<Option<Box<NewData>>, String> {
+    let restored = around.state.confirmed.as_ref();
+    let restored = restored.map(|pending| (pending.base_revision, &pending.base));
+    let misfits: Vec<String> = [Some((around.state.revision, &around.state.running)), restored]
+        .into_iter()
+        .flatten()
+        .filter(|(revision, _)| *revision != Revision(0))
+        .flat_map(|(_, running)| around.state.valid_views(running))
+        .flat_map(|view| (around.misfits)(&around.schema, &view))
+        .collect();
+    if misfits.is_empty() { Ok(None) } else { Err(misfit_text(&misfits)) }
+}

@@ -1,0 +1,148 @@
+//! Writes to the log, and the messages that wait for them.
+//!
+//! The agent goes on while the disk flushes new entries. It waits only for a write on which all its
+//! effects can depend: a new term or vote, a snapshot, or a committed change of the members.
+//!
+//! A long write can take the disk seconds. Meanwhile, Raft rests: it writes and sends nothing, and no
+//! time passes for it. So this member behaves towards the others as if its thread waited for the disk,
+//! and tells them that it is busy.
+
+use crate::agent::effects::{Effects, Flush, Persist};
+use crate::agent::member::MemberRole;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::LONG_WRITE_BYTES;
+use crate::raft::{LogWrite, Outgoing, ReadyNumber, WaitForSync};
+use crate::replication::message::PeerMessage;
+use crate::rules::Rule;
+use std::collections::VecDeque;
+
+/// The writes that are not durable yet.
+#[derive(Debug, Default)]
+pub(super) struct Writes {
+    /// The last write that needs a flush and is not long.
+    last_short: ReadyNumber,
+    /// True if the next effects can depend on a write among them.
+    is_awaited: bool,
+    long: Option<ReadyNumber>,
+    /// The Raft messages that promise a write, with its number, in their order.
+    promises: VecDeque<(ReadyNumber, Outgoing)>,
+}
+
+impl MemberRole {
+    /// Writes to the log, and then sends the messages that promise this write.
+    pub(in crate::agent) fn write(
+        &mut self,
+        around: &mut Surroundings,
+        persist: Persist,
+        promises: Vec<Outgoing>,
+    ) {
+        let Persist { number, sync, is_long, .. } = persist;
+        // The commit index must not be only in memory for as long as this write takes.
+        let contains_commit_index = if is_long { WaitForSync::No } else { sync };
+        self.note_commit_index(around.now, &persist.write, contains_commit_index);
+
+        let writes = &mut self.writes;
+        writes.is_awaited |= persist.write.reset.is_some() || !around.node.has_durable_term();
+        // This planted bug is in the order of the effects, so it needs `Flush::First`.
+        writes.is_awaited |= !around.rules.hold(Rule::DurableBeforePersisted);
+        if is_long {
+            writes.long = Some(number);
+        } else if sync == WaitForSync::Yes {
+            writes.last_short = number;
+        }
+        around.effects.persist.push(persist);
+
+        let (is_flushed_first, rule) = if is_long {
+            (false, Rule::LongWriteBeforeSends)
+        } else {
+            (writes.is_awaited, Rule::DurableBeforeSends)
+        };
+        writes.promises.extend(promises.into_iter().map(|message| (number, message)));
+        if is_flushed_first || !around.rules.hold(rule) {
+            writes.promises.drain(..).for_each(|(_, message)| around.consensus(message, false));
+        }
+    }
+
+    /// Notes that all writes up to `number` are durable.
+    pub(in crate::agent) fn persisted(&mut self, around: &mut Surroundings, number: ReadyNumber) {
+        around.node.persisted(number);
+        self.writes.long.take_if(|long| *long <= number);
+
+        let promises = &mut self.writes.promises;
+        let count = promises.partition_point(|(write, _)| around.node.is_persisted(*write));
+        let kept = promises.drain(..count);
+        if around.takes_part() {
+            kept.for_each(|(_, message)| around.consensus(message, false));
+        }
+    }
+
+    /// Returns whether a long write is not durable yet.
+    pub(in crate::agent) fn writes_long(&self) -> bool {
+        self.writes.long.is_some()
+    }
+
+    /// Returns the number of the long write that is not durable yet.
+    #[cfg(test)]
+    pub(in crate::agent) fn long_write(&self) -> Option<ReadyNumber> {
+        self.writes.long
+    }
+
+    /// Returns the effects so far. If this member has heard of a new term during a long write, it
+    /// keeps its messages, because they must not show a term that it could forget. It drops those
+    /// that it repeats anyway, so that they do not pile up.
+    pub(in crate::agent) fn take_finished_effects(&mut self, around: &mut Surroundings) -> Effects {
+        let mut effects = std::mem::take(&mut around.effects);
+        effects.flush = self.writes.flush_for(around, &effects);
+
+        if self.writes_long() && !around.node.has_durable_term() {
+            effects.sends.retain(|send| !is_repeated(&send.message));
+            around.effects.sends = std::mem::take(&mut effects.sends);
+        }
+        effects
+    }
+}
+
+impl Writes {
+    /// Returns how the short writes become durable with these effects.
+    fn flush_for(&mut self, around: &Surroundings, effects: &Effects) -> Option<Flush> {
+        let is_awaited = std::mem::take(&mut self.is_awaited);
+        if around.node.is_persisted(self.last_short) {
+            return None;
+        }
+
+        // Neither the end of the agent nor a file beside the log may overtake a write.
+        let outlasts_agent = effects.fatal.is_some()
+            || effects.rejoin.is_some()
+            || effects.next_start.is_some()
+            || effects.models.is_some()
+            || effects.provisional.is_some();
+        if is_awaited || outlasts_agent || effects.persist.iter().any(|write| write.is_long) {
+            return Some(Flush::First(self.last_short));
+        }
+
+        let is_new = effects.persist.iter().any(|write| write.number == self.last_short);
+        is_new.then_some(Flush::Beside(self.last_short))
+    }
+}
+
+/// Returns whether another thread should carry out this write.
+pub(in crate::agent) fn is_long_write(around: &Surroundings, write: &LogWrite) -> bool {
+    is_long(write) && around.node.has_durable_term()
+}
+
+fn is_repeated(message: &PeerMessage) -> bool {
+    matches!(
+        message,
+        PeerMessage::Keepalive(_)
+            | PeerMessage::Pair(_)
+            | PeerMessage::Request(_)
+            | PeerMessage::RequestFor(..)
+            | PeerMessage::RequestIf(..)
+    )
+}
+
+/// A write that replaces the log by a snapshot is never long: the next effects depend on it.
+fn is_long(write: &LogWrite) -> bool {
+    let bytes = write.entries.iter().map(|entry| entry.data.len());
+    write.reset.is_none() && bytes.fold(0, usize::saturating_add) >= LONG_WRITE_BYTES
+}

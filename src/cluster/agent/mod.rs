@@ -1,0 +1,364 @@
+//! The agent makes all decisions. It handles events (`step`) and returns effects (`take_effects`).
+//! It uses no clock, random numbers, sockets or files.
+//!
+//! Its roles `session`, `leader` and `member` own their state and their behaviour. For each step, a
+//! role borrows the `Surroundings`. Only `Agent` knows more than one role.
+//!
+//! A node first applies its log. It is `Ready` when its `NodeUp` is applied and a confirmed commit
+//! that the restart ended is rolled back. Then NETCONF opens. A node decides requests on its
+//! candidate at once. The leader evaluates requests on running on its `head`, the state after
+//! everything proposed. These requests are answered when their log entry is applied.
+
+pub mod effects;
+pub mod event;
+
+mod access;
+mod applying;
+mod asked;
+mod clients;
+mod disk;
+mod evaluated;
+pub mod evaluation;
+mod fault;
+mod head;
+pub mod input;
+#[cfg(any(test, feature = "sim"))]
+pub(crate) mod inspect;
+mod leader;
+mod leadership;
+pub mod member;
+mod messages;
+mod notice;
+mod origin;
+mod pair;
+mod parameters;
+mod peers;
+mod question;
+mod read_index;
+pub mod recording;
+pub mod replay;
+mod routing;
+mod session;
+pub mod sharing;
+mod split;
+mod starting;
+mod status;
+mod surroundings;
+mod switchover;
+pub mod takeover;
+mod views;
+mod witness;
+
+#[cfg(test)]
+mod tests;
+
+use crate::agent::effects::{Effects, Persist};
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::queue::EvaluationId;
+use crate::agent::input::AgentStart;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::duties::rollback_due;
+use crate::agent::member::MemberRole;
+use crate::agent::member::participants::Participants;
+use crate::agent::member::writes::is_long_write;
+use crate::agent::question::RequiredData;
+use crate::agent::session::SessionRole;
+use crate::agent::sharing::{ShareEvent, Sharing};
+use crate::agent::surroundings::Surroundings;
+use crate::raft::{RaftStartError, Ready};
+pub use fault::UNFOUNDED;
+pub use parameters::{KeptAcrossSwitch, ModelParameters, Parameters, SeedParameters};
+use quorate_model::base::ids::{Incarnation, Term};
+use quorate_model::base::steps::Stopped;
+use quorate_model::base::time::{Now, Timestamp};
+use std::sync::Arc;
+
+/// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of a
+/// role that can leave a notice, it calls `pass_on`.
+pub struct Agent {
+    around: Surroundings,
+    session: SessionRole,
+    leader: LeaderRole,
+    member: MemberRole,
+    sharing: Sharing,
+    /// The term and the leader that `look_around` has seen last.
+    watched: (Term, Option<Incarnation>),
+    /// True if the last effects have applied stored entries, before any leader was known.
+    has_replayed: bool,
+    /// A member that has taken over, and the secret of its token for this one (PROTOCOL T9).
+    invitation: Option<(Incarnation, [u8; 16])>,
+}
+
+impl Agent {
+    /// Creates an agent that has not started yet.
+    ///
+    /// # Errors
+    /// If the log contradicts itself.
+    pub fn new(mut start: AgentStart) -> Result<Self, RaftStartError> {
+        let conversion = start.conversion.take();
+        let copies = std::mem::take(&mut start.parameters.models.kept.copies);
+        let around = Surroundings::new(start)?;
+        let parameters = &around.parameters;
+
+        let required = parameters.required.iter().map(|application| {
+            (application.name.clone(), RequiredData::new(&around.schema, &application.paths))
+        });
+        let participants = Participants::new(parameters.participants.clone(), required.collect());
+
+        let view = around.own_view();
+        let running = (around.state.revision, &view);
+        Ok(Self {
+            session: SessionRole::new(parameters.datastores.may_commit().then_some(running)),
+            leader: LeaderRole::default(),
+            member: MemberRole::new(participants, conversion),
+            sharing: Sharing::with_copies(copies),
+            watched: (Term(0), None),
+            has_replayed: false,
+            invitation: None,
+            around,
+        })
+    }
+
+    /// Handles the passage of time. Call it at the time that `wake_at` returns, or later.
+    pub(crate) fn tick(&mut self, now: Now) {
+        self.around.now = now;
+        if !self.around.takes_part() {
+            self.around.peers.ticked_to(now);
+            return self.member.say_quarantined(&mut self.around);
+        }
+
+        self.session.report_setting(&mut self.around);
+        self.pass_on();
+
+        self.around.look_after_witnesses();
+        self.around.pass_time(self.member.condition(&self.around));
+        self.leader.slot_deadline(&mut self.around);
+        self.pass_on();
+
+        self.member.participant_deadline(&mut self.around);
+        self.pass_on();
+
+        self.look_around();
+        self.session.look_after_pending(&mut self.around);
+        self.pass_on();
+
+        self.leader.look_after_acks(&mut self.around);
+        self.leader.look_after_late_acks(&mut self.around);
+        self.pass_on();
+
+        self.session.look_after_kills(&mut self.around);
+        self.pass_on();
+
+        self.session.look_after_reads(&mut self.around);
+        self.look_after_divergence();
+        self.member.look_after_shortage(&mut self.around);
+        if let Some(silent) = self.around.look_after_links(self.member.condition(&self.around)) {
+            self.leader.note_silent(now.monotonic, silent.into_iter());
+        }
+
+        self.member.fall_back_when_due(&mut self.around);
+        self.probe_slow_disk();
+        self.share(ShareEvent::Tick);
+        self.duties();
+    }
+
+    /// Returns the time at which `tick` has something to do.
+    pub fn wake_at(&self, now: Now) -> Option<Timestamp> {
+        if !self.around.takes_part() {
+            return Some(self.member.say_quarantined_at());
+        }
+
+        let due = [
+            self.around.tick_due(),
+            rollback_due(&self.around, now),
+            self.leader.vote_deadline(),
+            self.member.participants_deadline(),
+            self.session.pending_due(&self.around),
+            self.ack_due(now),
+            self.around.deferred_commit_due(),
+            self.session.kill_due(),
+            self.session.reads_due(),
+            self.member.opening_due(&self.around),
+            self.around.switchover.due(now.monotonic).filter(|_| self.around.peers.alone),
+            self.member.own_data_due(&self.around),
+            self.member.commit_index_due(),
+        ];
+        due.into_iter().flatten().min()
+    }
+
+    /// Returns whether this member had nothing to do after its last step.
+    pub fn is_calm(&self) -> bool {
+        self.around.peers.is_calm
+    }
+
+    /// Returns whether this member is the leader.
+    pub fn is_leader(&self) -> bool {
+        self.around.node.is_leader()
+    }
+
+    /// Returns whether this is an idle leader whose next `tick` is not due yet.
+    pub fn awaits_beat(&self, now: Now) -> bool {
+        let is_early = || self.wake_at(now).is_some_and(|due| now.monotonic < due);
+        self.is_calm() && self.around.node.is_leader() && is_early()
+    }
+
+    /// Returns the effects of all events since the last call.
+    pub fn take_effects(&mut self, now: Now) -> Effects {
+        self.around.now = now;
+        debug_assert!(self.around.notices.is_empty(), "each input passes its notices on");
+        self.wait_for_leader_after_replay();
+        if self.around.parameters.seeds.is_pair() {
+            self.around.look_after_pair(self.member.condition(&self.around));
+            self.look_around();
+        }
+        self.go_on_after_events();
+        self.ready_after_startup();
+        while self.around.takes_part()
+            && !self.member.writes_long()
+            && let Some(ready) = self.around.node.ready()
+        {
+            self.take_ready(ready);
+            self.look_around();
+            self.around.lead_alone();
+            self.duties();
+            self.ready_when_started();
+            self.go_on_after_events();
+        }
+
+        // A switch ends this agent, so it comes after all entries that Raft has ready.
+        if self.around.takes_part()
+            && !self.member.writes_long()
+            && self.around.effects.persist.is_empty()
+        {
+            self.look_after_models();
+            self.pass_on();
+        }
+
+        if self.around.node.take_snapshot_wanted() {
+            self.around.effects.snapshot_wanted = true;
+        }
+
+        self.around.update_pair_state();
+        if self.around.view_is_stale {
+            self.around.measure_running();
+            self.around.effects.view = Some(Arc::new(self.view()));
+            self.around.view_is_stale = false;
+        }
+
+        self.member.preview_entries(&mut self.around);
+        self.around.keep_up_peers(self.member.condition(&self.around));
+        self.member.say_quarantined(&mut self.around);
+        self.around.speak_to_partner();
+        self.member.take_finished_effects(&mut self.around)
+    }
+
+    /// Does the work that waits for the end of an event. A vote can free the candidate, and a commit
+    /// of the candidate can begin a vote.
+    fn go_on_after_events(&mut self) {
+        loop {
+            while self.session.begin_waiting_request(&mut self.around) {
+                self.pass_on();
+            }
+            self.leader.go_on_with_shared(&mut self.around);
+            self.pass_on();
+            if self.around.own_votes.is_empty() {
+                break;
+            }
+
+            // The answers of this member have waited until now, so that the end of one vote never runs
+            // in the middle of the beginning of another.
+            while let Some((question, verdict)) = self.around.own_votes.pop_front() {
+                let own = self.around.parameters.incarnation;
+                self.leader.handle_vote(&mut self.around, own, question, verdict);
+                self.pass_on();
+            }
+        }
+
+        self.session.ask_for_reads(&mut self.around);
+        self.leader.ask_for_conclusions(&mut self.around);
+    }
+
+    fn take_ready(&mut self, ready: Ready) {
+        let Ready { number, sync, persist, messages, persisted_messages, .. } = ready;
+        for message in messages {
+            self.around.consensus(message, true);
+        }
+
+        let persist = Persist {
+            number,
+            sync,
+            is_long: is_long_write(&self.around, &persist),
+            write: persist,
+        };
+        self.member.write(&mut self.around, persist, persisted_messages);
+        if let Some(meta) = ready.snapshot {
+            self.install(&meta);
+        }
+
+        self.apply_all(&ready.committed);
+        self.has_replayed |= !ready.committed.is_empty() && self.around.facts.last_leader.is_none();
+        for read in &ready.read_states {
+            self.session.read_index_came(&mut self.around, &read.context, read.index);
+            self.leader.leadership_proven(&self.around, &read.context);
+        }
+
+        self.leader.release_barriers(&mut self.around);
+        self.leader.look_after_acks(&mut self.around);
+        self.pass_on();
+    }
+
+    /// Carries out the duties that nobody requests (PROTOCOL N2, L8). It is called after each event,
+    /// so it must be fast when there is nothing to do.
+    fn duties(&mut self) {
+        if !self.around.takes_part() {
+            return;
+        }
+
+        for committed in self.member.take_departure(&self.around) {
+            self.apply_committed(&committed);
+        }
+
+        self.session.end_leftovers(&mut self.around);
+        self.pass_on();
+
+        self.member.write_commit_index(&mut self.around);
+        self.member.resync(&mut self.around);
+        self.member.open_netconf_when_due(&mut self.around);
+        self.pass_on();
+
+        self.member.look_after_own_data(&mut self.around);
+        self.pass_on();
+
+        if self.around.leading_term().is_none() {
+            return;
+        }
+
+        if self.member.hand_over_if_overloaded(&mut self.around) {
+            self.look_around();
+        }
+
+        self.leader.duties(&mut self.around);
+        self.pass_on();
+    }
+
+    /// Handles the end of an evaluation. Call this once for each evaluation that was started.
+    pub fn evaluated(&mut self, now: Now, id: EvaluationId, outcome: Result<Outcome, Stopped>) {
+        self.around.now = now;
+        // If there is no outcome, the evaluation has failed, or its session has ended and needs no
+        // answer.
+        let outcome = outcome.unwrap_or_else(|Stopped| {
+            Outcome::Errors(vec![fault::operation_failed("the evaluation of the change failed")])
+        });
+
+        match self.around.evaluations.end(&mut self.around.effects, id) {
+            Some(EvaluationPurpose::Leader(purpose)) => {
+                self.leader.evaluation_ended(&mut self.around, id, purpose, outcome)
+            }
+            Some(purpose) => self.use_outcome(purpose, outcome),
+            None => {}
+        }
+        self.pass_on();
+        self.look_around();
+    }
+}

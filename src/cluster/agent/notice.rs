@@ -1,0 +1,66 @@
+//! Events in one role that concern another.
+//!
+//! A role calls no other role. It leaves a notice and finishes its step. Then the agent passes the
+//! notice on. So no role is entered again while it is in the middle of a change.
+
+use crate::agent::asked::{Ack, Conclusion};
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::event::{ReplyTo, Sender};
+use crate::agent::origin::Order;
+use crate::agent::question::ArrivedQuestion;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::error::RequestError;
+use smol_str::SmolStr;
+
+/// An event in one role of this node on which another role must act.
+pub(super) enum Notice {
+    // From the session role.
+    /// A pending request is for the leader on this node.
+    Requested(TxId),
+    /// A commit waits until the members have applied it, and this node leads.
+    AwaitsMembers(Ack),
+    /// A client closes or kills a session of this node.
+    SessionEnds(SessionKey, ReplyTo),
+    /// A recovery session edits node-local data while there is no leader.
+    RepairAsked(Sender, Box<Edit>),
+    /// An operator wants this member to use an earlier revision without the log.
+    FallBackAsked(Sender, Revision),
+    /// An operator wants to go on without the `lost` members. Without `operator`, it is a test.
+    TakeOverAsked { reply: ReplyTo, lost: Vec<String>, operator: Option<SmolStr>, random: [u8; 16] },
+    /// An operator gives up the data of this member.
+    RejoinAsked { reply: ReplyTo, is_test: bool },
+    /// The request for the provisional change has its outcome.
+    ProvisionalDecided(Result<(), Vec<RequestError>>),
+    /// A session has changed the data that a provisional change can have.
+    OwnDataChanged,
+
+    // From the leader.
+    /// A change is in the log of this leader.
+    Proposed(TxId),
+    /// A request of this node has ended without a log entry.
+    Concluded { txid: TxId, term: Term, conclusion: Conclusion },
+    /// The wait of `AwaitsMembers` is over. `missing` have not applied the commit.
+    Acknowledged { txid: TxId, missing: Vec<Incarnation> },
+    /// A vote needs the participants of this node.
+    Asked(Box<ArrivedQuestion>),
+    /// A vote in which this node was asked has ended without a decision.
+    SlotAborted { term: Term, slot: u64 },
+    /// A node joins again, and the member as which it has joined before has never started.
+    JoinRepeated(Incarnation),
+
+    // From the member.
+    /// A participant has begun or finished its start, or its registration has ended.
+    ParticipantsChanged,
+    /// There is a leader again, which must decide on the provisional change.
+    ProvisionalDue(Box<Order>),
+    /// This member cannot apply the entry at this index, nor the later ones.
+    Diverged(LogIndex),
+    /// The disk of this member is an older copy, for this reason.
+    DiskIsOlder(String),
+    /// The same, or that of another member is. This one may have changes that the others lack.
+    LogContradicts(String),
+
+    /// Too many evaluations wait, so this one does not run.
+    EvaluationRefused(EvaluationPurpose),
+}

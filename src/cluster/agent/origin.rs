@@ -1,0 +1,93 @@
+//! This member as the origin of requests. Every role makes requests, and all are numbered together.
+
+use crate::agent::asked::RequestContent;
+use crate::agent::event::ReplyTo;
+use crate::agent::surroundings::Surroundings;
+use crate::replication::entry::{Author, RequestHead, Task};
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{SessionId, TxId};
+use quorate_model::base::time::{Now, WallTime};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+
+/// The facts about the requests and sessions of this boot that all roles need.
+pub(super) struct Origin {
+    next_seq: u64,
+    /// The number of the oldest request of the session role that has no outcome (PROTOCOL F2).
+    pub(super) oldest_pending: Option<u64>,
+    /// The users of the sessions that are open in the session role.
+    pub(super) users: BTreeMap<SessionId, SmolStr>,
+    /// False while the log does not state which participants have started. Then this member sends
+    /// no requests to the leader, because the leader would not ask the participants about them.
+    pub(super) are_participants_known: bool,
+}
+
+impl Origin {
+    pub(super) fn new() -> Self {
+        Self {
+            next_seq: 1,
+            oldest_pending: None,
+            users: BTreeMap::new(),
+            are_participants_known: true,
+        }
+    }
+
+    /// Returns whether a session is open on this member.
+    pub(super) fn is_open(&self, session: SessionId) -> bool {
+        self.users.contains_key(&session)
+    }
+
+    /// Returns the user of a session. The text is empty if the session is not open.
+    pub(super) fn user(&self, session: SessionId) -> SmolStr {
+        self.users.get(&session).cloned().unwrap_or_default()
+    }
+}
+
+impl Surroundings {
+    /// Returns the head for the next request of this boot.
+    pub(super) fn request_head(
+        &mut self,
+        author: Author,
+        user: SmolStr,
+        at: WallTime,
+    ) -> RequestHead {
+        let seq = self.origin.next_seq;
+        self.origin.next_seq = seq.saturating_add(1);
+
+        let txid = TxId {
+            incarnation: self.parameters.incarnation,
+            boot: self.parameters.boot.counter,
+            seq,
+        };
+        let low = self.origin.oldest_pending.unwrap_or(seq);
+        RequestHead { txid, low, author, user, at, message_id: None, transaction: None }
+    }
+}
+
+/// A new request of this node.
+pub(in crate::agent) struct Order {
+    pub(in crate::agent) reply: Option<ReplyTo>,
+    pub(in crate::agent) author: Author,
+    pub(in crate::agent) identity: Identity,
+    pub(in crate::agent) at: WallTime,
+    pub(in crate::agent) candidate: bool,
+    pub(in crate::agent) test_only: bool,
+    pub(in crate::agent) comment: Option<String>,
+    pub(in crate::agent) content: RequestContent,
+}
+
+impl Order {
+    /// Returns a request of the agent itself.
+    pub(in crate::agent) fn of_agent(now: Now, task: Task, content: RequestContent) -> Self {
+        Self {
+            reply: None,
+            author: Author::Agent(task),
+            identity: Identity::default(),
+            at: now.wall,
+            candidate: false,
+            test_only: false,
+            comment: None,
+            content,
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Decides whether a card may fence its partner (PROTOCOL P2, P7).
+
+use crate::agent::surroundings::Surroundings;
+use crate::limits::SWITCH_SILENCE_MS;
+use crate::raft::MembershipChange;
+use crate::replication::entry::Seat;
+use crate::rules::Rule;
+use quorate_model::base::ids::LogIndex;
+use quorate_model::base::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// The knowledge of a card that it has every acknowledged change.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Arming {
+    #[default]
+    Disarmed,
+    Armed,
+    /// Both cards start again with new models, so the partner may be silent for this much longer.
+    Switching {
+        patience_ms: u64,
+    },
+}
+
+/// The arming of a card whose agent has ended for a switch of models.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct KeptArming {
+    applied: LogIndex,
+    ended_at: Timestamp,
+}
+
+impl Surroundings {
+    pub(in crate::agent) fn disarm(&mut self) {
+        self.pair.arming = Arming::Disarmed;
+    }
+
+    /// Arms this card, if the applied entry names its present boot (P2).
+    pub(in crate::agent) fn arm_by(&mut self, change: &Seat) {
+        let own = (self.parameters.incarnation, self.parameters.boot);
+        let arms = match change {
+            Seat::Paired { boots } => {
+                boots.contains(&own) || !self.rules.hold(Rule::ArmedForOneBoot)
+            }
+            Seat::Promoted { .. } if !self.rules.hold(Rule::ArmedByPaired) => {
+                let logged = self.state.member(self.parameters.incarnation);
+                logged.is_some_and(|member| member.boot == self.parameters.boot)
+            }
+            _ => false,
+        };
+
+        if arms {
+            self.pair.arming = Arming::Armed;
+        }
+    }
+
+    /// Arms a leader that is the only voter. It stays armed when it gives its partner a vote (P2).
+    pub(in crate::agent) fn arm_if_alone(&mut self) {
+        if self.decides_alone() {
+            self.pair.arming = Arming::Armed;
+        }
+    }
+
+    /// Returns whether this card fences after the usual silence (P2).
+    pub(in crate::agent) fn is_armed(&self) -> bool {
+        self.pair.arming == Arming::Armed && self.may_go_alone()
+    }
+
+    /// Returns whether this card may go on alone after a fence (P2).
+    pub(super) fn may_go_alone(&self) -> bool {
+        let Some(partner) = self.partner_in_pair() else { return false };
+        let is_disarmed = self.pair.arming == Arming::Disarmed;
+        if is_disarmed || !self.takes_part() || self.node.pending_snapshot().is_some() {
+            return false;
+        }
+
+        // The partner may have committed any entry of this log. If one takes the vote of this card,
+        // or admits a third member, the partner may have committed more without this card.
+        let is_about_partner = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if role.member() == partner);
+        self.node.unapplied_changes().iter().all(is_about_partner)
+            || !self.rules.hold(Rule::NoVoteDisarms)
+    }
+
+    /// Returns the further silence that a switch of models permits the partner.
+    pub(super) fn patience_ms(&self) -> u64 {
+        match self.pair.arming {
+            Arming::Switching { patience_ms } => patience_ms,
+            Arming::Disarmed | Arming::Armed => 0,
+        }
+    }
+
+    /// Makes this card patient before and after the start with new models (P7).
+    pub(super) fn follow_switch(&mut self) {
+        let is_announced = self.pair.reports.last_card().is_some_and(|card| card.switches);
+        let is_near = is_announced || self.switchover.is_ordered();
+        if is_near && self.pair.arming == Arming::Armed && self.rules.hold(Rule::SwitchIsAwaited) {
+            self.pair.arming = Arming::Switching { patience_ms: SWITCH_SILENCE_MS };
+        }
+
+        // The card passes through earlier votes while it applies its log again.
+        let kept = &mut self.parameters.models.kept.arming;
+        let Some(kept) = kept.take_if(|kept| self.applied >= kept.applied) else { return };
+        if self.applied == kept.applied && self.rules.hold(Rule::ArmedAcrossSwitch) {
+            // The partner does the same work as this card.
+            let own_start_ms = self.now.monotonic.ms_since(kept.ended_at);
+            let patience_ms = SWITCH_SILENCE_MS.saturating_add(own_start_ms.saturating_mul(2));
+            self.pair.arming = Arming::Switching { patience_ms };
+        }
+    }
+
+    /// Returns the arming for the next agent of this process. That agent has the same log, so it
+    /// cannot have missed a change.
+    pub(in crate::agent) fn kept_arming(&self, now: Timestamp) -> Option<KeptArming> {
+        let is_armed = self.pair.arming != Arming::Disarmed;
+        let is_settled = self.node.pending_snapshot().is_none() && !self.is_diverged;
+        (is_armed && is_settled).then_some(KeptArming { applied: self.applied, ended_at: now })
+    }
+
+    /// Returns whether a connected partner is not armed yet, so that it would not survive a crash
+    /// of this card during a switch of models.
+    pub(in crate::agent) fn awaits_arming(&self) -> bool {
+        let is_connected = self.partner_in_pair().is_some_and(|partner| self.reaches(partner));
+        is_connected && !self.partner_card().is_some_and(|card| card.is_armed)
+    }
+
+    /// Returns whether a switch of models must wait, because the partner would fence this card (P7).
+    pub(in crate::agent) fn partner_would_fence(&self) -> bool {
+        self.partner_card().is_some_and(|card| card.is_armed)
+            && self.rules.hold(Rule::SwitchIsAwaited)
+    }
+}

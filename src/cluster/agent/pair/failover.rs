@@ -1,0 +1,245 @@
+//! A card fences its silent partner, and goes on alone (PROTOCOL P3, P4).
+
+use crate::agent::peers::MemberCondition;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, TICKS_AT_ONCE};
+use crate::logging;
+use crate::raft::{MembershipChange, RoleChange};
+use crate::replication::entry::{Author, Body, Entry, Seat, Task};
+use crate::replication::pair::FenceHealth;
+use crate::rules::Rule;
+use quorate_model::base::ids::{Incarnation, LogIndex, Term};
+use quorate_model::base::limits::TICK_MS;
+use quorate_model::base::time::Timestamp;
+use smol_str::SmolStr;
+
+/// The most silence that one look counts. After a pause, a card must first read what has arrived.
+const SILENCE_AT_ONCE_MS: u64 = TICKS_AT_ONCE * TICK_MS;
+
+/// The way of this card from the last message of its partner to the only vote.
+#[derive(Debug, Default)]
+pub(super) struct Failover {
+    stage: FailoverStage,
+    looked_at: Timestamp,
+    silent_ms: u64,
+    /// The failures of the fence since the last message of the partner.
+    failures: u32,
+    retry_at: Timestamp,
+    /// The boot of the partner that has ended, until the log gets its `NodeDown`.
+    pub(super) lost: Option<(Incarnation, u64)>,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum FailoverStage {
+    #[default]
+    Watching,
+    /// The fence runs since this time.
+    Fencing(Timestamp),
+    /// The fence has succeeded, and earlier writes are not durable yet.
+    Fenced,
+    /// The entry at this index takes the vote of the partner, and is not applied yet.
+    Applying(LogIndex),
+}
+
+impl Failover {
+    /// Records a sign that the partner takes part.
+    pub(super) fn heard_partner(&mut self, now: Timestamp) {
+        self.looked_at = now;
+        self.silent_ms = 0;
+        self.failures = 0;
+        self.end_pause();
+    }
+
+    pub(super) fn end_pause(&mut self) {
+        self.retry_at = Timestamp::default();
+    }
+
+    pub(super) fn is_under_way(&self) -> bool {
+        self.stage != FailoverStage::Watching
+    }
+
+    /// Listens to the partner again after a failure.
+    fn pause(&mut self, now: Timestamp, began: Timestamp) {
+        let pause_ms = (FENCE_PAUSE_MS << self.failures.min(16)).min(FENCE_PAUSE_MS_MAX);
+
+        // If both fences hang, the cards must listen for longer than they were silent, or they
+        // could take turns and never meet.
+        self.retry_at = now.plus_ms(pause_ms.saturating_add(now.ms_since(began)));
+        self.failures = self.failures.saturating_add(1);
+        self.stage = FailoverStage::Watching;
+    }
+}
+
+impl Surroundings {
+    /// Returns whether this card exchanges nothing with its partner. Otherwise, the partner could
+    /// start again and be armed before the result of the fence arrives.
+    pub(in crate::agent) fn keeps_silence(&self) -> bool {
+        self.pair.failover.is_under_way() && self.rules.hold(Rule::FenceInSilence)
+    }
+
+    /// Returns whether this card leads again soon, if its partner stays silent.
+    pub(in crate::agent) fn expects_failover(&self) -> bool {
+        let failover = &self.pair.failover;
+        let has_fence =
+            matches!(self.pair.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
+        self.may_go_alone() && self.is_sound() && has_fence && failover.failures == 0
+    }
+
+    /// Returns whether no fence is near.
+    pub(in crate::agent) fn is_pair_calm(&self) -> bool {
+        let failover = &self.pair.failover;
+        let is_silent = failover.silent_ms > PAIR_REPORT_MS && !self.node.is_only_voter();
+        let is_busy = is_silent || failover.is_under_way() || self.pair.test.is_some();
+        self.partner_in_pair().is_none() || !is_busy && !self.pair.stops
+    }
+
+    /// Returns the boot of the partner that was fenced or has stopped, once.
+    pub(in crate::agent) fn take_ended_boot(&mut self) -> Option<(Incarnation, u64)> {
+        self.pair.failover.lost.take()
+    }
+
+    pub(super) fn look_after_failover(&mut self, own: MemberCondition) {
+        let now = self.now.monotonic;
+        let failover = &mut self.pair.failover;
+        let passed_ms = now.ms_since(std::mem::replace(&mut failover.looked_at, now));
+
+        // Raft rests during a long write.
+        if own.writes_long {
+            return;
+        }
+        failover.silent_ms = failover.silent_ms.saturating_add(passed_ms.min(SILENCE_AT_ONCE_MS));
+
+        match failover.stage {
+            FailoverStage::Watching => {
+                self.lead_until_fence();
+                self.fence_when_due();
+            }
+            FailoverStage::Fencing(began) => self.await_fence(began),
+            FailoverStage::Fenced => self.go_on_alone(),
+            FailoverStage::Applying(_) => self.finish_failover(),
+        }
+    }
+
+    /// Keeps a leader from stepping down for a silence that is too short for the fence. An election
+    /// could move the virtual addresses to the card that has just stalled.
+    fn lead_until_fence(&mut self) {
+        // A partner that talks, but does not follow, must still end the leadership.
+        let is_stalled =
+            (PAIR_REPORT_MS * 3 / 2..self.fence_after_ms()).contains(&self.pair.failover.silent_ms);
+        if let Some(partner) = self.pair.partner
+            && is_stalled
+            && self.node.is_leader()
+        {
+            self.node.is_at_work(partner);
+        }
+    }
+
+    fn fence_when_due(&mut self) {
+        let Some(partner) = self.pair.partner else { return };
+
+        // If only the link is broken, the active card wins.
+        let turn = if self.was_last_leader() { 1 } else { 2 };
+        let wait_ms = self.fence_after_ms().saturating_mul(turn).saturating_add(self.patience_ms());
+        let failover = &self.pair.failover;
+        let is_due = failover.silent_ms >= wait_ms && self.now.monotonic >= failover.retry_at;
+        if !is_due || self.node.is_only_voter() || self.pair.stops {
+            return;
+        }
+
+        if self.may_go_alone() && self.is_sound() && self.pair.fence.is_free() {
+            logging::warn!(
+                partner = self.state.name_of(partner),
+                "the partner is silent, fencing it"
+            );
+            self.run_fence(partner);
+            self.pair.failover.stage = FailoverStage::Fencing(self.now.monotonic);
+        }
+    }
+
+    fn await_fence(&mut self, began: Timestamp) {
+        match self.pair.fence.take_outcome(self.now.monotonic) {
+            None => {}
+            Some(Ok(())) => {
+                self.pair.fence.note_success();
+                self.pair.failover.stage = FailoverStage::Fenced;
+                self.go_on_alone();
+            }
+            Some(Err(why)) => {
+                logging::error!(
+                    error = why.as_str(),
+                    "the fence has failed, so this card takes no writes"
+                );
+                self.pair.failover.pause(self.now.monotonic, began);
+            }
+        }
+    }
+
+    /// Makes this card the only voter, as soon as its log is durable.
+    fn go_on_alone(&mut self) {
+        // Entries that had arrived before the silence may have disarmed this card since.
+        let Some(partner) = self.pair.partner.filter(|_| self.may_go_alone() && self.is_sound())
+        else {
+            return self.pair.failover.pause(self.now.monotonic, self.now.monotonic);
+        };
+        let Some(term) = self.node.term_to_force() else { return };
+
+        let change = match self.change_without(partner, term) {
+            Ok(change) => change,
+            Err(why) => return self.give_up(why),
+        };
+
+        // The partner may have acknowledged any entry of this log to a client.
+        let keeps_log = self.rules.hold(Rule::AloneKeepsLog);
+        let last = if keeps_log { self.node.last_index() } else { self.node.committed() };
+        let index = self.node.force_change(term, last, &change);
+        self.pair.failover.stage = FailoverStage::Applying(index);
+
+        // The reset has removed the virtual addresses of the partner.
+        self.heard_vacated(term);
+        logging::warn!(
+            partner = self.state.name_of(partner),
+            "the partner is fenced, going on alone"
+        );
+    }
+
+    /// Returns the entry that takes the vote of the partner.
+    fn change_without(
+        &mut self,
+        partner: Incarnation,
+        term: Term,
+    ) -> Result<MembershipChange, String> {
+        let author = Author::Agent(Task::Membership);
+        let request = self.request_head(author, SmolStr::default(), self.now.wall);
+        let body = Body::Seat { request, change: Seat::Fenced { incarnation: partner } };
+        let entry = Entry { level: self.state.level, term, body };
+        let context = entry.encode().map_err(|error| error.to_string())?;
+
+        // If an earlier entry removes the partner, it must not come back as a learner.
+        let removal = RoleChange::Removed(partner);
+        let removes = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if *role == removal);
+        let is_removed = self.node.unapplied_changes().iter().any(removes);
+
+        let role = if is_removed { removal } else { RoleChange::Learner(partner) };
+        Ok(MembershipChange::Simple { role, context })
+    }
+
+    /// Ends the silence, if this card has applied the entry that makes it the only voter.
+    pub(in crate::agent) fn finish_failover(&mut self) {
+        let FailoverStage::Applying(index) = self.pair.failover.stage else { return };
+
+        // A diverged card applies nothing, and must be able to say so.
+        if self.applied < index && !self.is_diverged {
+            return;
+        }
+
+        // The log has had no news of the partner since the fence began.
+        let partner = self.pair.partner.and_then(|partner| self.state.member(partner));
+        let lost = partner.map(|member| (member.incarnation, member.boot.counter));
+        self.pair.reports.fenced_boot = lost.map(|(_, boot)| boot);
+        self.pair.failover = Failover { lost, ..Failover::default() };
+    }
+
+    pub(super) fn fence_after_ms(&self) -> u64 {
+        self.parameters.seeds.fence_after_ms.unwrap_or_default()
+    }
+}

@@ -1,0 +1,128 @@
+//! The runs of the fence, which `quorate attend` carries out (PROTOCOL P3).
+
+use crate::agent::surroundings::Surroundings;
+use crate::limits::FENCE_RESULT_MS;
+use crate::replication::pair::FenceHealth;
+use quorate_model::attend::AttendReport;
+use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport};
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+use smol_str::SmolStr;
+
+/// The fence of this card.
+#[derive(Debug, Default)]
+pub(super) struct Fence {
+    /// True while `quorate attend` is connected.
+    is_attended: bool,
+    /// `None` while `quorate attend` is not connected, or has no fence.
+    timeout_ms: Option<u64>,
+    attempts: u64,
+    run: Option<FenceRun>,
+    /// The reason why the last run has failed.
+    pub(super) failure: Option<SmolStr>,
+    pub(super) succeeded: u64,
+    pub(super) failed: u64,
+}
+
+#[derive(Debug)]
+struct FenceRun {
+    order: FenceOrder,
+    deadline: Timestamp,
+    outcome: Option<Result<(), SmolStr>>,
+}
+
+impl Fence {
+    pub(super) fn health(&self) -> FenceHealth {
+        match (self.timeout_ms, &self.failure) {
+            (None, _) if !self.is_attended => FenceHealth::Unattended,
+            (None, _) => FenceHealth::Missing,
+            (Some(_), Some(_)) => FenceHealth::Failed,
+            (Some(_), None) => FenceHealth::Ready,
+        }
+    }
+
+    /// Returns whether a run can begin.
+    pub(super) fn is_free(&self) -> bool {
+        self.timeout_ms.is_some() && self.run.is_none()
+    }
+
+    /// Ends the run, if it has a result or its time is over.
+    pub(super) fn take_outcome(&mut self, now: Timestamp) -> Option<Result<(), SmolStr>> {
+        let run = self.run.take_if(|run| run.outcome.is_some() || now >= run.deadline)?;
+        let outcome = run.outcome.unwrap_or_else(|| Err("it did not end in time".into()));
+
+        self.failed = self.failed.saturating_add(outcome.is_err().into());
+        self.failure = outcome.clone().err();
+        Some(outcome)
+    }
+
+    /// Counts a run after which the partner has not answered.
+    pub(super) fn note_success(&mut self) {
+        self.succeeded = self.succeeded.saturating_add(1);
+    }
+
+    /// Counts a run that the partner has survived.
+    pub(super) fn note_lie(&mut self) {
+        self.failed = self.failed.saturating_add(1);
+        self.failure = Some("it reported success, but the partner kept running".into());
+    }
+
+    /// Takes the result out of a report. Returns the order, if it is still open.
+    fn follow(&mut self, report: Option<&FenceReport>) -> Option<FenceOrder> {
+        self.timeout_ms = report.map(|report| report.timeout_ms);
+        let run = self.run.as_mut().filter(|run| run.outcome.is_none())?;
+
+        let Some(report) = report else {
+            run.outcome = Some(Err("`quorate attend` has ended".into()));
+            return None;
+        };
+        match &report.last {
+            Some(result) if result.id == run.order.id => {
+                run.outcome = Some(result.outcome.clone().map_err(SmolStr::from));
+                None
+            }
+            Some(_) | None => Some(run.order.clone()),
+        }
+    }
+}
+
+impl Surroundings {
+    /// Handles the part of a report of `quorate attend` about the fence, and returns its order.
+    pub(in crate::agent) fn attend_fence(
+        &mut self,
+        report: Option<&AttendReport>,
+    ) -> Option<FenceOrder> {
+        self.pair.fence.is_attended = report.is_some();
+        let report = report.and_then(|report| report.fence.as_ref());
+
+        // An operator who has repaired the fence starts `quorate attend` again.
+        if report.is_some() && self.pair.fence.timeout_ms.is_none() {
+            self.pair.fence.failure = None;
+            self.pair.failover.end_pause();
+        }
+
+        self.pair.fence.follow(report)
+    }
+
+    /// Orders a run. The fence must be free.
+    pub(super) fn run_fence(&mut self, partner: Incarnation) {
+        debug_assert!(self.pair.fence.is_free(), "only one fence runs at a time");
+
+        let attempt = self.pair.fence.attempts.saturating_add(1);
+        let order = FenceOrder {
+            id: FenceId { boot: self.parameters.boot, attempt },
+            partner: self.state.name_of(partner).to_owned(),
+            was_active: self.was_last_leader(),
+        };
+
+        let fence = &mut self.pair.fence;
+        let wait_ms = fence.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
+        fence.attempts = attempt;
+        fence.run =
+            Some(FenceRun { order, deadline: self.now.monotonic.plus_ms(wait_ms), outcome: None });
+    }
+
+    pub(super) fn was_last_leader(&self) -> bool {
+        self.facts.last_leader.is_some_and(|(_, leader)| leader == self.parameters.incarnation)
+    }
+}

@@ -1,0 +1,125 @@
+//! Two control cards, either of which goes on without the other (PROTOCOL P1 to P9).
+//!
+//! With two voters, each committed entry is on both disks. So a card may become the only voter, if
+//! its partner has not done so and cannot. The partner agrees to that (`votes.rs`), or is reset
+//! (`failover.rs`).
+
+mod arming;
+mod failover;
+mod fence;
+mod fence_test;
+mod reports;
+mod slow_disk;
+mod status;
+mod votes;
+
+pub(crate) use arming::KeptArming;
+
+use crate::agent::pair::arming::Arming;
+use crate::agent::pair::failover::Failover;
+use crate::agent::pair::fence::Fence;
+use crate::agent::pair::fence_test::FenceTest;
+use crate::agent::pair::reports::ReportExchange;
+use crate::agent::pair::slow_disk::DiskSpeed;
+use crate::agent::peers::MemberCondition;
+use crate::agent::surroundings::Surroundings;
+use crate::level::PAIRS;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::pair::PairState;
+
+/// The part of this member in a pair. Nothing of it is stored.
+///
+/// Invariant: while `Surroundings::may_go_alone` holds, the log has every committed entry, and the
+/// partner is not the only voter in its own log.
+#[derive(Debug, Default)]
+pub(super) struct Pairing {
+    /// The other one of two members. A member without the setting `pair` knows it too, and lets it
+    /// give up its vote.
+    partner: Option<Incarnation>,
+    arming: Arming,
+    /// True if a required application of this card is away.
+    lacks_application: bool,
+    /// True if the process was asked to end.
+    stops: bool,
+    /// The last time at which the disk was full.
+    full_at: Option<Timestamp>,
+    pub(super) disk_speed: DiskSpeed,
+    reports: ReportExchange,
+    fence: Fence,
+    failover: Failover,
+    test: Option<FenceTest>,
+    /// The state that readers have got last.
+    shown: Option<PairState>,
+}
+
+impl Pairing {
+    pub(super) fn partner(&self) -> Option<Incarnation> {
+        self.partner
+    }
+
+    pub(super) fn prepare_to_end(&mut self) {
+        self.stops = true;
+    }
+}
+
+impl Surroundings {
+    /// Returns the other card, if this member has the setting `pair`.
+    pub(super) fn partner_in_pair(&self) -> Option<Incarnation> {
+        self.pair.partner.filter(|_| self.parameters.seeds.is_pair())
+    }
+
+    /// Returns whether this member is a card whose partner is not connected.
+    pub(super) fn lacks_partner(&self) -> bool {
+        self.partner_in_pair().is_some_and(|partner| !self.reaches(partner))
+    }
+
+    /// Handles a change of the members, of their votes or of the feature level.
+    pub(super) fn follow_partner(&mut self) {
+        let partner = other_member(self).filter(|_| self.state.level >= PAIRS);
+        if partner != self.pair.partner {
+            self.pair.partner = partner;
+            self.pair.reports.forget_partner();
+            self.disarm();
+        }
+
+        if !self.node.is_voter() && self.rules.hold(Rule::NoVoteDisarms) {
+            self.disarm();
+        }
+    }
+
+    /// Returns whether this card leads as the only voter. The votes alone do not say that, because
+    /// a card passes through earlier ones while it applies its log.
+    pub(super) fn decides_alone(&self) -> bool {
+        self.leading_term().is_some() && self.node.is_only_voter()
+    }
+
+    /// Returns whether this card could apply and store what it needs to go on alone.
+    fn is_sound(&self) -> bool {
+        // Without a leader, no entry arrives that would show that there is room again.
+        let lacks_room = self.node.lacks_room() && self.room.is_full();
+        !self.is_diverged && !lacks_room
+    }
+
+    /// Takes the steps that are due. Call it before Raft is asked for its work.
+    pub(super) fn look_after_pair(&mut self, own: MemberCondition) {
+        if self.room.is_full() {
+            self.pair.full_at = Some(self.now.monotonic);
+        }
+        self.pair.lacks_application = own.lacks_application;
+        self.follow_switch();
+        self.look_after_fence_test();
+        self.look_after_failover(own);
+    }
+}
+
+/// Returns the other member, if this node is one of exactly two.
+fn other_member(around: &Surroundings) -> Option<Incarnation> {
+    let own = around.parameters.incarnation;
+    match around.state.members.as_slice() {
+        [first, second] if first.incarnation == own => Some(second.incarnation),
+        [first, second] if second.incarnation == own => Some(first.incarnation),
+        _ => None,
+    }
+}

@@ -1,0 +1,174 @@
+//! The messages between the two cards, and what they show about a fence (PROTOCOL P3, P8).
+
+use crate::agent::effects::ToPeer;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::limits::PAIR_REPORT_MS;
+use crate::logging;
+use crate::raft::is_frame_of_leader;
+use crate::replication::message::PeerMessage;
+use crate::replication::pair::{CardState, PairReport};
+use crate::replication::shared::Serial;
+use crate::rules::Rule;
+use quorate_model::attend::AttendTrouble;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+
+/// The reports of both cards.
+#[derive(Debug, Default)]
+pub(super) struct ReportExchange {
+    sent: Option<PairReport>,
+    repeat_at: Timestamp,
+    /// The time at which the partner has last connected.
+    pub(super) connected_at: Timestamp,
+    pub(super) heard: Option<PairReport>,
+    /// The first report since which this card has decided alone.
+    alone_since: Option<Serial>,
+    /// True if the partner has decided alone at the same time as this card.
+    pub(super) is_split: bool,
+    /// The boot of the partner that the fence of this card has last reported as ended.
+    pub(super) fenced_boot: Option<u64>,
+    pub(super) has_survived_fence: bool,
+}
+
+impl ReportExchange {
+    pub(super) fn forget_partner(&mut self) {
+        *self = Self { sent: self.sent, ..Self::default() };
+    }
+
+    /// Returns the state that the partner has reported last, however long ago.
+    pub(super) fn last_card(&self) -> Option<CardState> {
+        self.heard.map(|report| report.card)
+    }
+
+    /// Returns the next report, if the state is new or a repetition is due.
+    fn next(&mut self, now: Timestamp, boot: u64, card: CardState) -> Option<PairReport> {
+        if now < self.repeat_at && self.sent.is_some_and(|sent| sent.card == card) {
+            return None;
+        }
+
+        let number = self.sent.map_or(0, |sent| sent.serial.number.saturating_add(1));
+        let serial = Serial { boot, number };
+        self.alone_since = card.decides_alone.then(|| self.alone_since.unwrap_or(serial));
+
+        self.repeat_at = now.plus_ms(PAIR_REPORT_MS);
+        self.sent = Some(PairReport { serial, heard: self.heard.map(|heard| heard.serial), card });
+        self.sent
+    }
+}
+
+impl Surroundings {
+    /// Returns the state of the partner, if it is connected and its present boot has reported one.
+    pub(in crate::agent) fn partner_card(&self) -> Option<CardState> {
+        let partner = self.pair.partner.filter(|partner| self.reaches(*partner))?;
+        let report = self.pair.reports.heard?;
+        let logged = self.state.member(partner)?.boot.counter;
+        (report.serial.boot >= logged).then_some(report.card)
+    }
+
+    /// Handles a new connection: the next report is sent at once.
+    pub(in crate::agent) fn meet_partner(&mut self) {
+        self.pair.reports.connected_at = self.now.monotonic;
+        self.pair.reports.repeat_at = self.now.monotonic;
+    }
+
+    /// Returns whether both cards have gone on alone.
+    pub(in crate::agent) fn is_split(&self) -> bool {
+        self.pair.reports.is_split
+    }
+
+    /// Returns whether a message may reach the roles, and notes it as a sign of life.
+    pub(in crate::agent) fn admits_in_pair(
+        &mut self,
+        from: Incarnation,
+        message: &PeerMessage,
+    ) -> bool {
+        // A `Hello` promises nothing, and a connection has only one.
+        if self.partner_in_pair() != Some(from) || matches!(message, PeerMessage::Hello { .. }) {
+            return true;
+        }
+        if self.keeps_silence() {
+            return false;
+        }
+
+        // A quarantined partner runs, but never acknowledges an entry again.
+        if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
+            self.pair.failover.heard_partner(self.now.monotonic);
+        }
+
+        match message {
+            PeerMessage::Consensus { frame, .. } => {
+                self.accepts_leader() || !is_frame_of_leader(frame)
+            }
+            PeerMessage::SwitchModels(_) => self.accepts_leader(),
+            PeerMessage::Offer { .. } | PeerMessage::TriedOffer { .. } => !self.is_split(),
+            _ => true,
+        }
+    }
+
+    /// Returns whether another member may lead this one. The only voter of a pair meets another
+    /// leader only if a fence has lied, and Raft would then replace one of the two logs.
+    pub(in crate::agent) fn accepts_leader(&self) -> bool {
+        let is_alone = self.partner_in_pair().is_some() && self.node.is_only_voter();
+        !is_alone || !self.rules.hold(Rule::SplitKeepsLogs)
+    }
+
+    pub(in crate::agent) fn heard_pair_report(&mut self, from: Incarnation, report: PairReport) {
+        let is_old = self.pair.reports.heard.is_some_and(|heard| heard.serial >= report.serial);
+        if self.pair.partner != Some(from) || is_old {
+            return;
+        }
+
+        // A report from before this card was alone proves nothing.
+        let is_alone = self.decides_alone();
+        let reports = &mut self.pair.reports;
+        let is_later = reports.alone_since.is_some() && report.heard >= reports.alone_since;
+        if is_alone && report.card.decides_alone && is_later && !reports.is_split {
+            reports.is_split = true;
+            logging::error!("both cards of the pair have gone on alone, and their data may differ");
+        }
+
+        reports.has_survived_fence |= report.card.fenced_boot == Some(self.parameters.boot.counter);
+        let earlier = reports.heard.replace(report);
+        let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
+        if report.card.has_survived_fence && !was_known {
+            logging::error!("the fence has reported success, but the partner has kept running");
+            self.pair.fence.note_lie();
+        }
+    }
+
+    /// Adds the report to the messages of this step, or drops them during a fence.
+    pub(in crate::agent) fn speak_to_partner(&mut self) {
+        let Some(to) = self.partner_in_pair() else { return };
+        if self.keeps_silence() {
+            self.effects.early.clear();
+            self.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
+            return;
+        }
+        if !self.takes_part() {
+            return;
+        }
+
+        let card = self.own_card();
+        let report = self.pair.reports.next(self.now.monotonic, self.parameters.boot.counter, card);
+        if let Some(report) = report.filter(|_| self.reaches(to)) {
+            self.effects.sends.push(ToPeer { to, message: PeerMessage::Pair(report) });
+        }
+    }
+
+    pub(super) fn own_card(&self) -> CardState {
+        CardState {
+            is_armed: self.is_armed(),
+            is_sound: self.is_sound() && self.phase != Phase::Recovering,
+            fence: self.pair.fence.health(),
+            lacks_application: self.pair.lacks_application,
+            lacks_interface: self.attend_trouble() == Some(AttendTrouble::NoInterface),
+            yields: self.yield_reason(),
+            decides_alone: self.decides_alone(),
+            lets_partner_stop: self.lets_partner_stop(),
+            switches: self.switchover.is_decided(),
+            tests_fence: self.pair.test.is_some(),
+            fenced_boot: self.pair.reports.fenced_boot,
+            has_survived_fence: self.pair.reports.has_survived_fence,
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The values that an agent gets at its start.
+
+use crate::agent::effects::ModelsNote;
+use crate::agent::member::participants::LocalParticipant;
+use crate::agent::pair::KeptArming;
+use crate::agent::sharing::KeptCopy;
+use crate::level::{FeatureLevel, ONE_DEVICE};
+use crate::raft::ConfState;
+use crate::replication::message::CommonSettings;
+use crate::replication::state::{ClusterIdentity, State};
+use quorate_model::api::hook::RequiredApplication;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
+use quorate_model::base::memory::MemoryShares;
+use quorate_model::base::models::ModelOffer;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::store::Datastores;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The identity and the settings of this node.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Parameters {
+    pub cluster: ClusterId,
+    pub lineage: Lineage,
+    pub incarnation: Incarnation,
+    pub boot: Boot,
+    pub name: String,
+    /// The newest feature level that this program supports.
+    pub newest_level: FeatureLevel,
+    /// True if the configuration contains a listener for members. A cluster needs one.
+    pub listens: bool,
+    /// False for a witness, which leads only if no other voter can (PROTOCOL W5).
+    pub leads: bool,
+    /// True if this member should lead only while `quorate attend` reports no problem (PROTOCOL VA5).
+    pub is_attended: bool,
+    /// The absolute path of the data directory, for backups.
+    pub data_directory: String,
+    /// `host:port` at which the other members reach this one. Empty if they know it already.
+    pub address: String,
+    /// The digest of this node's public key.
+    pub key: Digest,
+    /// The secret of the token with which this node joins again if it is quarantined.
+    pub rejoin_secret: [u8; 16],
+    /// True if an earlier boot was quarantined and the node has not joined again yet.
+    pub was_quarantined: bool,
+    /// True if this boot or an earlier one was quarantined with changes that the others may lack.
+    pub keeps_data: bool,
+    pub datastores: Datastores,
+    pub memory: MemoryShares,
+    /// True if the clients of this node use the candidate of the cluster.
+    pub shares_candidate: bool,
+    /// The SSH host keys in the files of this node.
+    pub host_keys: Arc<HostKeys>,
+    /// Of the voters that are equally well connected, the one with the highest number leads (PROTOCOL L15).
+    pub preference: u8,
+    /// Milliseconds without a keepalive from a member after which the leader releases the locks of
+    /// that member's sessions.
+    pub session_lease_ms: u64,
+    /// The initial configuration for an empty running datastore.
+    pub initial: Option<Edit>,
+    /// The content that running gets at this start, if there is a startup datastore of its own.
+    pub startup: Option<Edit>,
+    /// True if NETCONF stays closed until running has its first configuration.
+    pub awaits_configuration: bool,
+    /// The provisional change of an earlier boot, as `Effects::provisional` contained it.
+    pub provisional: Vec<u8>,
+    /// The last line of the commit history that earlier boots have stored in the event log.
+    pub fed_line: u64,
+    /// The participants on this node, by number.
+    pub participants: Vec<LocalParticipant>,
+    /// The applications without which some data must not change.
+    pub required: Vec<RequiredApplication>,
+    /// The number of computation steps that an evaluation may take on the agent's thread. A longer
+    /// evaluation runs on a thread of its own.
+    pub steps_at_once: u64,
+    /// The settings that are compared with those of the other members.
+    pub common: CommonSettings,
+    pub seeds: SeedParameters,
+    pub models: ModelParameters,
+}
+
+impl Parameters {
+    /// Returns whether the clients of this node use the candidate of the cluster in this state.
+    pub(super) fn shares_candidate_in(&self, state: &State) -> bool {
+        self.shares_candidate && state.level >= ONE_DEVICE
+    }
+}
+
+/// The models of this node besides the served ones. The default is for a node that has never had others.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ModelParameters {
+    pub offer: Option<ModelOffer>,
+    /// The last `Effects::models` of an earlier boot.
+    pub note: Option<ModelsNote>,
+    /// Models that this node should serve, but cannot compile.
+    pub unusable: Option<Digest>,
+    /// True if only a command may begin a switch.
+    pub is_manual: bool,
+    /// True if this node cannot convert the data as the switch has promised. As the first leader, it takes the switch back.
+    pub cannot_convert: bool,
+    pub kept: KeptAcrossSwitch,
+}
+
+/// The data in the memory of an agent that the agent with the next models needs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct KeptAcrossSwitch {
+    pub copies: Vec<KeptCopy>,
+    /// True if the candidate of this node had changes.
+    pub(crate) had_edits: bool,
+    pub(crate) arming: Option<KeptArming>,
+}
+
+/// The consequences of the setting `seeds`. The default is for a node without it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SeedParameters {
+    pub count: u64,
+    /// The silence after which a leader removes a learner.
+    pub learner_timeout_ms: Option<u64>,
+    /// The cluster that this node founds, unless its log has one.
+    pub founds: Option<ClusterIdentity>,
+    /// Exists with the setting `pair`: the silence after which the active card runs the fence.
+    pub fence_after_ms: Option<u64>,
+}
+
+impl SeedParameters {
+    pub(super) fn is_pair(&self) -> bool {
+        self.fence_after_ms.is_some()
+    }
+
+    /// Returns whether the founder is still the only voter, so that the loss of its disk would take an ok back (PROTOCOL G1).
+    pub(super) fn are_awaited(&self, state: &State, conf: &ConfState) -> bool {
+        let is_on_way = conf.learners.iter().any(|it| !state.role_of(*it).stays_learner);
+        self.count > 1
+            && !self.is_pair()
+            && conf.voters.len() == 1
+            && (state.next_incarnation <= self.count || is_on_way)
+    }
+}

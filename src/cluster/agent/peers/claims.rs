@@ -1,0 +1,50 @@
+//! The reports of other members that their data differ from the log (PROTOCOL A7).
+
+use crate::agent::peers::Peers;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
+use quorate_model::base::time::Timestamp;
+
+/// The report of a member that its data differ from what an entry states.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::agent) struct Claim {
+    pub(in crate::agent) index: LogIndex,
+    pub(in crate::agent) found: Digest,
+}
+
+/// The last report of another member.
+pub(in crate::agent) struct Heard {
+    pub(in crate::agent) claim: Claim,
+    pub(in crate::agent) at: Timestamp,
+    /// True if the member is still diverged. False if it has continued with the data of a majority.
+    pub(in crate::agent) stands: bool,
+}
+
+impl Peers {
+    /// Returns whether the member has reported that it diverged, and is not in service again.
+    pub(in crate::agent) fn has_diverged(&self, member: Incarnation) -> bool {
+        self.claims.get(&member).is_some_and(|heard| heard.stands)
+    }
+
+    /// Records that another member serves clients. Returns whether it was diverged until now.
+    pub(in crate::agent) fn serves_again(&mut self, member: Incarnation) -> bool {
+        self.claims.get_mut(&member).is_some_and(|claim| std::mem::take(&mut claim.stands))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_serves_again_only_once() {
+        let mut peers = Peers::new(None);
+        let other = Incarnation(2);
+        assert!(!peers.serves_again(other));
+        let claim = Claim { index: LogIndex(7), found: Digest::default() };
+        peers.claims.insert(other, Heard { claim, at: Timestamp(0), stands: true });
+        assert!(peers.has_diverged(other));
+        assert!(peers.serves_again(other));
+        assert!(!peers.serves_again(other));
+        assert!(!peers.has_diverged(other));
+    }
+}

@@ -1,0 +1,283 @@
+//! Broken links between members that run (PROTOCOL L12). A member without a link to the leader would
+//! refuse all requests for as long as the link is broken, and a new node would never get its data. So
+//! the members tell each other whom they reach, and the best connected voter leads.
+
+use crate::agent::effects::ToPeer;
+use crate::agent::peers::MemberCondition;
+use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY};
+use crate::agent::surroundings::Surroundings;
+use crate::level;
+use crate::limits::{
+    BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
+    LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
+};
+use crate::logging;
+use crate::replication::message::PeerMessage;
+use crate::replication::state::State;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::memory::MemoryShares;
+use quorate_model::base::time::{Now, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The connections between the members, as far as this node knows them.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct KnownLinks {
+    /// The time at which this node sends its next report.
+    report_at: Timestamp,
+    /// The number of connections at the last report.
+    connections: usize,
+    /// Whether another member has reported a change since then.
+    has_news: bool,
+    settings_repeated_at: Timestamp,
+    /// The recent reports, including that of this node.
+    reports: BTreeMap<Incarnation, LinksReport>,
+    /// Pairs of running members without a connection, and since when this is known.
+    missing: BTreeMap<[Incarnation; 2], Timestamp>,
+    /// The links that were missing lately for so long that no outdated report can be the reason.
+    outages: BTreeMap<[Incarnation; 2], LinkOutage>,
+    /// The links that are missing in this way now, or again and again.
+    broken: Vec<[Incarnation; 2]>,
+    /// The time since when a voter that is fit to lead is better connected than this leader.
+    outdone_since: Option<Timestamp>,
+    /// The members with which this one exchanges neither reports nor signs of life.
+    resting: BTreeSet<Incarnation>,
+}
+
+#[derive(Debug)]
+struct LinksReport {
+    at: Timestamp,
+    /// The members that the sender reaches, including itself.
+    reached: BTreeSet<Incarnation>,
+}
+
+#[derive(Debug)]
+struct LinkOutage {
+    /// The beginning of the first outage.
+    since: Timestamp,
+    last: Timestamp,
+    is_repeated: bool,
+}
+
+fn link(one: Incarnation, other: Incarnation) -> [Incarnation; 2] {
+    [one.min(other), one.max(other)]
+}
+
+impl KnownLinks {
+    /// Records the members that `from` reaches.
+    pub(in crate::agent) fn heard(
+        &mut self,
+        now: Now,
+        from: Incarnation,
+        reached: BTreeSet<Incarnation>,
+    ) {
+        self.has_news |= self.reports.get(&from).is_none_or(|last| last.reached != reached);
+        self.reports.insert(from, LinksReport { at: now.monotonic, reached });
+    }
+
+    /// Returns whether the next report is due.
+    fn is_due(&self, now: Timestamp, is_calm: bool, connections: usize) -> bool {
+        let is_unchanged = !self.has_news && connections == self.connections;
+        let may_wait = is_calm && is_unchanged && self.missing.is_empty();
+        let delay_ms = if may_wait { IDLE_LINKS_DELAY_MS } else { 0 };
+
+        now >= self.report_at.plus_ms(delay_ms)
+    }
+
+    /// Returns a member that has lately reported a connection to `member`.
+    pub(in crate::agent) fn reacher_of(&self, member: Incarnation) -> Option<Incarnation> {
+        let mut reports = self.reports.iter();
+        reports.find(|(_, report)| report.reached.contains(&member)).map(|(from, _)| *from)
+    }
+
+    /// Returns the pairs of members that run, but have no steady connection.
+    pub(in crate::agent) fn broken(&self) -> &[[Incarnation; 2]] {
+        &self.broken
+    }
+
+    /// Lets the link between two learners rest while a voter reaches both (PROTOCOL G4). Returns the members at the
+    /// ends of such links, if they have changed.
+    fn rest(&mut self, own: Incarnation, state: &State) -> Option<BTreeSet<Incarnation>> {
+        let is_learner = |it: &Incarnation| state.role_of(*it).stays_learner;
+        // A node that has not started does not know its role.
+        let has_started =
+            |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
+        let may_rest = state.level >= level::SEEDS && is_learner(&own) && has_started(&own);
+        let of_voters = self.reports.iter().filter(|(from, report)| {
+            may_rest && !is_learner(from) && report.reached.contains(&own)
+        });
+        let resting = of_voters
+            .flat_map(|(_, report)| &report.reached)
+            .copied()
+            .filter(is_learner)
+            .filter(has_started)
+            .collect();
+        (std::mem::replace(&mut self.resting, resting) != self.resting)
+            .then(|| self.resting.clone())
+    }
+
+    /// Finds the broken links between these members. Returns whether they have changed.
+    fn update(&mut self, now: Timestamp, members: &BTreeSet<Incarnation>) -> bool {
+        let is_recent = |at| now.ms_since(at) < LINKS_REPORT_COUNTS_MS;
+        self.reports.retain(|from, report| is_recent(report.at) && members.contains(from));
+        let runs = |member: &&Incarnation| {
+            self.reports.values().any(|report| report.reached.contains(*member))
+        };
+        let pairs = self.reports.iter().flat_map(|(from, report)| {
+            let others = members.difference(&report.reached).filter(runs);
+            others.map(move |other| link(*from, *other))
+        });
+        let since = |pair| (pair, self.missing.get(&pair).copied().unwrap_or(now));
+        self.missing = pairs.map(since).collect();
+        for (pair, since) in self.missing.iter().filter(|(_, since)| !is_recent(**since)) {
+            let first = self.outages.get(pair).map_or(*since, |outage| outage.since);
+            self.outages.insert(
+                *pair,
+                LinkOutage { since: first, last: now, is_repeated: first != *since },
+            );
+        }
+        self.outages.retain(|pair, outage| {
+            now.ms_since(outage.last) < UNSTEADY_LINK_MS && pair.iter().all(|end| runs(&end))
+        });
+        let broken =
+            self.outages.iter().filter(|(_, outage)| outage.is_repeated || outage.last == now);
+        let broken = broken.map(|(pair, _)| *pair).collect();
+        std::mem::replace(&mut self.broken, broken) != self.broken
+    }
+}
+
+impl Surroundings {
+    /// Tells the other members whom this one reaches, and evaluates their reports, if that is due.
+    /// Then returns the members that nobody reaches.
+    pub(in crate::agent) fn look_after_links(
+        &mut self,
+        condition: MemberCondition,
+    ) -> Option<Vec<Incarnation>> {
+        let connections = self.peers.connected.len();
+        let is_due = self.peers.links.is_due(self.now.monotonic, self.peers.is_calm, connections);
+        if self.state.level < level::LINKS || !is_due {
+            return None;
+        }
+
+        self.peers.links.report_at = self.now.monotonic.plus_ms(LINKS_REPORT_MS);
+        self.peers.links.connections = connections;
+        self.peers.links.has_news = false;
+
+        let own = self.parameters.incarnation;
+        let members: BTreeSet<_> = self.state.members.iter().map(|it| it.incarnation).collect();
+        let reached: BTreeSet<_> = members.iter().copied().filter(|it| self.reaches(*it)).collect();
+        for to in reached.iter().copied().filter(|to| *to != own) {
+            if !self.peers.links.resting.contains(&to) {
+                self.effects
+                    .sends
+                    .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
+            }
+            // For a takeover, the members must know who has the longest log.
+            if self.leaderless_ms() >= LOG_REPORT_AFTER_MS {
+                self.say_hello(to);
+            }
+        }
+        self.peers.links.heard(self.now, own, reached);
+        self.view_is_stale |= self.peers.links.update(self.now.monotonic, &members);
+        if let Some(resting) = self.peers.links.rest(own, &self.state) {
+            self.effects.resting = Some(resting);
+        }
+        let silent = members
+            .iter()
+            .copied()
+            .filter(|it| self.peers.links.reacher_of(*it).is_none())
+            .collect();
+        if self.state.level >= level::SEEDS && !self.parameters.common.is_empty() {
+            let repeats = self.may_repeat(self.peers.links.settings_repeated_at);
+            if repeats && self.rules.hold(Rule::SettingsAgain) {
+                self.peers.links.settings_repeated_at = self.now.monotonic;
+                self.peers.settings.repeat();
+            }
+            let mut common = self.parameters.common.clone();
+            let may_lead = self.parameters.leads && !self.state.role_of(own).stays_learner;
+            let addresses =
+                self.peers.address.configured(self.parameters.is_attended).filter(|_| may_lead);
+            common.extend(addresses.map(|it| ("virtual addresses".to_owned(), it)));
+            common.extend(self.capacities(&members));
+            self.view_is_stale |=
+                self.peers.settings.update(common, &self.peers.connected, &mut self.effects.sends);
+        }
+        let preference = self.parameters.preference;
+        let wants_to_lead =
+            preference > 0 && self.state.level >= level::ONE_DEVICE && !condition.is_overloaded;
+        if let Some(to) = self.node.leader().filter(|it| wants_to_lead && *it != own) {
+            self.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
+        }
+        if self.rules.hold(Rule::BestConnectedLeads) {
+            hand_over_if_outdone(self);
+        }
+        Some(silent)
+    }
+
+    /// Returns the statements about memory that go with the settings (PROTOCOL M10).
+    fn capacities(&self, members: &BTreeSet<Incarnation>) -> Vec<(String, String)> {
+        let has_budget = self.parameters.memory != MemoryShares::default();
+        if !has_budget {
+            return Vec::new();
+        }
+
+        let own = self.parameters.memory.configuration().to_string();
+        let absent = members.iter().copied().filter(|member| !self.reaches(*member));
+        let least = self.peers.settings.least_capacity(absent);
+
+        let mut statements = vec![(CAPACITY.to_owned(), own)];
+        statements.extend(least.map(|least| (ABSENT_CAPACITY.to_owned(), least)));
+        statements
+    }
+}
+
+fn hand_over_if_outdone(around: &mut Surroundings) {
+    let since = around.peers.links.outdone_since.take().unwrap_or(around.now.monotonic);
+    let Some(to) = better_connected_voter(around) else { return };
+    if around.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
+        around.peers.links.outdone_since = Some(since);
+    } else if around.node.transferring_to().is_none() && around.node.transfer_leader(to).is_ok() {
+        if around.peers.preferences.of(around.now.monotonic, to) > around.parameters.preference {
+            return logging::info!(
+                to = to.0,
+                "another voter is preferred: leadership is handed over"
+            );
+        }
+        logging::warn!(
+            to = to.0,
+            "this node has no connection to a member, and another voter reaches more members: \
+             leadership is handed over"
+        );
+    }
+}
+
+/// Returns the best connected voter that is fit to lead, if it is better connected than this
+/// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
+fn better_connected_voter(around: &Surroundings) -> Option<Incarnation> {
+    around.leading_term()?;
+    let voters = around.node.conf_state().voters;
+    // Links to voters count first, because the majority depends on them.
+    let links = |member: &Incarnation| {
+        let KnownLinks { reports, broken, .. } = &around.peers.links;
+        let reached = reports.get(member)?.reached.iter();
+        let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
+        let preference = match *member == around.parameters.incarnation {
+            true => around.parameters.preference,
+            false => around.peers.preferences.of(around.now.monotonic, *member),
+        };
+        let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
+        Some((
+            to_voters,
+            steady.count(),
+            around.rules.hold(Rule::PreferredLeads).then_some(preference),
+        ))
+    };
+    let lately = Timestamp(around.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
+    let is_fit = |voter: &Incarnation| {
+        around.peers.is_fit_to_lead(*voter, lately)
+            && around.can_store(*voter)
+            && !around.peers.has_diverged(*voter)
+    };
+    let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
+    (links(&best) > links(&around.parameters.incarnation)).then_some(best)
+}

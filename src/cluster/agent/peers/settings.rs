@@ -1,0 +1,135 @@
+//! Compares the settings of this member with those of the others (PROTOCOL G5).
+
+use crate::agent::effects::ToPeer;
+use crate::replication::message::{CommonSettings, PeerMessage};
+use quorate_model::base::ids::Incarnation;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The name under which a member states the bytes that it has for running. They may differ.
+pub(super) const CAPACITY: &str = "memory for running";
+
+/// The name under which it passes on the least of these among the members that it does not reach. The
+/// value is the member and its bytes.
+pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
+
+/// The settings of the connected members, and who knows those of this one.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct SettingsExchange {
+    own: CommonSettings,
+    told: BTreeSet<Incarnation>,
+    /// The member that `repeat` has chosen last.
+    repeated: Option<Incarnation>,
+    others: BTreeMap<Incarnation, CommonSettings>,
+    differences: Arc<BTreeMap<Incarnation, String>>,
+    /// They are kept while a member is away, because it must hold running when it returns.
+    capacities: BTreeMap<Incarnation, usize>,
+}
+
+impl SettingsExchange {
+    pub(in crate::agent) fn heard(&mut self, from: Incarnation, mut settings: CommonSettings) {
+        match settings.remove(CAPACITY).and_then(|text| text.parse().ok()) {
+            Some(bytes) => self.capacities.insert(from, bytes),
+            None => self.capacities.remove(&from),
+        };
+
+        // This member may have started after the other one has left. Its own word counts more.
+        let absent = settings.remove(ABSENT_CAPACITY);
+        if let Some((member, bytes)) = absent.as_deref().and_then(parse_absent) {
+            self.capacities.entry(member).or_insert(bytes);
+        }
+
+        self.others.insert(from, settings);
+    }
+
+    /// Returns the value for `ABSENT_CAPACITY`, if it is known of one of these members.
+    pub(super) fn least_capacity(
+        &self,
+        absent: impl Iterator<Item = Incarnation>,
+    ) -> Option<String> {
+        let known = absent.filter_map(|member| Some((self.capacity_of(member)?, member)));
+        let (bytes, member) = known.min()?;
+        Some(format!("{} {bytes}", member.0))
+    }
+
+    /// Returns the bytes that a member has for running, if it has stated them.
+    pub(in crate::agent) fn capacity_of(&self, member: Incarnation) -> Option<usize> {
+        self.capacities.get(&member).copied()
+    }
+
+    pub(super) fn tell_again(&mut self, member: Incarnation) {
+        self.told.remove(&member);
+    }
+
+    /// Tells one member after the other again, because a message can be lost.
+    pub(super) fn repeat(&mut self) {
+        self.repeated = self.told.iter().copied().find(|it| Some(*it) > self.repeated);
+        self.told.retain(|it| Some(*it) != self.repeated);
+    }
+
+    /// Returns the members that differ, with the settings and both values.
+    pub(in crate::agent) fn differences(&self) -> Arc<BTreeMap<Incarnation, String>> {
+        Arc::clone(&self.differences)
+    }
+
+    /// Compares the settings, and tells them to the members that do not know them. Returns whether the differences have changed.
+    pub(super) fn update(
+        &mut self,
+        own: CommonSettings,
+        connected: &BTreeSet<Incarnation>,
+        sends: &mut Vec<ToPeer>,
+    ) -> bool {
+        if own != self.own {
+            (self.own, self.told) = (own, BTreeSet::new());
+        }
+        self.others.retain(|member, _| connected.contains(member));
+        let tell =
+            |to: &Incarnation| ToPeer { to: *to, message: PeerMessage::Settings(self.own.clone()) };
+        sends.extend(connected.difference(&self.told).map(tell));
+        self.told.extend(connected);
+        let differences =
+            self.others.iter().filter_map(|(it, other)| Some((*it, difference(&self.own, other)?)));
+        std::mem::replace(&mut self.differences, Arc::new(differences.collect()))
+            != self.differences
+    }
+}
+
+fn parse_absent(text: &str) -> Option<(Incarnation, usize)> {
+    let (member, bytes) = text.split_once(' ')?;
+    Some((Incarnation(member.parse().ok()?), bytes.parse().ok()?))
+}
+
+/// Compares the settings that both have. A member leaves out those that mean nothing in its role.
+fn difference(own: &CommonSettings, other: &CommonSettings) -> Option<String> {
+    let differs = |(name, here): (&String, &String)| {
+        other
+            .get(name)
+            .filter(|it| *it != here)
+            .map(|there| format!("{name} ({there} there, {here} here)"))
+    };
+    own.iter().filter_map(differs).reduce(|all, next| format!("{all}; {next}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_are_told_once_and_compared_as_far_as_both_have_them() {
+        let of = |pairs: &[(&str, &str)]| {
+            pairs.iter().map(|(name, it)| ((*name).to_owned(), (*it).to_owned())).collect()
+        };
+        let (mut exchange, other, mut sends) =
+            (SettingsExchange::default(), Incarnation(2), Vec::new());
+        exchange.heard(other, of(&[("a", "1"), ("b", "1")]));
+        for (value, sent, expected) in
+            [("1", 1, None), ("1", 1, None), ("2", 2, Some("a (1 there, 2 here)"))]
+        {
+            exchange.update(of(&[("a", value), ("c", "1")]), &[other].into(), &mut sends);
+            assert_eq!(
+                (sends.len(), exchange.differences().get(&other).map(String::as_str)),
+                (sent, expected)
+            );
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The question of a leader to a member about a change, and the participants that the change
+//! concerns.
+
+use crate::limits::{REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX};
+use crate::replication::message::{Prepare, PrepareAsk, VoteScope};
+use quorate_model::api::hook::registered_paths;
+use quorate_model::base::ids::{Incarnation, SessionId, Term};
+use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::datastore::running::Running;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{ChildRef, Container, Diff, Key, KeyPath, Tree, diff};
+use quorate_model::yang::xpath::{Baseline, DefaultSearch, Influences};
+use smol_str::SmolStr;
+
+/// The question of a leader to a member about a change.
+#[derive(Debug, Clone)]
+pub(super) struct Question {
+    pub(super) term: Term,
+    pub(super) slot: u64,
+    /// The view of this member.
+    pub(super) before: Tree,
+    pub(super) after: Tree,
+    /// The configuration of all members after the change.
+    pub(super) result: Running,
+    pub(super) user: String,
+    pub(super) session: Option<SessionId>,
+    pub(super) ask: PrepareAsk,
+    /// `None` below the feature level `SEPARATE_VOTES`, where no other vote is open.
+    pub(super) scope: Option<VoteScope>,
+    /// The time by which the member must answer, so that the leader does not go on without it.
+    pub(super) due: Option<Timestamp>,
+}
+
+/// A question as the leader has sent it.
+#[derive(Debug)]
+pub(super) struct ArrivedQuestion {
+    pub(super) leader: Incarnation,
+    pub(super) prepare: Box<Prepare>,
+    pub(super) scope: Option<VoteScope>,
+    pub(super) due: Option<Timestamp>,
+    /// The result of the change, in place of the diff, if this member is the leader.
+    pub(super) result: Option<Running>,
+    /// The member whose view the diff changes. Empty if everything is shared.
+    pub(super) member: SmolStr,
+}
+
+/// Identifies the question that a vote answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct QuestionId {
+    pub(super) term: Term,
+    pub(super) slot: u64,
+    pub(super) ask: PrepareAsk,
+}
+
+impl Question {
+    pub(super) fn id(&self) -> QuestionId {
+        QuestionId { term: self.term, slot: self.slot, ask: self.ask }
+    }
+
+    /// Returns the term and the number of the slot on which the change is stacked.
+    pub(super) fn below(&self) -> Option<(Term, u64)> {
+        Some((self.term, self.scope.as_ref()?.below?))
+    }
+}
+
+impl ArrivedQuestion {
+    /// Returns a question that arrives now.
+    pub(super) fn new(
+        now: Now,
+        leader: Incarnation,
+        prepare: Box<Prepare>,
+        scope: Option<VoteScope>,
+    ) -> Self {
+        let due = scope.as_ref().map(|scope| now.monotonic.plus_ms(scope.within_ms));
+        Self { leader, prepare, scope, due, result: None, member: SmolStr::default() }
+    }
+
+    pub(super) fn id(&self) -> QuestionId {
+        QuestionId { term: self.prepare.term, slot: self.prepare.slot, ask: self.prepare.ask }
+    }
+
+    /// Returns the question with a diff that changes the view of this member.
+    pub(super) fn in_view_of(self, member: SmolStr) -> Self {
+        Self { member, ..self }
+    }
+
+    /// Returns the term and the number of its slot.
+    pub(super) fn slot(&self) -> (Term, u64) {
+        (self.prepare.term, self.prepare.slot)
+    }
+
+    /// Returns the term and the number of the slot on which the change is stacked.
+    pub(super) fn below(&self) -> Option<(Term, u64)> {
+        Some((self.prepare.term, self.scope.as_ref()?.below?))
+    }
+}
+
+/// Returns the paths that a change touches. If there are too many, they are combined into common
+/// parents.
+pub(super) fn changed_paths(before: &Tree, after: &Tree) -> Vec<KeyPath> {
+    diff(before, after).roots(FOOTPRINT_ROOTS_MAX)
+}
+
+/// Returns whether a participant that is registered for `paths` is concerned by changes at
+/// `changed`. Without paths, every change concerns it.
+pub(super) fn concerns(paths: &[Vec<NodeId>], changed: &[KeyPath]) -> bool {
+    let touches = |path: &Vec<NodeId>| {
+        changed.iter().any(|root| root.0.iter().zip(path).all(|((a, _), b)| a == b))
+    };
+    !changed.is_empty() && (paths.is_empty() || paths.iter().any(touches))
+}
+
+/// The data without whose application nothing may change.
+pub(super) struct RequiredData {
+    /// There are none if all data are meant.
+    own: Vec<(Vec<NodeId>, Influences)>,
+    /// These paths, and those of the data that decide about their defaults.
+    pub(super) watched: Vec<Vec<NodeId>>,
+}
+
+impl RequiredData {
+    pub(super) fn new(schema: &Schema, paths: &[Vec<NodeId>]) -> Self {
+        let own: Vec<_> = paths.iter().map(|it| (it.clone(), Influences::of(schema, it))).collect();
+        let outside = own.iter().flat_map(|(_, influences)| influences.outside());
+        Self { watched: registered_paths(paths.iter().chain(outside)), own }
+    }
+
+    /// Returns whether a change may alter these data, or their defaults. Unlike `concerns`, this
+    /// leaves out nodes above them that appear or disappear with other data only.
+    ///
+    /// This runs on the agent's thread. So if `REQUIRED_SEARCH_ENTRIES_MAX` entries or
+    /// `REQUIRED_SEARCH_STEPS_MAX` steps are not enough to know, the answer is yes.
+    pub(super) fn is_altered(&self, schema: &Schema, sides: [&Tree; 2]) -> bool {
+        let [entries, steps] =
+            [REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX].map(Steps::only);
+        // The defaults of deleted entries are those of new ones in the opposite change.
+        let directions =
+            [sides, [sides[1], sides[0]]].map(|sides| (sides, diff(sides[0], sides[1])));
+        let roots = directions[0].1.roots(FOOTPRINT_ROOTS_MAX);
+        let is_altered = |(within, influences): &(Vec<NodeId>, Influences)| {
+            let is_in = |root: &KeyPath| {
+                root.0.iter().zip(within).all(|((a, _), b)| a == b)
+                    && sides.iter().any(|tree| may_hold(&tree.root, within, &root.0, &entries))
+            };
+            let switches = |(sides, difference): &([&Tree; 2], Diff)| {
+                let sides = *sides;
+                let search = DefaultSearch {
+                    schema,
+                    within,
+                    influences,
+                    sides,
+                    difference,
+                    baseline: Baseline::InUse,
+                };
+                search.run(&steps, &mut |_, _| Err(Stopped)).is_err()
+            };
+            roots.iter().any(is_in) || directions.iter().any(switches)
+        };
+        !roots.is_empty() && (self.own.is_empty() || self.own.iter().any(is_altered))
+    }
+}
+
+/// Returns whether `parent` may have stored data at `path` within the changed node at `root`. `entries`
+/// are the list entries that the search may still visit without knowing their keys.
+fn may_hold(
+    parent: &Container,
+    path: &[NodeId],
+    root: &[(NodeId, Option<Key>)],
+    entries: &Steps<'_>,
+) -> bool {
+    let Some((&node, rest)) = path.split_first() else { return true };
+    let holds =
+        |child: &Container| may_hold(child, rest, root.get(1..).unwrap_or_default(), entries);
+    match (parent.get(node), root.first().and_then(|(_, key)| key.as_ref())) {
+        (None, _) => false,
+        (Some(ChildRef::Container(child)), _) => holds(child),
+        (Some(ChildRef::List(list)), Some(key)) => list.get(key).is_some_and(holds),
+        (Some(ChildRef::List(list)), None) => {
+            list.iter().any(|(_, entry)| entries.take(1).is_err() || holds(entry))
+        }
+        (Some(ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_)), _) => true,
+    }
+}

@@ -1,0 +1,229 @@
+//! The read index (Raft thesis, 6.4): requests wait until the leader has proven that it was still
+//! the leader after their arrival.
+//!
+//! The answer to a question serves all requests that arrived before the question was asked. The
+//! answer to any later question serves them too. This module decides when to ask, and which
+//! requests an answer serves. It knows neither the requests nor the members.
+
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{READ_INDEX_AGAIN_MS, READ_INDEX_QUESTIONS_MAX};
+use quorate_model::base::time::Timestamp;
+use std::collections::VecDeque;
+
+/// Requests that wait for a read index, in their order.
+#[derive(Debug)]
+pub(super) struct ReadIndex<T> {
+    /// Each request, with the number of the first question that serves it.
+    waiting: VecDeque<(u64, T)>,
+    /// The number of the last question that was asked.
+    asked: u64,
+    /// The time of the last question. `None` if the current leader does not know it.
+    asked_at: Option<Timestamp>,
+    /// The number of the last question that was answered.
+    answered: u64,
+}
+
+impl<T> Default for ReadIndex<T> {
+    fn default() -> Self {
+        Self { waiting: VecDeque::new(), asked: 0, asked_at: None, answered: 0 }
+    }
+}
+
+impl<T> ReadIndex<T> {
+    /// Adds a request. The next question serves it.
+    pub(super) fn add_request(&mut self, request: T) {
+        self.waiting.push_back((self.asked.saturating_add(1), request));
+    }
+
+    /// Returns the number of the question to ask now, if one is due: for new requests, or because
+    /// no answer came to the last one.
+    pub(super) fn question(&self, now: Timestamp) -> Option<u64> {
+        let (last, _) = self.waiting.back()?;
+        let unanswered = self.asked.saturating_sub(self.answered);
+        let is_new = *last > self.asked && unanswered < READ_INDEX_QUESTIONS_MAX;
+        let is_late = unanswered > 0 && self.again_at().is_none_or(|at| at <= now);
+        (is_new || is_late).then_some(self.asked.saturating_add(1))
+    }
+
+    /// Records that this question was asked.
+    pub(super) fn asked(&mut self, now: Timestamp, question: u64) {
+        (self.asked, self.asked_at) = (question, Some(now));
+    }
+
+    /// Records that the current leader, if any, does not know the earlier questions. They are asked
+    /// again as soon as there is a leader.
+    pub(super) fn leader_changed(&mut self) {
+        self.asked_at = None;
+    }
+
+    /// Handles the answer to a question. Answers may arrive late, twice or never.
+    pub(super) fn received(&mut self, question: u64) {
+        self.answered = self.answered.max(question.min(self.asked));
+    }
+
+    /// Marks all waiting requests as served, without an answer from a leader. Call this only if
+    /// there is no other member, so that no other member can have become the leader.
+    pub(super) fn received_all(&mut self) {
+        self.asked = self.asked.saturating_add(1);
+        self.answered = self.asked;
+    }
+
+    /// Removes and returns the first request, if it is served and `is_done` returns true for it.
+    pub(super) fn advance(&mut self, is_done: impl FnOnce(&T) -> bool) -> Option<T> {
+        let (question, request) = self.waiting.front()?;
+        if *question > self.answered || !is_done(request) {
+            return None;
+        }
+        self.waiting.pop_front().map(|(_, request)| request)
+    }
+
+    /// Removes and returns the requests for which `is_over` returns true.
+    pub(super) fn give_up(&mut self, mut is_over: impl FnMut(&T) -> bool) -> Vec<T> {
+        if !self.waiting.iter().any(|(_, request)| is_over(request)) {
+            return Vec::new();
+        }
+        let all = std::mem::take(&mut self.waiting);
+        let (over, left): (VecDeque<_>, _) = all.into_iter().partition(|(_, one)| is_over(one));
+        self.waiting = left;
+        over.into_iter().map(|(_, request)| request).collect()
+    }
+
+    /// Returns the requests, in their order.
+    pub(super) fn waiting(&self) -> impl Iterator<Item = &T> {
+        self.waiting.iter().map(|(_, request)| request)
+    }
+
+    /// Returns when the question must be asked again. Returns `None` while there is no leader.
+    pub(super) fn due(&self) -> Option<Timestamp> {
+        let waits = !self.waiting.is_empty() && self.asked > self.answered;
+        self.again_at().filter(|_| waits)
+    }
+
+    fn again_at(&self) -> Option<Timestamp> {
+        self.asked_at.map(|at| at.plus_ms(READ_INDEX_AGAIN_MS))
+    }
+}
+
+/// The kind of requests that need a read index. It is a part of the question, so that the answers
+/// are not mixed up.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum QuestionPurpose {
+    Reads,
+    /// The conclusions of this node as the leader of its term.
+    Conclusions,
+}
+
+impl Surroundings {
+    /// Asks the leader for a read index. Returns false if there is no leader.
+    pub(super) fn ask_read_index(&mut self, purpose: QuestionPurpose, question: u64) -> bool {
+        let context = context_of(self, purpose, question);
+        self.node.read_index(context).is_ok()
+    }
+
+    /// Returns the number of the question with this context, if it was asked for this purpose.
+    pub(super) fn question_in(&self, purpose: QuestionPurpose, context: &[u8]) -> Option<u64> {
+        let (_, question) = context.split_last_chunk()?;
+        let question = u64::from_le_bytes(*question);
+        (context == context_of(self, purpose, question)).then_some(question)
+    }
+}
+
+/// Returns a context for the question that is unique in the cluster.
+fn context_of(around: &Surroundings, purpose: QuestionPurpose, question: u64) -> Vec<u8> {
+    let (purpose, term) = match purpose {
+        QuestionPurpose::Reads => (0, 0),
+        QuestionPurpose::Conclusions => (1, around.node.term().0),
+    };
+    let (incarnation, boot) = (around.parameters.incarnation, around.parameters.boot);
+    let numbers = [purpose, incarnation.0, boot.counter, term, question];
+    numbers.map(u64::to_le_bytes).concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    enum Event {
+        Arrives(char),
+        Answered(u64),
+        LeaderChanged,
+        /// Milliseconds pass.
+        Wait(u64),
+    }
+    use Event::{Answered, Arrives, LeaderChanged, Wait};
+
+    /// Checks which questions are asked, and in which order the requests are served.
+    #[track_caller]
+    fn check(events: &[Event], asked: &[u64], served: &str) {
+        let (mut index, mut now) = (ReadIndex::default(), Timestamp(1000));
+        let (mut questions, mut requests) = (Vec::new(), String::new());
+        for event in events {
+            match event {
+                Arrives(request) => index.add_request(*request),
+                Answered(question) => index.received(*question),
+                LeaderChanged => index.leader_changed(),
+                Wait(ms) => now = now.plus_ms(*ms),
+            }
+            while let Some(question) = index.question(now) {
+                index.asked(now, question);
+                questions.push(question);
+            }
+            requests.extend(std::iter::from_fn(|| index.advance(|_| true)));
+        }
+        assert_eq!((questions.as_slice(), requests.as_str()), (asked, served));
+    }
+
+    #[test]
+    fn an_answer_serves_the_requests_before_its_question() {
+        check(&[Arrives('a'), Arrives('b')], &[1, 2], "");
+        check(&[Arrives('a'), Arrives('b'), Answered(1)], &[1, 2], "a");
+        check(&[Arrives('a'), Arrives('b'), Answered(2)], &[1, 2], "ab");
+        check(&[Arrives('a'), Answered(1), Arrives('b'), Answered(1)], &[1, 2], "a");
+    }
+
+    #[test]
+    fn a_question_without_an_answer_is_asked_again_and_a_late_answer_counts() {
+        const AGAIN: u64 = READ_INDEX_AGAIN_MS;
+        check(&[Arrives('a'), Wait(AGAIN - 1)], &[1], "");
+        check(&[Arrives('a'), Wait(AGAIN)], &[1, 2], "");
+        check(&[Arrives('a'), Wait(AGAIN), Answered(1), Answered(2)], &[1, 2], "a");
+        check(&[Arrives('a'), LeaderChanged, Answered(2)], &[1, 2], "a");
+        check(&[Arrives('a'), Answered(1), Wait(AGAIN), LeaderChanged], &[1], "a");
+    }
+
+    #[test]
+    fn no_question_is_due_while_there_is_no_leader() {
+        let (mut index, now) = (ReadIndex::default(), Timestamp(1000));
+        index.add_request('a');
+        index.asked(now, 1);
+        assert_eq!(index.due(), Some(now.plus_ms(READ_INDEX_AGAIN_MS)));
+        index.leader_changed();
+        assert_eq!((index.question(now), index.due()), (Some(2), None));
+    }
+
+    #[test]
+    fn the_number_of_unanswered_questions_is_limited() {
+        let events: Vec<Event> = "abcdefghijklmnop".chars().map(Arrives).collect();
+        let asked: Vec<u64> = (1..=READ_INDEX_QUESTIONS_MAX).collect();
+        check(&events, &asked, "");
+        let events: Vec<Event> = events.into_iter().chain([Answered(1), Answered(5)]).collect();
+        let asked: Vec<u64> = (1..=READ_INDEX_QUESTIONS_MAX + 1).collect();
+        check(&events, &asked, "abcde");
+    }
+
+    #[test]
+    fn an_answer_to_an_unknown_question_serves_no_request() {
+        check(&[Answered(5), Arrives('a')], &[1], "");
+    }
+
+    #[test]
+    fn requests_that_give_up_leave_the_others_in_their_order() {
+        let mut index = ReadIndex::default();
+        "abcd".chars().for_each(|request| index.add_request(request));
+        assert_eq!(index.give_up(|request| "ac".contains(*request)), ['a', 'c']);
+        assert_eq!(index.waiting().collect::<String>(), "bd");
+        index.received_all();
+        assert_eq!(index.advance(|request| *request == 'd'), None, "the first one is not done");
+        assert_eq!(index.advance(|_| true), Some('b'));
+    }
+}

@@ -1,0 +1,221 @@
+//! Recordings of an agent: the data with which it started, and then each of its inputs. An agent is
+//! deterministic, so `replay.rs` can repeat what it did.
+//!
+//! Only the version of the program that wrote a recording can read it.
+
+#[cfg(any(test, feature = "replay"))]
+pub(crate) mod read;
+
+use crate::agent::Parameters;
+use crate::agent::effects::Effects;
+use crate::agent::evaluation::queue::EvaluationId;
+use crate::agent::event::SessionEvent;
+use crate::agent::input::{AgentStart, Input};
+use crate::raft::{EntryPayload, LogPosition, RaftConfig, RecoveredLog, SnapshotMeta};
+use crate::replication::message::Room;
+use crate::replication::snapshot::{self, SnapshotError};
+use crate::replication::state::State;
+use quorate_model::base::ids::{Digest, Incarnation, Revision};
+use quorate_model::base::time::Now;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::footprint::Footprint;
+use quorate_model::datastore::running::{LocalDifference, Running};
+use quorate_model::datastore::stated::Stated;
+use quorate_model::management::request::Request;
+use quorate_model::yang::libyang::ModelTexts;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Seed, Tree, encode_tree};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+
+/// The first bytes of each recording. The number rises when the format of the records changes.
+const BEGINNING: &[u8] =
+    concat!("quorate ", env!("CARGO_PKG_VERSION"), " recording 5\n").as_bytes();
+
+/// The number of bytes before each record that contain its length.
+const LENGTH_BYTES: usize = 8;
+
+/// One record of a recording.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Record<'a> {
+    /// Always the first record, and never a later one.
+    Start(Box<StartRecord>),
+    Input {
+        now: Now,
+        input: Cow<'a, Input>,
+        /// The long entries that arrived beside the message of a member.
+        beside: Vec<EntryPayload>,
+        /// The candidate of a `Transaction`.
+        candidate: Option<Box<CandidateRecord>>,
+    },
+    /// An evaluation outside the agent's thread has ended. Its result is not recorded, because it
+    /// follows from the earlier records.
+    Evaluated { now: Now, id: EvaluationId, was_stopped: bool },
+    SnapshotArrived {
+        now: Now,
+        from: Incarnation,
+        meta: SnapshotMeta,
+        #[serde(with = "serde_bytes")]
+        state: Vec<u8>,
+        #[serde(with = "serde_bytes")]
+        frame: Vec<u8>,
+    },
+    /// The effects are taken from the agent.
+    TakeEffects(Now),
+    /// The effects that were taken.
+    Effects(Outline),
+}
+
+/// An agent's start in the form for a recording.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StartRecord {
+    /// The `ModelTexts` of the schema and of the earlier ones. They are JSON, because they omit fields.
+    models: String,
+    parameters: Parameters,
+    raft: RaftConfig,
+    log: RecoveredLog,
+    #[serde(with = "serde_bytes")]
+    state: Vec<u8>,
+    room: Room,
+    conversion: Option<ConversionRecord>,
+}
+
+/// A candidate with its encoded trees: the base, the content, and the stated nodes if there are any.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct CandidateRecord {
+    base_revision: Revision,
+    base: Vec<u8>,
+    tree: Vec<u8>,
+    stated: Option<Vec<u8>>,
+    footprint: Footprint,
+    seed: Seed,
+}
+
+impl CandidateRecord {
+    fn of(candidate: &Candidate, schema: &Schema) -> Self {
+        let stated = if let Stated::Nodes(tree) = candidate.stated() { Some(tree) } else { None };
+        Self {
+            base_revision: candidate.base_revision(),
+            base: tree_bytes(candidate.base(), schema),
+            tree: tree_bytes(candidate.tree(), schema),
+            stated: stated.map(|tree| tree_bytes(tree, schema)),
+            footprint: candidate.footprint().clone(),
+            seed: candidate.tree().seed,
+        }
+    }
+}
+
+fn tree_bytes(tree: &Tree, schema: &Schema) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode_tree(tree, schema, &mut |piece| bytes.extend_from_slice(piece));
+    bytes
+}
+
+/// A `Conversion` with its encoded tree.
+#[derive(Debug, Serialize, Deserialize)]
+struct ConversionRecord {
+    of: Digest,
+    data: Option<(Vec<u8>, LocalDifference, String)>,
+}
+
+/// The amounts of the most important effects. If two agents get the same inputs, but their outlines
+/// differ, they have not made the same decisions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Outline {
+    last_entry: LogPosition,
+    written_bytes: usize,
+    messages: usize,
+    answers: usize,
+}
+
+impl Outline {
+    pub fn of(effects: &Effects) -> Self {
+        let entries = || effects.persist.iter().flat_map(|persist| &persist.write.entries);
+        Self {
+            last_entry: entries()
+                .last()
+                .map(|entry| LogPosition { index: entry.index, term: entry.term })
+                .unwrap_or_default(),
+            written_bytes: entries().map(|entry| entry.data.len()).sum(),
+            messages: effects.early.len().saturating_add(effects.sends.len()),
+            answers: effects.answers.len(),
+        }
+    }
+}
+
+/// The reason why a recording cannot be written.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordingError {
+    #[error(transparent)]
+    Record(#[from] postcard::Error),
+    #[error(transparent)]
+    State(#[from] SnapshotError),
+    #[error(transparent)]
+    Models(#[from] serde_json::Error),
+}
+
+impl StartRecord {
+    /// Records the start of an agent.
+    fn of(start: &AgentStart) -> Result<Self, RecordingError> {
+        let AgentStart { schema, parameters, raft, log, state, room, conversion, .. } = start;
+        let data = |(data, why): &(Running, String)| {
+            (tree_bytes(&data.shared, schema), LocalDifference::of(data, schema), why.clone())
+        };
+        let earlier: Vec<_> = schema.earlier_models().iter().map(|it| ModelTexts::of(it)).collect();
+        Ok(Self {
+            models: serde_json::to_string(&(ModelTexts::of(schema), earlier))?,
+            parameters: parameters.clone(),
+            raft: raft.clone(),
+            log: log.clone(),
+            state: bytes_of(state, schema)?,
+            room: *room,
+            conversion: conversion.as_ref().map(|it| {
+                let data = it.data.as_ref().map(data);
+                ConversionRecord { of: it.of, data }
+            }),
+        })
+    }
+}
+
+/// Encodes a state.
+pub fn bytes_of(state: &State, schema: &Schema) -> Result<Vec<u8>, RecordingError> {
+    let mut bytes = Vec::new();
+    snapshot::encode(state, schema, &mut |piece| bytes.extend_from_slice(piece))?;
+    Ok(bytes)
+}
+
+impl Record<'_> {
+    /// Returns the record of an input.
+    pub fn of<'a>(now: Now, input: &'a Input, schema: &Schema) -> Record<'a> {
+        let candidate = if let Input::Session(
+            _,
+            SessionEvent::Request { request: Request::Transact(it), .. },
+        ) = input
+        {
+            Some(Box::new(CandidateRecord::of(&it.candidate, schema)))
+        } else {
+            None
+        };
+        let beside = if let Input::Peer(_, message) = input {
+            message.beside().to_vec()
+        } else {
+            Vec::new()
+        };
+        Record::Input { now, input: Cow::Borrowed(input), beside, candidate }
+    }
+
+    /// Encodes the record, with its length.
+    pub fn encode(&self) -> Result<Vec<u8>, RecordingError> {
+        let mut bytes = postcard::to_extend(self, vec![0; LENGTH_BYTES])?;
+        let length = bytes.len().saturating_sub(LENGTH_BYTES);
+        let length = u64::try_from(length).unwrap_or(u64::MAX).to_le_bytes();
+        bytes.iter_mut().zip(length).for_each(|(byte, part)| *byte = part);
+        Ok(bytes)
+    }
+}
+
+/// Returns the beginning of the recording of an agent.
+pub fn begin(start: &AgentStart) -> Result<Vec<u8>, RecordingError> {
+    let start = Record::Start(Box::new(StartRecord::of(start)?)).encode()?;
+    Ok([BEGINNING, &start].concat())
+}

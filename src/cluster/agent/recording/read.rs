@@ -1,0 +1,137 @@
+//! Reads recordings.
+
+use super::{BEGINNING, CandidateRecord, ConversionRecord, LENGTH_BYTES, Record, StartRecord};
+use crate::agent::asked::decode_tree;
+use crate::agent::event::SessionEvent;
+use crate::agent::input::{AgentStart, Input};
+use crate::agent::member::start::Conversion;
+use crate::replication::message::PeerMessage;
+use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
+use crate::replication::state::State;
+use crate::rules::Rules;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::running::LocalDifference;
+use quorate_model::datastore::stated::Stated;
+use quorate_model::management::request::Request;
+use quorate_model::yang::libyang::{CompileError, ModelTexts};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::TreeDecoder;
+use std::sync::Arc;
+
+/// The reason why a recording cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReplayError {
+    #[error("this is no recording of this version of quorate")]
+    OtherVersion,
+    #[error(transparent)]
+    Record(#[from] postcard::Error),
+    #[error(transparent)]
+    State(#[from] SnapshotError),
+    #[error("the recorded models cannot be used: {0}")]
+    Models(#[from] CompileError),
+    #[error("the recorded data cannot be read: {0}")]
+    Data(String),
+}
+
+impl StartRecord {
+    /// Returns the `AgentStart` for an agent that repeats what the recorded one did.
+    pub(crate) fn start(self) -> Result<AgentStart, ReplayError> {
+        let (models, earlier): (ModelTexts, Vec<ModelTexts>) =
+            serde_json::from_str(&self.models)
+                .map_err(|error| ReplayError::Data(error.to_string()))?;
+        let schema = models.compile()?;
+        let earlier = earlier.iter().map(|it| it.compile().map(Arc::new));
+        schema.set_earlier_models(earlier.collect::<Result<_, _>>()?);
+        let state = state_of(&self.state, &schema)?;
+        let seed = state.running.shared.seed;
+        let data =
+            |(data, local, why): (Vec<u8>, LocalDifference, String)| -> Result<_, ReplayError> {
+                let mut decoder = TreeDecoder::new(&schema, seed);
+                let shared = decoder
+                    .push(&data)
+                    .and_then(|()| decoder.finish())
+                    .map_err(|it| it.to_string());
+                Ok((
+                    shared.and_then(|it| local.beside(it, &schema)).map_err(ReplayError::Data)?,
+                    why,
+                ))
+            };
+        let conversion = match self.conversion {
+            Some(ConversionRecord { of, data: converted }) => {
+                Some(Conversion { of, data: converted.map(data).transpose()? })
+            }
+            None => None,
+        };
+        Ok(AgentStart {
+            parameters: self.parameters,
+            raft: self.raft,
+            log: self.log,
+            state,
+            room: self.room,
+            conversion,
+            misfits: |_, _| Vec::new(),
+            rules: Rules::default(),
+            schema: Arc::new(schema),
+        })
+    }
+}
+
+impl CandidateRecord {
+    /// Puts the candidate back into the input with which it was recorded.
+    pub(crate) fn restore(self, input: &mut Input, schema: &Schema) -> Result<(), String> {
+        let Self { base_revision, base, tree, stated, footprint, seed } = self;
+        let decode = |bytes: Vec<u8>| decode_tree(&bytes, schema, seed);
+        let stated = stated.map(decode).transpose()?.map_or(Stated::Everything, Stated::Nodes);
+        if let Input::Session(_, SessionEvent::Request { request: Request::Transact(it), .. }) =
+            input
+        {
+            it.candidate = Candidate::from_parts(
+                base_revision,
+                decode(base)?,
+                decode(tree)?,
+                footprint,
+                stated,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Decodes a state.
+pub(crate) fn state_of(bytes: &[u8], schema: &Schema) -> Result<State, ReplayError> {
+    let mut decoder = SnapshotDecoder::new(schema);
+    decoder.push(bytes)?;
+    Ok(decoder.finish()?)
+}
+
+/// Reads the records of a recording. If the process was killed while it wrote the last record, this
+/// record is left out.
+pub(crate) struct Records<'r>(&'r [u8]);
+
+impl<'r> Records<'r> {
+    pub(crate) fn new(recording: &'r [u8]) -> Result<Self, ReplayError> {
+        recording.strip_prefix(BEGINNING).map(Self).ok_or(ReplayError::OtherVersion)
+    }
+}
+
+impl Iterator for Records<'_> {
+    type Item = Result<Record<'static>, ReplayError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (length, rest) = self.0.split_first_chunk::<LENGTH_BYTES>()?;
+        let length = usize::try_from(u64::from_le_bytes(*length)).ok()?;
+        let (record, rest) = rest.split_at_checked(length)?;
+        self.0 = rest;
+        Some(read(record))
+    }
+}
+
+fn read(bytes: &[u8]) -> Result<Record<'static>, ReplayError> {
+    let mut record = postcard::from_bytes(bytes)?;
+    if let Record::Input { input, beside, .. } = &mut record
+        && let Input::Peer(_, PeerMessage::Consensus { large, .. }) = input.to_mut()
+    {
+        large.clone_from(beside);
+    }
+    Ok(record)
+}

@@ -1,0 +1,171 @@
+//! The wait between the commit of a request of this node and its answer (PROTOCOL N3, ACK).
+
+use crate::agent::asked::{Ack, RequestContent};
+use crate::agent::effects::ToPeer;
+use crate::agent::fault;
+use crate::agent::notice::Notice;
+use crate::agent::session::SessionRole;
+use crate::agent::session::pending::{Pending, PendingStage};
+use crate::agent::surroundings::Surroundings;
+use crate::limits::ACK_TIMEOUT_MS;
+use crate::logging;
+use crate::replication::message::PeerMessage;
+use crate::rules::Rule;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
+use quorate_model::base::policy::Policy;
+use quorate_model::management::error::RequestError;
+
+impl SessionRole {
+    /// Finishes a committed request of this node. If it is about data, a lock or logins, the answer waits
+    /// until the members that the policy names have applied it (PROTOCOL N3).
+    pub(in crate::agent) fn committed(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        index: LogIndex,
+        about_data: bool,
+    ) {
+        let waits = !around.reads_alone()
+            && around.state.policy != Policy::Majority
+            && around.rules.hold(Rule::MembersBeforeOk);
+        let Some(pending) = self.pending.get_mut(&txid) else { return };
+        // The owner of a lock may read on any member, and must not see data from before the lock.
+        let is_lock = pending.asked.content.locks();
+        let is_shared =
+            matches!(pending.asked.content, RequestContent::Shared(_)) && !pending.asked.test_only;
+        let about_logins =
+            pending.asked.content.changes_logins() && around.rules.hold(Rule::SignOutEverywhere);
+        if !waits
+            || pending.is_acknowledged
+            || !about_data && !is_lock && !is_shared && !about_logins
+        {
+            return self.succeed(around, txid);
+        }
+        let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
+        pending.stage = PendingStage::Applied(index, until);
+        await_ack(around, Ack { txid, index, until });
+    }
+
+    /// Answers the requests that were applied at `index` or later with `outcome-unknown`. This
+    /// member has diverged, so the other members may have another result.
+    pub(in crate::agent) fn doubt_applied(&mut self, around: &mut Surroundings, index: LogIndex) {
+        let is_doubtful = |pending: &Pending| matches!(pending.stage, PendingStage::Applied(applied, _) if applied >= index);
+        let doubtful = self.pending.iter().filter(|(_, own)| is_doubtful(own));
+        for txid in doubtful.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
+            self.fail(around, txid, vec![fault::outcome_unknown(txid)]);
+        }
+    }
+
+    /// Answers the requests of sessions when the last entry that can concern them is applied on all members. Those
+    /// that it does not contain get `error`.
+    pub(in crate::agent) fn settle_pending(
+        &mut self,
+        around: &mut Surroundings,
+        error: &RequestError,
+    ) {
+        for txid in self.pending_ids() {
+            let Some(pending) = self.pending.get(&txid).filter(|it| it.reply.is_some()) else {
+                continue;
+            };
+            match pending.stage {
+                PendingStage::Applied(..) => self.succeed(around, txid),
+                _ if pending.asked.content.switches_models(&around.state) => {
+                    self.succeed(around, txid)
+                }
+                // A named change may have taken place before.
+                PendingStage::Open | PendingStage::Unchanged(_)
+                    if pending.asked.head.transaction.is_some() => {}
+                PendingStage::Open | PendingStage::Unchanged(_) => {
+                    self.fail(around, txid, vec![error.clone()])
+                }
+            }
+        }
+    }
+
+    /// Finishes a commit of this node: all members for which the policy waits have applied it, or
+    /// the waiting time is over. `missing` are the members that have not applied it, or `None` if
+    /// the leader has not reported them.
+    pub(in crate::agent) fn acknowledged(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        missing: Option<&[Incarnation]>,
+    ) {
+        let Some(pending) = self.pending.get_mut(&txid) else { return };
+        if !matches!(pending.stage, PendingStage::Applied(..)) {
+            pending.is_acknowledged |= missing == Some(&[]);
+            return;
+        }
+
+        if missing != Some(&[]) {
+            degraded(around, txid, missing);
+        }
+        self.succeed(around, txid);
+    }
+
+    /// Finishes the requests that a snapshot shows to be committed. `previous` is the revision before it.
+    pub(in crate::agent) fn finish_decided(
+        &mut self,
+        around: &mut Surroundings,
+        previous: Revision,
+    ) {
+        let own = self.pending_ids();
+        let decided = |txid: &TxId| {
+            around.state.outcomes.contains_key(txid) || around.state.applied_requests.contains(txid)
+        };
+        let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
+        let candidate = decided.iter().any(|txid| self.commits_candidate(*txid));
+        self.candidate_follows(around, candidate);
+        for txid in decided {
+            let revision = around.state.outcomes.get(&txid).copied();
+            if let Some(revision) = revision.filter(|revision| *revision > previous) {
+                self.log_commit(around, revision, Some(txid));
+            }
+            self.committed(around, txid, around.applied, revision.is_some());
+        }
+    }
+}
+
+/// Asks the leader to report when the members have applied a commit.
+pub(super) fn await_ack(around: &mut Surroundings, ack: Ack) {
+    if around.node.is_leader() {
+        return around.notices.push(Notice::AwaitsMembers(ack));
+    }
+    if let Some(to) = around.node.leader() {
+        let Ack { txid, index, until } = ack;
+        let within_ms = until.ms_since(around.now.monotonic);
+        let message = PeerMessage::AwaitAck { txid, index, within_ms };
+        around.effects.sends.push(ToPeer { to, message });
+    }
+}
+
+/// Reports to operators that some members have not applied a commit in time (PROTOCOL F21). The
+/// client gets ok nevertheless: the change is committed, and NETCONF has no ok with a warning
+/// (RFC 6241, 4.3 and 4.4).
+fn degraded(around: &mut Surroundings, txid: TxId, missing: Option<&[Incarnation]>) {
+    let name = |member: &Incarnation| {
+        let known = around.state.member(*member);
+        known.map_or_else(|| member.to_string(), |known| known.name.to_string())
+    };
+    let reported = missing.is_some();
+    let missing: Vec<String> = missing.unwrap_or_default().iter().map(name).collect();
+    if reported {
+        let names = missing.join(", ");
+        logging::warn!(
+            %txid,
+            missing = names,
+            "the change is committed, but not all members have applied it in time"
+        );
+    } else {
+        logging::warn!(
+            %txid,
+            "the change is committed, but the leader did not report in time whether all \
+         members have applied it"
+        );
+    }
+    let degraded = &mut around.facts.ack_degraded;
+    degraded.count = degraded.count.saturating_add(1);
+    degraded.last = Some(around.now.wall);
+    degraded.missing = missing;
+    around.view_is_stale = true;
+}

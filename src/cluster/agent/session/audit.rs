@@ -1,0 +1,142 @@
+//! Writes the audit line for each committed change.
+
+use crate::agent::access::UnloggedChange;
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::limits::UNLOGGED_CHANGES_MAX;
+use crate::logging;
+use crate::replication::entry::Body;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
+use quorate_model::datastore::running::Running;
+use quorate_model::management::audit::AUDIT;
+use quorate_model::management::audit::paths::changed_paths;
+use quorate_model::nacm::configuration::{changed_rules, has_rules};
+use quorate_model::nacm::rule::locks_everybody_out;
+use quorate_model::yang::tree::Tree;
+use std::collections::VecDeque;
+
+impl SessionRole {
+    /// Logs the new revision, if this member is its origin. The leader logs it if there is no origin, or
+    /// if the origin is away or far behind. Entries that are applied again after a start are not logged.
+    pub(in crate::agent) fn audit(
+        &mut self,
+        around: &mut Surroundings,
+        index: LogIndex,
+        before: &Tree,
+        body: &Body,
+    ) {
+        let revision = around.state.revision;
+        let txid = body.request().map(|request| request.txid);
+        let own = (around.parameters.incarnation, around.parameters.boot.counter);
+        let is_origin = txid.is_some_and(|txid| (txid.incarnation, txid.boot) == own);
+        // A member can be elected before it is ready. Only a single one leads while it repeats its log.
+        let leads =
+            around.node.is_leader() && (around.phase == Phase::Ready || !around.peers.alone);
+        if !is_origin && !leads {
+            return;
+        }
+
+        if let Some(txid) = txid.filter(|txid| around.peers.has_origin_of(*txid)) {
+            unlogged_by(around, txid.incarnation).push_back(UnloggedChange {
+                index,
+                revision,
+                txid,
+            });
+            return self.audit_for(around, txid.incarnation, UNLOGGED_CHANGES_MAX);
+        }
+
+        self.log_commit_after(
+            around,
+            matches!(body, Body::Decision(_)).then_some(before),
+            revision,
+            txid,
+        );
+        if let Body::Level { .. } = body {
+            logging::warn!(
+                "access control is in force now: users without `admin = true` can read, but cannot \
+                 change the configuration until rules in /nacm permit it"
+            );
+        }
+
+        if has_rules(&around.schema, before)
+            && !has_rules(&around.schema, &around.state.running.shared)
+        {
+            logging::warn!(
+                "a commit has deleted the access rules: only administrators can write now"
+            );
+        }
+
+        if changed_rules(&around.schema, before, &around.state.running.shared)
+            .is_some_and(locks_everybody_out)
+        {
+            logging::warn!(
+                "no rule permits changes of /nacm any more: only a recovery session (root on the \
+                 local socket) can change the access rules"
+            );
+        }
+    }
+
+    /// Logs the changes of an origin that is lost or far behind, except for the newest `kept` ones. If
+    /// the origin logs one of them, too, that change has two lines.
+    pub(in crate::agent) fn audit_for(
+        &self,
+        around: &mut Surroundings,
+        origin: Incarnation,
+        kept: usize,
+    ) {
+        while unlogged_by(around, origin).len() > kept
+            && let Some(UnloggedChange { revision, txid, .. }) =
+                unlogged_by(around, origin).pop_front()
+        {
+            self.log_commit(around, revision, Some(txid));
+        }
+    }
+
+    /// Writes the line for a committed change. It contains no values other than keys.
+    pub(super) fn log_commit(&self, around: &Surroundings, revision: Revision, txid: Option<TxId>) {
+        self.log_commit_after(around, None, revision, txid);
+    }
+
+    /// `before` has the shared data before the change. The history lacks them after a very large one.
+    fn log_commit_after(
+        &self,
+        around: &Surroundings,
+        before: Option<&Tree>,
+        revision: Revision,
+        txid: Option<TxId>,
+    ) {
+        let paths = || {
+            let schema = around.state.models(&around.schema);
+            let after = around.state.running_at(revision)?;
+            if let Some(before) = around.state.running_at(Revision(revision.0.checked_sub(1)?)) {
+                return Some(changed_paths(schema, before, after));
+            }
+            let [before, after] = [before?, &after.shared].map(|tree| Running::from(tree.clone()));
+            Some(changed_paths(schema, &before, &after))
+        };
+
+        let line = around.state.history.iter().rev().find(|line| line.revision == revision);
+        let source = txid.and_then(|txid| self.source_of(txid));
+        let comment = line.and_then(|line| line.comment.as_deref());
+        tracing::info!(
+            target: AUDIT,
+            user = line.map(|line| line.user.as_str()).filter(|user| !user.is_empty()),
+            source = source.map(|source| source.host.as_str()),
+            transport = source.map(|source| source.transport),
+            transaction = txid.map(tracing::field::display),
+            revision = revision.0,
+            operation = source.map(|source| source.operation),
+            comment,
+            result = "ok",
+            paths = paths(),
+            "change committed"
+        );
+    }
+}
+
+fn unlogged_by(around: &mut Surroundings, origin: Incarnation) -> &mut VecDeque<UnloggedChange> {
+    let applied = around.peers.applied_by(origin);
+    let changes = around.peers.unlogged.entry(origin).or_default();
+    changes.drain(..changes.partition_point(|change| change.index <= applied));
+    changes
+}

@@ -1,0 +1,323 @@
+//! The candidate of this node (RFC 6241, 8.3). All sessions of the node share it. After a restart
+//! it is unmodified.
+
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::event::{Answer, Sender};
+use crate::agent::fault;
+use crate::agent::session::SessionRole;
+use crate::agent::status::blocker;
+use crate::agent::surroundings::Surroundings;
+use quorate_model::base::ids::{Revision, SessionKey};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::time::WallTime;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::store::Datastore;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::request::{Request, TestOption};
+use quorate_model::management::view::{Blocker, LockState};
+use quorate_model::yang::tree::Tree;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The candidate and its lock.
+///
+/// Invariant: while `busy` is true, a commit or a costly edit of the candidate is undecided. Then
+/// nothing changes the candidate, and requests wait in order. Each session has at most one open
+/// request, so there are never more waiting requests than sessions.
+pub(in crate::agent) struct NodeCandidate {
+    candidate: Candidate,
+    lock: Option<(SessionKey, Blocker)>,
+    busy: bool,
+    waiting: VecDeque<(Sender, Request)>,
+}
+
+impl NodeCandidate {
+    pub(in crate::agent) fn new(revision: Revision, running: &Tree) -> Self {
+        let candidate = Candidate::new(revision, running);
+        Self { candidate, lock: None, busy: false, waiting: VecDeque::new() }
+    }
+
+    pub(in crate::agent) fn tree(&self) -> &Tree {
+        self.candidate.tree()
+    }
+
+    pub(in crate::agent) fn is_modified(&self) -> bool {
+        self.candidate.is_modified()
+    }
+
+    pub(in crate::agent) fn lock_state(&self) -> Option<LockState> {
+        let (_, holder) = self.lock.clone()?;
+        Some(LockState { datastore: Datastore::Candidate, holder })
+    }
+
+    /// Returns an error if another session has locked the candidate (RFC 6241, 7.5 and 8.3.4.2).
+    fn free_for(&self, session: SessionKey) -> Result<(), Vec<RequestError>> {
+        match &self.lock {
+            Some((held_by, holder)) if *held_by != session => {
+                Err(vec![fault::locked_by("candidate", holder)])
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+impl SessionRole {
+    /// Begins the oldest request that waits for the candidate. Returns false if none can begin. Call
+    /// it only between two steps, because within a step an entry may be only partly applied.
+    pub(in crate::agent) fn begin_waiting_request(&mut self, around: &mut Surroundings) -> bool {
+        let free = self.candidate.as_mut().filter(|own| !own.busy);
+        let Some((from, request)) = free.and_then(|own| own.waiting.pop_front()) else {
+            return false;
+        };
+        self.begin_request(around, from, request);
+        true
+    }
+
+    /// Updates the candidate to the new revision of running, if it is unmodified or if its changes
+    /// were just committed.
+    pub(in crate::agent) fn candidate_follows(&mut self, around: &Surroundings, committed: bool) {
+        let Some(own) = &mut self.candidate else { return };
+        if committed {
+            own.candidate
+                .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
+        } else {
+            own.candidate
+                .follow(around.state.revision, &around.state.view(around.parameters.incarnation));
+        }
+    }
+
+    /// Handles a commit that changed nothing, because the candidate is equal to running on the
+    /// head. Discards the changes before the commit is answered. A named commit may have taken
+    /// place earlier: then changes that were made since stay in the candidate.
+    pub(super) fn candidate_unchanged(&mut self, around: &mut Surroundings, is_named: bool) {
+        let revision = around.state.revision;
+        let running = &around.own_view();
+        let has_changes = self.candidate.as_ref().is_some_and(|own| {
+            let result = own.candidate.rebase(&around.schema, revision, running);
+            result.as_ref() != Ok(running)
+        });
+        if !(is_named && has_changes) {
+            self.discard(around);
+        }
+    }
+
+    /// Edits the candidate. Without a test-option that asks for a test, only the checks of RFC
+    /// 7950, 8.3.1 and 8.3.2 apply.
+    pub(super) fn edit_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        Sender { reply, session }: Sender,
+        test_option: TestOption,
+        edit: Edit,
+    ) -> Result<(), Vec<RequestError>> {
+        let own = self.node_candidate()?;
+        own.free_for(session)?;
+        let candidate = Box::new(own.candidate.clone());
+        let is_tested = matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
+        let is_kept = test_option != TestOption::TestOnly;
+        let subject =
+            Subject::Candidate(CandidateEdit { candidate, edit: Arc::new(edit), is_tested });
+        let mut evaluation = around.evaluation_here(subject);
+        evaluation.requester = around.rights.requester(&around.state, &self.identity_of(session));
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(outcome) => self.take_candidate(around, Sender { reply, session }, outcome, is_kept),
+            Err(Stopped) => {
+                self.set_candidate_busy();
+                let purpose = EvaluationPurpose::Candidate { reply, session, is_kept };
+                around.evaluate_beside(purpose, evaluation);
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the result of an edit that was evaluated on a thread of its own. The requests that
+    /// waited for it can continue.
+    pub(in crate::agent) fn candidate_edited(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        outcome: Outcome,
+        is_kept: bool,
+    ) {
+        let is_open = self.open.contains_key(&from.session.id);
+        self.take_candidate(around, from, outcome, is_kept && is_open);
+        self.candidate_resolved();
+    }
+
+    fn take_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        Sender { reply, session }: Sender,
+        outcome: Outcome,
+        is_kept: bool,
+    ) {
+        let answer = match outcome {
+            Outcome::Errors(errors) => Answer::Errors(errors),
+            Outcome::Candidate(edited, rights) => {
+                if let Some(open) = self.open.get(&session.id) {
+                    around.rights.keep(
+                        &open.client.identity,
+                        rights.as_ref(),
+                        around.parameters.memory.rights(),
+                    );
+                }
+                if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {
+                    own.candidate = *edited;
+                    around.switchover.own_edits.edited();
+                    // Running may have changed during a long evaluation.
+                    self.candidate_follows(around, false);
+                    around.view_is_stale = true;
+                }
+                Answer::Ok
+            }
+            Outcome::Change(_)
+            | Outcome::ForLeader(_)
+            | Outcome::Content(_)
+            | Outcome::Arrived(_) => {
+                unreachable!("an edit of a candidate leads to a candidate or to errors")
+            }
+        };
+        around.answer(reply, answer);
+    }
+
+    pub(super) fn discard_changes(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+    ) -> Result<(), Vec<RequestError>> {
+        self.node_candidate()?.free_for(from.session)?;
+        self.discard(around);
+        around.answer(from.reply, Answer::Ok);
+        Ok(())
+    }
+
+    fn discard(&mut self, around: &mut Surroundings) {
+        around.switchover.own_edits.forget();
+        let Some(own) = &mut self.candidate else { return };
+        own.candidate
+            .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
+        around.view_is_stale = true;
+    }
+
+    /// Locks the candidate. This fails if it is modified or already locked (RFC 6241, 7.5 and
+    /// 8.3.5.2).
+    pub(super) fn lock_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        at: WallTime,
+    ) -> Result<(), Vec<RequestError>> {
+        let user = around.origin.user(from.session.id);
+        let holder = blocker(&around.state, from.session, &user, Some(at));
+        let own = self.node_candidate()?;
+        if let Some((held_by, holder)) = &own.lock {
+            let message = if *held_by == from.session {
+                "this session already holds the lock".to_owned()
+            } else {
+                fault::locked("candidate", holder)
+            };
+            return Err(vec![fault::lock_denied(holder.session.0, message)]);
+        }
+        if own.candidate.is_modified() {
+            return Err(vec![fault::candidate_has_changes()]);
+        }
+        own.lock = Some((from.session, holder));
+        around.switchover.own_edits.locked();
+        around.view_is_stale = true;
+        around.answer(from.reply, Answer::Ok);
+        Ok(())
+    }
+
+    /// Releases the lock and discards changes that were not committed (RFC 6241, 8.3.5.2).
+    pub(super) fn unlock_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+    ) -> Result<(), Vec<RequestError>> {
+        let own = self.node_candidate()?;
+        if own.lock.as_ref().is_none_or(|(session, _)| *session != from.session) {
+            return Err(vec![fault::operation_failed("this session does not hold the lock")]);
+        }
+        own.lock = None;
+        self.discard(around);
+        around.answer(from.reply, Answer::Ok);
+        Ok(())
+    }
+
+    /// Handles the end of a session: refuses its waiting requests, and releases its lock as
+    /// `unlock_candidate` does.
+    pub(in crate::agent) fn release_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        session: SessionKey,
+    ) {
+        let error = fault::operation_failed("the session is over");
+        self.refuse_waiting(around, &error, |waiting| waiting == session);
+        let Some(own) = &mut self.candidate else { return };
+        if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
+            self.discard(around);
+        }
+    }
+
+    /// Refuses the waiting requests of all sessions for which `is_refused` returns true.
+    pub(super) fn refuse_waiting(
+        &mut self,
+        around: &mut Surroundings,
+        error: &RequestError,
+        is_refused: impl Fn(SessionKey) -> bool,
+    ) {
+        let Some(own) = &mut self.candidate else { return };
+        let waiting = std::mem::take(&mut own.waiting);
+        let (refused, others): (VecDeque<_>, _) =
+            waiting.into_iter().partition(|(from, _)| is_refused(from.session));
+        own.waiting = others;
+        for (from, _) in refused {
+            around.answer(from.reply, Answer::Errors(vec![error.clone()]));
+        }
+    }
+
+    fn node_candidate(&mut self) -> Result<&mut NodeCandidate, Vec<RequestError>> {
+        self.candidate.as_mut().ok_or_else(no_candidate)
+    }
+
+    pub(super) fn candidate_free_for(&self, session: SessionKey) -> Result<(), Vec<RequestError>> {
+        self.candidate.as_ref().ok_or_else(no_candidate)?.free_for(session)
+    }
+
+    /// Queues the request if the candidate is busy or other requests wait for it. Returns whether
+    /// the request was queued.
+    pub(super) fn candidate_must_wait(&mut self, from: Sender, request: &Request) -> bool {
+        match &mut self.candidate {
+            Some(own) if own.busy || !own.waiting.is_empty() => {
+                own.waiting.push_back((from, request.clone()));
+                true
+            }
+            Some(_) | None => false,
+        }
+    }
+
+    pub(super) fn set_candidate_busy(&mut self) {
+        if let Some(own) = &mut self.candidate {
+            own.busy = true;
+        }
+    }
+
+    /// Ends the wait for the outcome of a commit. The waiting requests continue at the end of this
+    /// step.
+    pub(super) fn candidate_resolved(&mut self) {
+        if let Some(own) = &mut self.candidate {
+            own.busy = false;
+        }
+    }
+
+    /// Returns a copy of the candidate, to be committed.
+    pub(super) fn candidate_now(&self) -> Result<Candidate, Vec<RequestError>> {
+        self.candidate.as_ref().map(|own| own.candidate.clone()).ok_or_else(no_candidate)
+    }
+}
+
+fn no_candidate() -> Vec<RequestError> {
+    vec![fault::not_supported("the candidate datastore is disabled")]
+}

@@ -1,0 +1,480 @@
+//! The operations of the cluster module, and the requests that the agent makes for the membership.
+
+use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::effects::MemberList;
+use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo, Sender};
+use crate::agent::fault;
+use crate::agent::notice::Notice;
+use crate::agent::origin::Order;
+use crate::agent::session::requests::not_ready;
+use crate::agent::session::{Leaving, SessionRole};
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::level::{LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
+use crate::replication::entry::{Author, LayoutChange, Switch, Task};
+use crate::replication::message::{Applicant, Control, Invitee};
+use crate::replication::state::{ClusterIdentity, Token};
+use crate::replication::web_logins::WebLoginChange;
+use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
+use quorate_model::base::limits::JOIN_TOKEN_DEFAULT_S;
+use quorate_model::base::models::OnLoss;
+use quorate_model::base::time::{Now, WallTime};
+use quorate_model::base::token::{JoinToken, secret_digest};
+use quorate_model::base::web_logins::CookieSecret;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::operational::cluster::NAMESPACE;
+use quorate_model::management::request::{ClusterRequest, TransactionName};
+use sha2::Digest as _;
+use std::sync::Arc;
+
+impl SessionRole {
+    fn removal_of(
+        &mut self,
+        around: &Surroundings,
+        name: Option<String>,
+    ) -> Result<Control, RequestError> {
+        let member = known_member(around, name.as_ref().unwrap_or(&around.parameters.name))?;
+        if member == around.parameters.incarnation {
+            self.leaving.get_or_insert(Leaving::ForGood);
+        }
+        Ok(Control::Remove(member))
+    }
+
+    /// Handles an operation of the cluster module.
+    pub(in crate::agent) fn cluster_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: ClusterRequest,
+        fresh: Fresh,
+    ) {
+        match self.try_cluster_request(around, from, request, fresh) {
+            Ok(Some(answer)) => around.answer(from.reply, answer),
+            Ok(None) => {}
+            Err(error) => around.answer(from.reply, Answer::Errors(vec![error])),
+        }
+    }
+
+    /// Returns the request that founds a cluster. The host keys of this node go into the log before it.
+    fn init_request(
+        &mut self,
+        around: &mut Surroundings,
+        name: String,
+        address: String,
+        fresh: Fresh,
+    ) -> Result<Control, RequestError> {
+        let authority = fresh
+            .authority
+            .ok_or_else(|| fault::operation_failed("no certificate authority was created"))?;
+        self.order_first_host_keys(around);
+
+        let address = if address.is_empty() { around.parameters.address.clone() } else { address };
+        Ok(Control::Init { cluster_identity: ClusterIdentity { name, authority }, address })
+    }
+
+    /// Returns the answer, unless it comes later.
+    #[expect(clippy::too_many_lines, reason = "one short arm for each operation")]
+    fn try_cluster_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: ClusterRequest,
+        fresh: Fresh,
+    ) -> Result<Option<Answer>, RequestError> {
+        self.may_operate(around, from, &request)?;
+        let body = match request {
+            ClusterRequest::Init { name, address } => {
+                self.init_request(around, name, address, fresh)?
+            }
+            ClusterRequest::Token { valid_for_s, is_learner } => {
+                Control::token(self.new_token(around.now, fresh.random, valid_for_s), is_learner)
+            }
+            ClusterRequest::Remove { member } => self.removal_of(around, member)?,
+            ClusterRequest::TransferLeadership { to } => transfer_request(around, to)?,
+            ClusterRequest::SetPolicy { policy } => Control::Policy(policy),
+            ClusterRequest::SetLayout { paths } => Control::Layout(LayoutChange::Paths(paths)),
+            ClusterRequest::Forget { member } => {
+                Control::Layout(LayoutChange::Forget(member.into()))
+            }
+            ClusterRequest::FinishUpgrade => Control::FinishUpgrade,
+            ClusterRequest::SwitchModels { on_loss } => switch_request(around, on_loss)?,
+            ClusterRequest::SetRole { member, stays_learner } => {
+                Control::Role { member: known_member(around, &member)?, stays_learner }
+            }
+            ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
+            ClusterRequest::SetHostKeys { .. } if around.state.cluster_identity.is_none() => {
+                return Err(fault::not_founded());
+            }
+            ClusterRequest::SetHostKeys { .. } => Control::HostKeys(
+                fresh.host_keys.unwrap_or_else(|| Arc::clone(&around.parameters.host_keys)),
+            ),
+            ClusterRequest::EndLogins { user } => Control::Logins(WebLoginChange::EndAllOf(user)),
+            ClusterRequest::ReplaceCookieKey => {
+                Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(fresh.random)))
+            }
+            // A card replaces its former self when it joins again (G2).
+            ClusterRequest::FactoryReset if around.peers.alone || around.lacks_partner() => {
+                self.reset_to_factory(around);
+                return Ok(Some(Answer::Ok));
+            }
+            ClusterRequest::FactoryReset => {
+                self.leaving = Some(Leaving::ForReset);
+                Control::Remove(around.parameters.incarnation)
+            }
+            ClusterRequest::Outcome { transaction } => {
+                let user = self.identity_of(from.session).user;
+                return outcome_of(around, &user, &transaction).map(Some);
+            }
+            ClusterRequest::TestFence => return around.test_fence(from.reply).map(|()| None),
+            ClusterRequest::TakeSnapshot => return take_snapshot(around).map(Some),
+            ClusterRequest::TakeOver { lost, is_test } => {
+                let operator = (!is_test).then(|| around.origin.user(from.session.id));
+                around.notices.push(Notice::TakeOverAsked {
+                    reply: from.reply,
+                    lost,
+                    operator,
+                    random: fresh.random,
+                });
+                return Ok(None);
+            }
+            ClusterRequest::Rejoin { is_test } => {
+                around.notices.push(Notice::RejoinAsked { reply: from.reply, is_test });
+                return Ok(None);
+            }
+            ClusterRequest::FallBack { revision } => {
+                around.notices.push(Notice::FallBackAsked(from, Revision(revision)));
+                return Ok(None);
+            }
+            ClusterRequest::Rollback { revision } => {
+                let content = RequestContent::of(RequestedChange::Restore(Revision(revision)));
+                let comment = Some(format!("rollback to revision {revision}"));
+                self.order(around, Order { comment, ..self.order_of(around, from, content) });
+                return Ok(None);
+            }
+        };
+        let content = RequestContent::Control(Box::new(body));
+        self.order(around, self.order_of(around, from, content));
+        Ok(None)
+    }
+
+    /// Requests a sign-out, or offers a key for cookies.
+    pub(in crate::agent) fn change_logins(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        change: WebLoginChange,
+    ) {
+        let error = if !around.is_open || !around.takes_part() {
+            not_ready(around)
+        } else if around.state.level < WEB_LOGINS {
+            fault::not_upgraded("lasting sign-out")
+        } else {
+            let content = RequestContent::Control(Box::new(Control::Logins(change)));
+            let order = Order::of_agent(around.now, Task::SessionEnd, content);
+            return self.order(around, Order { reply: Some(reply), ..order });
+        };
+        around.answer(reply, Answer::Errors(vec![error]));
+    }
+
+    /// Checks that this session may use the operation now. The session has checked the access rules.
+    fn may_operate(
+        &self,
+        around: &Surroundings,
+        from: Sender,
+        request: &ClusterRequest,
+    ) -> Result<(), RequestError> {
+        let session = self.open.get(&from.session.id);
+        let session = session.ok_or_else(|| fault::operation_failed("the session is over"))?;
+        let asks = matches!(request, ClusterRequest::Outcome { .. });
+        let rpc = || around.schema.rpc(Some(NAMESPACE), request.name()).found();
+        if request.needs_console() && !session.client.identity.recovery {
+            return Err(fault::needs_console(rpc()));
+        }
+        // These operations can change the data. A node that waits for `cluster-init` refuses that.
+        if matches!(
+            request,
+            ClusterRequest::Rollback { .. }
+                | ClusterRequest::FinishUpgrade
+                | ClusterRequest::SetLayout { .. }
+        ) && around.phase == Phase::Unfounded
+        {
+            return Err(fault::unfounded());
+        }
+        if !around.takes_part() && !asks {
+            return Err(fault::not_ready());
+        }
+        let (level, what) = match request {
+            ClusterRequest::SetLayout { .. } | ClusterRequest::Forget { .. } => {
+                (LOCAL_DATA, "node-local data")
+            }
+            ClusterRequest::FallBack { .. } => (LOCAL_DATA, "fall-back"),
+            ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
+            ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
+            ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
+            ClusterRequest::TestFence => (PAIRS, "pair"),
+            ClusterRequest::EndLogins { .. } => (WEB_LOGINS, "end-logins"),
+            ClusterRequest::ReplaceCookieKey => (WEB_LOGINS, "new key for cookies"),
+            ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),
+            ClusterRequest::Init { .. }
+            | ClusterRequest::Token { .. }
+            | ClusterRequest::Remove { .. }
+            | ClusterRequest::TransferLeadership { .. }
+            | ClusterRequest::SetPolicy { .. }
+            | ClusterRequest::FinishUpgrade
+            | ClusterRequest::SwitchModels { .. }
+            | ClusterRequest::Outcome { .. }
+            | ClusterRequest::Rollback { .. }
+            | ClusterRequest::TakeOver { .. }
+            | ClusterRequest::Rejoin { .. }
+            | ClusterRequest::TakeSnapshot
+            | ClusterRequest::FactoryReset => (around.state.level, ""),
+        };
+        if around.state.level < level {
+            return Err(fault::not_upgraded(what));
+        }
+        self.check_scope(around, from.session)
+    }
+
+    /// Handles the request of a node to join the cluster.
+    pub(in crate::agent) fn join_request(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        join: JoinRequest,
+    ) {
+        if around.phase != Phase::Ready {
+            let why = "this member is not ready: ask another one, or try again later".to_owned();
+            return around.answer(reply, Answer::Refused(why));
+        }
+        let JoinRequest { secret, name, address, schema_id, key, newest_level, .. } = join;
+        let token = secret_digest(&secret);
+        let applicant = Applicant { token, name, address, schema_id, key, newest_level };
+        let body = Control::Join(applicant);
+        let mut order =
+            Order::of_agent(around.now, Task::Membership, RequestContent::Control(Box::new(body)));
+        order.reply = Some(reply);
+        self.order(around, order);
+    }
+
+    /// Requests a token for a node that knows the secret of the cluster.
+    pub(in crate::agent) fn invite(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        secret: [u8; 16],
+        invitee: Invitee,
+    ) {
+        let refusal = if around.phase != Phase::Ready || around.node.leader().is_none() {
+            note_empty_member(around, &invitee);
+            "this member is not ready, or has no leader"
+        } else if around.state.level < SEEDS {
+            "the cluster admits nobody by its secret before `quorate cluster finish-upgrade`"
+        } else if !invitee.is_seed
+            && around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state())
+        {
+            "the seeds join first"
+        } else {
+            let body =
+                Control::Invite(self.new_token(around.now, secret, JOIN_TOKEN_DEFAULT_S), invitee);
+            let order = Order::of_agent(
+                around.now,
+                Task::Membership,
+                RequestContent::Control(Box::new(body)),
+            );
+            return self.order(around, Order { reply: Some(reply), ..order });
+        };
+        around.answer(reply, Answer::Refused(refusal.to_owned()));
+    }
+
+    /// Returns the answer to a committed request of this node.
+    pub(super) fn answer_of(&mut self, around: &Surroundings, asked: &LeaderRequest) -> Answer {
+        if asked.head.author == Author::Agent(Task::InitialConfiguration)
+            && !around.state.outcomes.contains_key(&asked.txid())
+        {
+            return Answer::Output(Vec::new());
+        }
+        let RequestContent::Control(body) = &asked.content else {
+            return Answer::Ok;
+        };
+        match &**body {
+            Control::Partial(_) => {
+                let mut own =
+                    asked.session().into_iter().flat_map(|it| around.state.partial_locks.of(it));
+                let granted = own.find(|(_, lock)| lock.grant.txid == asked.txid());
+                granted
+                    .map_or(Answer::Ok, |(id, _)| Answer::Output(vec![("lock-id", id.to_string())]))
+            }
+            Control::Token(token) | Control::LearnerToken(token) | Control::Invite(token, _) => {
+                let secret = self.token_secrets.remove(&token.digest).unwrap_or_default();
+                let authority = match &around.state.cluster_identity {
+                    Some(cluster_identity) => {
+                        sha2::Sha256::digest(&cluster_identity.authority.certificate).into()
+                    }
+                    None => [0; 32],
+                };
+                let token = JoinToken { secret, authority: Digest(authority) };
+                Answer::Output(vec![("token", token.to_string())])
+            }
+            Control::Join(Applicant { name, .. }) => {
+                let member = around.state.member_named(name).map(|member| member.incarnation);
+                match (member, &around.state.cluster_identity) {
+                    (Some(incarnation), Some(cluster_identity)) => {
+                        let learners = around.node.conf_state().learners.into_iter();
+                        Answer::Admitted(Box::new(Admission {
+                            incarnation,
+                            authority: cluster_identity.authority.clone(),
+                            members: MemberList {
+                                learners: learners.filter(|it| *it != incarnation).collect(),
+                                ..MemberList::of(&around.state, around.applied)
+                            },
+                        }))
+                    }
+                    _ => Answer::Refused("the new member was already removed".to_owned()),
+                }
+            }
+            Control::NodeUp { .. }
+            | Control::SessionIds { .. }
+            | Control::Init { .. }
+            | Control::Policy(_)
+            | Control::HostKeys(_)
+            | Control::Logins(_)
+            | Control::FinishUpgrade
+            | Control::SwitchModels(_)
+            | Control::Remove(_)
+            | Control::Layout(_)
+            | Control::Switch(_)
+            | Control::Role { .. }
+            | Control::Transfer(_) => Answer::Ok,
+        }
+    }
+
+    /// Returns the token with this secret, and keeps the secret for the answer.
+    fn new_token(&mut self, now: Now, secret: [u8; 16], valid_for_s: u32) -> Token {
+        let (digest, ms) = (secret_digest(&secret), u64::from(valid_for_s).saturating_mul(1000));
+        self.token_secrets.insert(digest, secret);
+        Token::new(digest, WallTime(now.wall.0.saturating_add(ms)))
+    }
+
+    /// Returns the lowest session-id that is open, or the next one that this node will assign.
+    pub(super) fn lowest_session(&self) -> SessionId {
+        let next = SessionId(self.ids.start);
+        self.open.keys().next().copied().map_or(next, |lowest| lowest.min(next))
+    }
+}
+
+fn transfer_request(around: &Surroundings, to: Option<String>) -> Result<Control, RequestError> {
+    let named = to.map(|name| known_member(around, &name)).transpose()?;
+    match named.or_else(|| next_leader(around)) {
+        Some(member) => Ok(Control::Transfer(member)),
+        None => Err(fault::operation_failed("no other voter can become the leader")),
+    }
+}
+
+/// Returns the request for a switch to new models, if every member that may get it can read it.
+fn switch_request(around: &Surroundings, on_loss: OnLoss) -> Result<Control, RequestError> {
+    let mut connected =
+        around.state.members.iter().filter(|member| around.reaches(member.incarnation));
+    match connected.find(|member| member.newest_level < SAFE_UPDATES) {
+        Some(member) => Err(fault::operation_failed(format!(
+            "{} runs an earlier version of the program: upgrade it first",
+            member.name
+        ))),
+        None => Ok(Control::SwitchModels(on_loss)),
+    }
+}
+
+/// Begins a snapshot with everything that is applied, unless the newest one has that.
+fn take_snapshot(around: &mut Surroundings) -> Result<Answer, RequestError> {
+    if around.state.revision == Revision(0) || around.is_diverged {
+        return Err(fault::operation_failed(
+            "this node has no configuration, or it has diverged: see `quorate cluster status`",
+        ));
+    }
+    around.effects.backup_wanted |= around.facts.snapshot_index < around.applied;
+    let revision =
+        around.state.confirmed.as_ref().map_or(around.state.revision, |it| it.base_revision);
+    Ok(Answer::Output(vec![
+        ("index", around.applied.to_string()),
+        ("revision", revision.to_string()),
+        ("data-directory", around.parameters.data_directory.clone()),
+    ]))
+}
+
+/// Returns the member to which leadership is transferred if the client names none: this node,
+/// or the best other voter if this node already leads.
+fn next_leader(around: &Surroundings) -> Option<Incarnation> {
+    if around.node.is_leader() {
+        return around.best_successor();
+    }
+    Some(around.parameters.incarnation).filter(|_| around.node.is_voter())
+}
+
+fn known_member(around: &Surroundings, name: &str) -> Result<Incarnation, RequestError> {
+    let member = around.state.member_named(name).map(|member| member.incarnation);
+    member.ok_or_else(|| fault::no_member(name, &around.state))
+}
+
+/// Returns the outcome of a transaction, as far as this node has applied the log.
+fn outcome_of(
+    around: &Surroundings,
+    user: &str,
+    transaction: &TransactionName,
+) -> Result<Answer, RequestError> {
+    let committed = |revision: Revision| {
+        Answer::Output(vec![
+            ("outcome", "committed".to_owned()),
+            ("revision", revision.to_string()),
+        ])
+    };
+    let other = |outcome: &str| Answer::Output(vec![("outcome", outcome.to_owned())]);
+    let found = |wanted: &dyn Fn(&crate::replication::state::Committed) -> bool| {
+        around.state.history.iter().rev().find(|line| wanted(line)).map(|line| line.revision)
+    };
+    match transaction {
+        TransactionName::Id(text) => {
+            let txid: TxId = text
+                .parse()
+                .map_err(|()| fault::invalid_value("a transaction id has the form 2.5.17"))?;
+            if let Some(revision) = around.state.outcomes.get(&txid) {
+                return Ok(committed(*revision));
+            }
+            // A change of the cluster makes no revision.
+            if around.state.applied_requests.contains(&txid) {
+                return Ok(other("committed"));
+            }
+            let member = around.state.member(txid.incarnation);
+            let closed = member.is_none_or(|member| {
+                txid.boot < member.boot.counter
+                    || txid.boot == member.boot.counter && txid.seq < member.floor
+            });
+            Ok(other(if closed { "never-or-forgotten" } else { "open" }))
+        }
+        TransactionName::Message { session, message_id } => {
+            let is_it = |line: &crate::replication::state::Committed| {
+                line.session == Some(*session) && line.message_id.as_deref() == Some(message_id)
+            };
+            Ok(found(&is_it).map_or_else(|| other("open-or-never"), committed))
+        }
+        TransactionName::Client(name) => {
+            Ok(match around.state.names.find(user, name).map(|change| change.revision) {
+                Some(Some(revision)) => committed(revision),
+                // It was rolled back.
+                Some(None) => other("never-or-forgotten"),
+                None => other("open-or-never"),
+            })
+        }
+    }
+}
+
+/// Records for the status that a node waits to replace the member with its name or address (G2).
+fn note_empty_member(around: &mut Surroundings, invitee: &Invitee) {
+    let Surroundings { state, facts, .. } = around;
+    facts.empty.retain(|member, _| state.member(*member).is_some());
+
+    for member in &state.members {
+        let is_replaced = member.name == invitee.name || member.address == invitee.address;
+        if is_replaced && member.incarnation != around.parameters.incarnation {
+            facts.empty.insert(member.incarnation, around.now.monotonic);
+            around.view_is_stale = true;
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Answers the open requests when this node ends or leaves its cluster.
+
+use crate::agent::asked::RequestContent;
+use crate::agent::effects::NextStart;
+use crate::agent::fault;
+use crate::agent::fault::QUARANTINED;
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::Surroundings;
+use crate::replication::message::Control;
+use quorate_model::base::advice::shell_operand;
+use quorate_model::base::time::Timestamp;
+
+impl SessionRole {
+    /// Ends this node because it was removed from the cluster. If a client of this node has
+    /// requested the removal, answers it first.
+    pub(in crate::agent) fn was_removed(&mut self, around: &mut Surroundings) {
+        let own = Control::Remove(around.parameters.incarnation);
+        let is_it = |content: &RequestContent| matches!(content, RequestContent::Control(body) if **body == own);
+        let leaving = self.pending_with(is_it);
+        if around.parameters.seeds.count > 0 && around.takes_part() && !self.wants_to_leave() {
+            let next = NextStart::JoinAgain(around.parameters.incarnation);
+            return self.end_for(
+                around,
+                next,
+                "this node was removed, and its return through the seeds is prepared",
+            );
+        }
+
+        for txid in leaving {
+            self.succeed(around, txid);
+        }
+
+        if self.leaves_for_reset() {
+            return self.reset_to_factory(around);
+        }
+
+        around.effects.removed = true;
+        let name = &around.parameters.name;
+        around.give_up(format!(
+            "this node was removed from its cluster. To add it again, start it with --join, \
+             --token and --discard-local-data. If the cluster still has a member {name}, first run \
+             `quorate cluster remove {}` there",
+            shell_operand(name)
+        ));
+    }
+
+    /// Ends the agent, so that the next start deletes all data.
+    pub(super) fn reset_to_factory(&mut self, around: &mut Surroundings) {
+        self.end_for(around, NextStart::FactoryReset, "the return to factory settings is prepared");
+    }
+
+    pub(in crate::agent) fn end_for(
+        &mut self,
+        around: &mut Surroundings,
+        next: NextStart,
+        what: &str,
+    ) {
+        self.answer_pending(around);
+        around.effects.next_start = Some(next);
+        around.give_up(format!("{what}: the next start of the agent completes it"));
+    }
+
+    /// Answers all open requests, because this node learns of no further decisions.
+    pub(in crate::agent) fn answer_open_requests(&mut self, around: &mut Surroundings) {
+        self.answer_pending(around);
+        let error = fault::not_ready();
+        self.refuse_waiting(around, &error, |_| true);
+        self.refuse_kills(around, &error);
+        self.refuse_reads_until(around, Timestamp(u64::MAX), QUARANTINED);
+    }
+}

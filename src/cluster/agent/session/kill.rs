@@ -1,0 +1,177 @@
+//! `<kill-session>` (RFC 6241, 7.9).
+//!
+//! Only the member of a session knows whether the session is open: the log assigns session-ids in
+//! blocks, and does not state which sessions are open. So this node asks the member. If the session
+//! is open, a log entry ends it. If the member is not connected or does not answer, the log entry
+//! ends whatever session has the id (PROTOCOL F26). Early session-ids (`EarlyIds`) are an
+//! exception: the member may have given them in a boot that the log does not contain yet. A log
+//! entry could not end such a session.
+
+use crate::agent::asked::RequestContent;
+use crate::agent::effects::ToPeer;
+use crate::agent::event::{Answer, End, EndCause, Sender};
+use crate::agent::fault;
+use crate::agent::notice::Notice;
+use crate::agent::session::SessionRole;
+use crate::agent::session::sessions::session_key;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::SESSION_QUERY_MS;
+use crate::replication::message::PeerMessage;
+use crate::replication::state::FIRST_EARLY_ID;
+use quorate_model::base::ids::{Incarnation, SessionId, SessionKey};
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::error::RequestError;
+
+/// A request to end a session of another member, while that member is asked whether the session is
+/// open.
+#[derive(Debug)]
+pub(super) struct Kill {
+    session: SessionKey,
+    by: Sender,
+    /// The time until which the request waits for the answer of the member.
+    until: Timestamp,
+}
+
+impl SessionRole {
+    pub(super) fn kill_session(
+        &mut self,
+        around: &mut Surroundings,
+        by: Sender,
+        target: SessionId,
+    ) {
+        if let Err(error) = self.try_kill_session(around, by, target) {
+            around.answer(by.reply, Answer::Errors(vec![error]));
+        }
+    }
+
+    fn try_kill_session(
+        &mut self,
+        around: &mut Surroundings,
+        by: Sender,
+        target: SessionId,
+    ) -> Result<(), RequestError> {
+        if target == by.session.id {
+            return Err(fault::invalid_value("a session cannot kill itself; use close-session"));
+        }
+        if self.open.contains_key(&target) {
+            around
+                .effects
+                .ends
+                .push(End { session: target, cause: EndCause::Killed(Some(by.session.id)) });
+            let session = session_key(around, target);
+            around.notices.push(Notice::SessionEnds(session, by.reply));
+            return Ok(());
+        }
+        let known = around.state.session(target).filter(|session| around.state.is_alive(*session));
+        let of_another =
+            |session: &SessionKey| session.incarnation != around.parameters.incarnation;
+        let session = known.filter(of_another).ok_or_else(|| fault::no_session(target))?;
+        let until = around.now.monotonic.plus_ms(SESSION_QUERY_MS);
+        let kill = Kill { session, by, until };
+        let to = session.incarnation;
+        if around.peers.connected().contains(&to) {
+            let message = PeerMessage::SessionQuery { session };
+            around.effects.sends.push(ToPeer { to, message });
+            self.kills.push(kill);
+        } else {
+            self.kill_without_answer(around, &kill);
+        }
+        Ok(())
+    }
+
+    /// Continues without an answer from the member of the session: requests the end of the session,
+    /// or refuses the request if the session has an early id.
+    fn kill_without_answer(&mut self, around: &mut Surroundings, kill: &Kill) {
+        let Kill { session, by, .. } = kill;
+        if session.id.0 < FIRST_EARLY_ID {
+            return self.request_session_end(around, kill);
+        }
+        let error = fault::operation_failed(format!(
+            "the member of session {} does not answer: try again, or kill the session on \
+             that member",
+            session.id
+        ));
+        around.answer(by.reply, Answer::Errors(vec![error]));
+    }
+
+    fn request_session_end(&mut self, around: &mut Surroundings, kill: &Kill) {
+        let order = self.order_of(around, kill.by, RequestContent::SessionEnd(kill.session));
+        self.order(around, order);
+    }
+
+    /// Answers another member that asks whether a session of this member is open.
+    pub(in crate::agent) fn session_queried(
+        &self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        session: SessionKey,
+    ) {
+        let is_open = self.open.contains_key(&session.id);
+        if is_open && session_key(around, session.id) != session {
+            // The question is about an earlier boot, because the log does not contain this boot
+            // yet. So the other member cannot name the open session.
+            return;
+        }
+
+        // This member could not store the entry that ends the session.
+        if is_open && around.node.lacks_room() {
+            around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(None) });
+        }
+
+        let message = PeerMessage::SessionIs { session, open: is_open };
+        around.effects.sends.push(ToPeer { to: from, message });
+    }
+
+    /// Handles the answer of the member `from`, which says whether one of its sessions is open.
+    pub(in crate::agent) fn session_is(
+        &mut self,
+        around: &mut Surroundings,
+        from: Incarnation,
+        session: SessionKey,
+        open: bool,
+    ) {
+        if session.incarnation != from {
+            return;
+        }
+        let answered: Vec<Kill> =
+            self.kills.extract_if(.., |kill| kill.session == session).collect();
+        for kill in answered {
+            if open {
+                self.request_session_end(around, &kill);
+            } else {
+                let error = fault::no_session(session.id);
+                around.answer(kill.by.reply, Answer::Errors(vec![error]));
+            }
+        }
+    }
+
+    /// Continues without an answer from `member`, because the connection to it is lost.
+    pub(in crate::agent) fn kill_without(
+        &mut self,
+        around: &mut Surroundings,
+        member: Incarnation,
+    ) {
+        let unanswered: Vec<Kill> =
+            self.kills.extract_if(.., |kill| kill.session.incarnation == member).collect();
+        unanswered.iter().for_each(|kill| self.kill_without_answer(around, kill));
+    }
+
+    /// Continues without the answers that have not arrived in time.
+    pub(in crate::agent) fn look_after_kills(&mut self, around: &mut Surroundings) {
+        let unanswered: Vec<Kill> =
+            self.kills.extract_if(.., |kill| kill.until <= around.now.monotonic).collect();
+        unanswered.iter().for_each(|kill| self.kill_without_answer(around, kill));
+    }
+
+    /// Refuses all requests that wait for a member's answer.
+    pub(super) fn refuse_kills(&mut self, around: &mut Surroundings, error: &RequestError) {
+        for kill in std::mem::take(&mut self.kills) {
+            around.answer(kill.by.reply, Answer::Errors(vec![error.clone()]));
+        }
+    }
+
+    /// Returns when `look_after_kills` has something to do.
+    pub(in crate::agent) fn kill_due(&self) -> Option<Timestamp> {
+        self.kills.iter().map(|kill| kill.until).min()
+    }
+}

@@ -1,0 +1,169 @@
+//! The requests of this member's clients, from their arrival to their answer.
+
+mod acknowledgement;
+mod audit;
+pub(in crate::agent) mod candidate;
+mod cluster;
+mod ending;
+pub(in crate::agent) mod kill;
+mod own_requests;
+pub(in crate::agent) mod pending;
+mod private;
+mod reads;
+pub(in crate::agent) mod requests;
+mod sending;
+pub(in crate::agent) mod sessions;
+mod undone;
+
+use crate::agent::access::RequestSource;
+use crate::agent::asked::RequestContent;
+use crate::agent::session::candidate::NodeCandidate;
+use crate::agent::session::kill::Kill;
+use crate::agent::session::pending::Pending;
+use crate::agent::session::reads::Reads;
+use crate::agent::session::sessions::{EarlyIds, OpenSession};
+use crate::agent::session::undone::UndoneCommits;
+use quorate_model::base::ids::{Digest, Revision, SessionId, TxId};
+use quorate_model::management::view::SessionState;
+use quorate_model::yang::tree::Tree;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The sessions of this member and their requests.
+pub(super) struct SessionRole {
+    open: BTreeMap<SessionId, OpenSession>,
+    /// The session-ids that this boot can still assign.
+    ids: Range<u32>,
+    /// True if this node has requested more session-ids from the log.
+    ids_requested: bool,
+    early_ids: EarlyIds,
+    kills: Vec<Kill>,
+    reads: Reads,
+    candidate: Option<NodeCandidate>,
+    pending: BTreeMap<TxId, Pending>,
+    /// Pending requests that change nothing. They wait until this node has applied the data with
+    /// which the leader has compared them.
+    unchanged: Vec<TxId>,
+    undone: UndoneCommits,
+    /// The secrets of join tokens that this node is creating.
+    token_secrets: BTreeMap<Digest, [u8; 16]>,
+    /// Set if this member has requested its removal. The answer can come before the removal is applied here.
+    leaving: Option<Leaving>,
+    /// The sessions in the published view, which are computed again if `is_changed`.
+    shown: Arc<Vec<SessionState>>,
+    is_changed: bool,
+}
+
+/// The purpose of a member's own removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Leaving {
+    ForGood,
+    /// It returns to factory settings.
+    ForReset,
+}
+
+impl SessionRole {
+    /// Returns the state without sessions. `running` is the content of the candidate, if there is
+    /// a candidate datastore.
+    pub(super) fn new(running: Option<(Revision, &Tree)>) -> Self {
+        Self {
+            open: BTreeMap::new(),
+            ids: 0..0,
+            ids_requested: false,
+            early_ids: EarlyIds::default(),
+            kills: Vec::new(),
+            reads: Reads::default(),
+            candidate: running.map(|(revision, tree)| NodeCandidate::new(revision, tree)),
+            pending: BTreeMap::new(),
+            unchanged: Vec::new(),
+            undone: UndoneCommits::default(),
+            token_secrets: BTreeMap::new(),
+            leaving: None,
+            shown: Arc::default(),
+            is_changed: true,
+        }
+    }
+
+    /// Returns the open sessions as readers see them.
+    pub(super) fn states(&mut self) -> Arc<Vec<SessionState>> {
+        if std::mem::take(&mut self.is_changed) {
+            self.shown = Arc::new(self.open.iter().map(|(id, open)| open.state(*id)).collect());
+        }
+        Arc::clone(&self.shown)
+    }
+
+    pub(super) fn leaves_for_reset(&self) -> bool {
+        self.leaving == Some(Leaving::ForReset)
+    }
+
+    pub(super) fn wants_to_leave(&self) -> bool {
+        self.leaving.is_some()
+    }
+
+    pub(super) fn candidate(&self) -> Option<&NodeCandidate> {
+        self.candidate.as_ref()
+    }
+
+    /// Returns all requests of this member without an outcome.
+    pub(super) fn pending_ids(&self) -> Vec<TxId> {
+        self.pending.keys().copied().collect()
+    }
+
+    /// Returns the pending requests for whose content `is_wanted` returns true.
+    pub(super) fn pending_with(&self, is_wanted: impl Fn(&RequestContent) -> bool) -> Vec<TxId> {
+        let found = self.pending.iter().filter(|(_, pending)| is_wanted(&pending.asked.content));
+        found.map(|(txid, _)| *txid).collect()
+    }
+
+    pub(super) fn has_pending(&self, is_wanted: impl Fn(&RequestContent) -> bool) -> bool {
+        self.pending.values().any(|pending| is_wanted(&pending.asked.content))
+    }
+
+    /// Returns where a pending request of a client came from.
+    pub(super) fn source_of(&self, txid: TxId) -> Option<&RequestSource> {
+        self.pending.get(&txid)?.source.as_ref()
+    }
+
+    /// Returns whether this pending request commits the candidate.
+    pub(super) fn commits_candidate(&self, txid: TxId) -> bool {
+        self.pending.get(&txid).is_some_and(|pending| pending.candidate)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::event::ReplyTo;
+    use crate::agent::event::Sender;
+    use quorate_model::base::ids::{Incarnation, SessionKey};
+    use quorate_model::management::request::Request;
+    use quorate_model::yang::tree::Seed;
+
+    const KEY: SessionKey = SessionKey { incarnation: Incarnation(1), boot: 1, id: SessionId(1) };
+
+    fn sender(reply: u64) -> Sender {
+        Sender { reply: ReplyTo(reply), session: KEY }
+    }
+
+    #[test]
+    fn requests_wait_while_a_commit_of_the_candidate_is_decided() {
+        let running = Tree::empty(Seed::default());
+        let mut session = SessionRole::new(Some((Revision(1), &running)));
+        let discard = Request::DiscardChanges;
+        assert!(!session.candidate_must_wait(sender(1), &discard));
+
+        session.set_candidate_busy();
+        assert!(session.candidate_must_wait(sender(2), &discard));
+        session.candidate_resolved();
+        // The next request does not overtake the one that waits.
+        assert!(session.candidate_must_wait(sender(3), &discard));
+    }
+
+    #[test]
+    fn an_agent_without_a_candidate_datastore_refuses_requests_on_it() {
+        let session = SessionRole::new(None);
+        assert!(session.candidate_free_for(KEY).is_err());
+        assert!(session.candidate_now().is_err());
+    }
+}

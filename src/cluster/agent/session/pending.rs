@@ -1,0 +1,363 @@
+//! The requests of this node's sessions, and of the node itself, until the log or the leader
+//! states their outcome (PROTOCOL O2, O3, N3). `sending.rs` brings them to the leader.
+
+use crate::agent::access::RequestSource;
+use crate::agent::asked::{Conclusion, LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::event::{Answer, ReplyTo, Sender};
+use crate::agent::fault;
+use crate::agent::notice::Notice;
+use crate::agent::origin::Order;
+use crate::agent::session::SessionRole;
+use crate::agent::session::private::transaction_answer;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::RESEND_MS;
+use crate::logging;
+use crate::replication::entry::Author;
+use crate::replication::message::{Age, Control};
+use crate::replication::state::LockTarget;
+use crate::rules::Rule;
+use quorate_model::base::ids::{LogIndex, SessionKey, Term, TxId};
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::error::RequestError;
+
+/// A request of this node that is not finished.
+#[derive(Debug)]
+pub(in crate::agent) struct Pending {
+    /// `None` if no client waits for an answer, for example because the request is from the node
+    /// itself.
+    pub(in crate::agent) reply: Option<ReplyTo>,
+    /// True if the request commits the candidate. The candidate is busy until the request is
+    /// finished.
+    pub(in crate::agent) candidate: bool,
+    pub(in crate::agent) asked: LeaderRequest,
+    pub(super) source: Option<RequestSource>,
+    /// For a commit of a candidate: whether it confirms another one. This outlasts the content of `asked`.
+    pub(super) confirms: Option<bool>,
+    /// The term of the leader to which the request was last sent, or 0 if it was never sent.
+    pub(super) term: Term,
+    pub(super) given: Timestamp,
+    /// Milliseconds without an outcome after which the request is sent again.
+    pub(super) resend_ms: u64,
+    pub(super) since: Timestamp,
+    pub(super) stage: PendingStage,
+    /// True if the leader has reported that the other members show the change, before it was applied here.
+    pub(super) is_acknowledged: bool,
+}
+
+/// The state of a pending request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PendingStage {
+    Open,
+    /// The request changes nothing, and is finished when this entry is applied.
+    Unchanged(LogIndex),
+    /// The request is applied here, at this index. Until this time, the node waits for the members
+    /// that the policy names.
+    Applied(LogIndex, Timestamp),
+}
+
+impl SessionRole {
+    /// Returns a request of a session.
+    pub(super) fn order_of(
+        &self,
+        around: &Surroundings,
+        from: Sender,
+        content: RequestContent,
+    ) -> Order {
+        Order {
+            reply: Some(from.reply),
+            author: Author::Session(from.session),
+            identity: self.identity_of(from.session),
+            at: around.now.wall,
+            candidate: false,
+            test_only: false,
+            comment: None,
+            content,
+        }
+    }
+
+    /// Adds a request to the pending ones, and sends it to the leader.
+    pub(in crate::agent) fn order(&mut self, around: &mut Surroundings, order: Order) {
+        let Order { reply, author, identity, at, candidate, test_only, comment, content } = order;
+        let mut head = around.request_head(author, identity.user.clone(), at);
+        let txid = head.txid;
+        let session = author.session();
+        let held = session.map(|session| held_by(around, session)).unwrap_or_default();
+        let open = session.and_then(|session| self.open.get(&session.id));
+        head.message_id = open.and_then(|open| open.message_id.clone());
+        head.transaction = open.and_then(|open| open.transaction.clone());
+
+        let is_new = Age { ms: 0, on_way_ms: 0, at: around.now.monotonic };
+        let age = open.and_then(|open| open.age).unwrap_or(is_new);
+        let view =
+            open.and_then(|open| open.scope.member.clone()).filter(|_| content.change().is_some());
+        let comment = match view.as_ref().filter(|name| *name != around.own_name()) {
+            Some(name) => {
+                Some(format!("{} for member {name}", comment.as_deref().unwrap_or("edit")))
+            }
+            None => comment,
+        };
+        let asked = LeaderRequest {
+            head,
+            identity,
+            held,
+            age,
+            test_only,
+            comment,
+            view,
+            content,
+            conditions: open.map(|open| open.conditions.clone()).unwrap_or_default(),
+            empties_candidate: false,
+        };
+        let pending = Pending {
+            reply,
+            candidate,
+            confirms: asked.content.confirms(),
+            asked,
+            source: open.map(|open| open.source.clone()),
+            term: Term(0),
+            given: around.now.monotonic,
+            resend_ms: RESEND_MS,
+            since: around.now.monotonic,
+            stage: PendingStage::Open,
+            is_acknowledged: false,
+        };
+        self.pending.insert(txid, pending);
+        self.note_oldest_pending(around);
+        self.give(around, txid);
+    }
+
+    /// Removes a request that is finished.
+    fn take_pending(&mut self, around: &mut Surroundings, txid: TxId) -> Option<Pending> {
+        let pending = self.pending.remove(&txid)?;
+        self.note_oldest_pending(around);
+        Some(pending)
+    }
+
+    /// Forgets the pending requests for whose content `is_done` returns true. No client waits for
+    /// them.
+    pub(in crate::agent) fn forget_pending(
+        &mut self,
+        around: &mut Surroundings,
+        is_done: impl Fn(&RequestContent) -> bool,
+    ) {
+        self.pending.retain(|_, pending| !is_done(&pending.asked.content));
+        self.note_oldest_pending(around);
+    }
+
+    /// Call this after each change of the set of pending requests.
+    fn note_oldest_pending(&self, around: &mut Surroundings) {
+        around.origin.oldest_pending = self.pending.keys().next().map(|oldest| oldest.seq);
+    }
+
+    /// Records that a request is in the log. In a cluster of one, it is never sent again, so its
+    /// content is dropped to free memory.
+    pub(in crate::agent) fn logged(&mut self, around: &Surroundings, txid: TxId) {
+        if around.peers.alone
+            && let Some(pending) = self.pending.get_mut(&txid)
+        {
+            pending.asked.content = RequestContent::Logged;
+        }
+    }
+
+    /// Handles the conclusion of the leader of `term` about a request that is not in the log. It
+    /// counts only if the request was last sent to this leader (PROTOCOL O2).
+    pub(in crate::agent) fn concluded(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        term: Term,
+        conclusion: Conclusion,
+    ) {
+        let Some(pending) = self.pending.get_mut(&txid) else { return };
+        let is_last = pending.term == term || !around.rules.hold(Rule::LastLeaderBelieved);
+        if !is_last || pending.stage != PendingStage::Open {
+            return;
+        }
+        match conclusion {
+            Conclusion::Abort(errors) => self.fail(around, txid, errors),
+            Conclusion::Unchanged(index) => {
+                pending.stage = PendingStage::Unchanged(index);
+                self.unchanged.push(txid);
+                self.finish_unchanged(around);
+            }
+        }
+    }
+
+    /// Finishes the requests that change nothing, when this node has applied the data that they
+    /// were compared with. Their ok promises as much as the ok of a change: all members that the
+    /// policy names show these data too.
+    pub(in crate::agent) fn finish_unchanged(&mut self, around: &mut Surroundings) {
+        let applied = around.applied;
+        for txid in std::mem::take(&mut self.unchanged) {
+            let Some(pending) = self.pending.get(&txid) else { continue };
+            let index = match pending.stage {
+                PendingStage::Unchanged(at) if at <= applied => at,
+                PendingStage::Unchanged(_) | PendingStage::Open | PendingStage::Applied(..) => {
+                    self.unchanged.push(txid);
+                    continue;
+                }
+            };
+            let changes = !pending.asked.test_only && pending.asked.content.change().is_some();
+            if !pending.asked.test_only && pending.candidate {
+                let is_named = pending.asked.head.transaction.is_some();
+                self.candidate_unchanged(around, is_named);
+            }
+            self.committed(around, txid, index, changes);
+        }
+    }
+
+    /// Returns whether a session has asked to change the data that a provisional change can have.
+    fn changes_own_data(&self, around: &Surroundings, asked: &LeaderRequest) -> bool {
+        let Some(session) = asked.session().filter(|_| !asked.test_only) else { return false };
+        around.state.running.layout().is_none() && asked.content.change().is_some()
+            || self.scope_of(session).is_local && asked.member(&around.state) == around.own_name()
+    }
+
+    /// Finishes a request with ok.
+    pub(super) fn succeed(&mut self, around: &mut Surroundings, txid: TxId) {
+        let Some(pending) = self.take_pending(around, txid) else { return };
+        if pending.asked.head.author.is_provisional() {
+            around.notices.push(Notice::ProvisionalDecided(Ok(())));
+        }
+        if self.changes_own_data(around, &pending.asked) {
+            around.notices.push(Notice::OwnDataChanged);
+        }
+        if let Some(reply) = pending.reply {
+            let answer = transaction_answer(around, &pending)
+                .unwrap_or_else(|| self.answer_of(around, &pending.asked));
+            around.answer(reply, answer);
+        }
+        if pending.candidate {
+            self.candidate_resolved();
+        }
+    }
+
+    /// Finishes a request with errors.
+    pub(super) fn fail(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        errors: Vec<RequestError>,
+    ) {
+        let Some(pending) = self.take_pending(around, txid) else { return };
+        around.facts.failed = around.facts.failed.saturating_add(1);
+        around.view_is_stale = true;
+        if let RequestContent::Control(body) = &pending.asked.content {
+            if let Control::Token(token)
+            | Control::LearnerToken(token)
+            | Control::Invite(token, _) = &**body
+            {
+                self.token_secrets.remove(&token.digest);
+            }
+            self.leaving.take_if(|_| **body == Control::Remove(txid.incarnation));
+        }
+        if pending.asked.head.author.is_provisional() {
+            return around.notices.push(Notice::ProvisionalDecided(Err(errors)));
+        }
+        if let (Some(RequestedChange::Initial(_)), None) =
+            (pending.asked.content.change(), pending.reply)
+        {
+            let why = around.first_error(&errors);
+            return around.give_up(format!("the initial configuration was refused: {why}"));
+        }
+        if let (Some(RequestedChange::Replace(..)), None) =
+            (pending.asked.content.change(), pending.reply)
+        {
+            return logging::error!(
+                error = around.first_error(&errors),
+                "startup is not valid, so running stays as it was"
+            );
+        }
+        if let Some(reply) = pending.reply {
+            around.answer(reply, Answer::Errors(errors));
+        } else {
+            logging::warn!(
+                %txid,
+                error = around.first_error(&errors),
+                "a request that this node made by itself was refused"
+            );
+        }
+        if pending.candidate {
+            self.candidate_resolved();
+        }
+    }
+
+    /// Answers all requests of sessions with `outcome-unknown`.
+    pub(in crate::agent) fn answer_pending(&mut self, around: &mut Surroundings) {
+        let open = self.pending.iter().filter(|(_, pending)| pending.reply.is_some());
+        for txid in open.map(|(txid, _)| *txid).collect::<Vec<TxId>>() {
+            self.fail(around, txid, vec![fault::outcome_unknown(txid)]);
+        }
+    }
+
+    /// Answers the undecided requests of a session whose end is applied. Its changes and locks can
+    /// no longer take effect (PROTOCOL A3, A4).
+    pub(super) fn end_pending_of(&mut self, around: &mut Surroundings, session: SessionKey) {
+        let is_its = |pending: &Pending| {
+            pending.asked.session() == Some(session) && pending.stage == PendingStage::Open
+        };
+        let over: Vec<TxId> = self
+            .pending
+            .iter()
+            .filter(|(_, pending)| is_its(pending))
+            .map(|(txid, _)| *txid)
+            .collect();
+        for txid in over {
+            // The end of a session voids its later changes and locks, but no other requests.
+            let closed = self.pending.get(&txid).is_some_and(|pending| {
+                matches!(
+                    pending.asked.content,
+                    RequestContent::Change(_)
+                        | RequestContent::Lock(_)
+                        | RequestContent::Unlock(_)
+                        | RequestContent::Shared(_)
+                )
+            });
+            let error = if closed {
+                fault::operation_failed("the session is over")
+            } else {
+                fault::outcome_unknown(txid)
+            };
+            self.fail(around, txid, vec![error]);
+        }
+    }
+
+    /// Takes the reply handle out of a pending request. The caller must answer the client.
+    pub(in crate::agent) fn take_reply(&mut self, txid: TxId) -> Option<ReplyTo> {
+        self.pending.get_mut(&txid)?.reply.take()
+    }
+
+    /// Returns whether the session has a request without an outcome.
+    pub(in crate::agent) fn has_open_request(&self, session: SessionKey) -> bool {
+        self.pending.values().any(|pending| {
+            pending.asked.session() == Some(session) && pending.stage == PendingStage::Open
+        })
+    }
+
+    /// Returns whether a request to end this session is pending.
+    pub(in crate::agent) fn is_ending(&self, session: SessionKey) -> bool {
+        let ends = |pending: &Pending| match &pending.asked.content {
+            RequestContent::SessionEnd(ended) => *ended == session,
+            RequestContent::Change(_)
+            | RequestContent::Lock(_)
+            | RequestContent::Unlock(_)
+            | RequestContent::Shared(_)
+            | RequestContent::Control(_)
+            | RequestContent::Logged => false,
+        };
+        self.pending.values().any(ends)
+    }
+
+    /// Returns a request for the leader on this node, unless it has its outcome.
+    pub(in crate::agent) fn open_request(&self, txid: TxId) -> Option<LeaderRequest> {
+        let pending = self.pending.get(&txid)?;
+        (pending.stage == PendingStage::Open).then(|| pending.asked.clone())
+    }
+}
+
+/// Returns the locks that the session holds, as far as this node has applied the log (PROTOCOL
+/// O3).
+fn held_by(around: &Surroundings, session: SessionKey) -> Vec<(LockTarget, LogIndex)> {
+    let own = around.state.locks.iter().filter(|lock| lock.session == session);
+    own.map(|lock| (lock.target, lock.fence)).collect()
+}

@@ -1,0 +1,115 @@
+//! Linearizable reads. After a read arrives, the leader proves that it still leads, and names its
+//! commit index. The read is answered when this index is applied here (PROTOCOL M2, F43).
+
+use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::read_index::{QuestionPurpose, ReadIndex};
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::Surroundings;
+use quorate_model::base::ids::LogIndex;
+use quorate_model::base::time::Timestamp;
+
+/// A read that is not answered yet.
+#[derive(Debug, Clone, Copy)]
+struct WaitingRead {
+    reply: ReplyTo,
+    until: Timestamp,
+}
+
+/// The reads of this node's sessions.
+#[derive(Debug, Default)]
+pub(super) struct Reads {
+    new: ReadIndex<WaitingRead>,
+    /// Reads with their read index. They are answered when it is applied.
+    indexed: Vec<(LogIndex, WaitingRead)>,
+}
+
+impl SessionRole {
+    /// Answers a read when its read index is applied. A single member needs none.
+    pub(in crate::agent) fn await_read_index(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        wait_ms: u64,
+    ) {
+        if around.peers.alone {
+            return around.answer(reply, Answer::Ok);
+        }
+        self.reads
+            .new
+            .add_request(WaitingRead { reply, until: around.now.monotonic.plus_ms(wait_ms) });
+    }
+
+    /// Asks for the read index that waiting reads need.
+    pub(in crate::agent) fn ask_for_reads(&mut self, around: &mut Surroundings) {
+        let Some(question) = self.reads.new.question(around.now.monotonic) else { return };
+        if around.ask_read_index(QuestionPurpose::Reads, question) {
+            self.reads.new.asked(around.now.monotonic, question);
+        } else {
+            self.reads.new.leader_changed();
+        }
+    }
+
+    /// Handles a read index: everything up to `index` was committed at the time of the question,
+    /// and the leader was still the leader.
+    pub(in crate::agent) fn read_index_came(
+        &mut self,
+        around: &mut Surroundings,
+        context: &[u8],
+        index: LogIndex,
+    ) {
+        let Some(question) = around.question_in(QuestionPurpose::Reads, context) else { return };
+        self.reads.new.received(question);
+        while let Some(read) = self.reads.new.advance(|_| true) {
+            self.reads.indexed.push((index, read));
+        }
+        self.finish_reads(around);
+    }
+
+    /// Answers the reads whose read index is applied.
+    pub(in crate::agent) fn finish_reads(&mut self, around: &mut Surroundings) {
+        let applied = around.applied;
+        let done: Vec<_> =
+            self.reads.indexed.extract_if(.., |(index, _)| *index <= applied).collect();
+        for (_, read) in done {
+            around.answer(read.reply, Answer::Ok);
+        }
+    }
+
+    /// Refuses the reads whose time is over, because no leader has proven which data are current.
+    pub(in crate::agent) fn look_after_reads(&mut self, around: &mut Surroundings) {
+        self.refuse_reads_until(
+            around,
+            around.now.monotonic,
+            "no leader has confirmed in time which changes are committed",
+        );
+    }
+
+    /// Refuses the reads whose waiting time is over at `end`.
+    pub(super) fn refuse_reads_until(
+        &mut self,
+        around: &mut Surroundings,
+        end: Timestamp,
+        why: &str,
+    ) {
+        let is_over = |read: &WaitingRead| read.until <= end;
+        let Reads { new, indexed } = &mut self.reads;
+        let mut over = new.give_up(is_over);
+        over.extend(indexed.extract_if(.., |(_, read)| is_over(read)).map(|(_, read)| read));
+        for read in over {
+            around.answer(read.reply, Answer::Refused(why.to_owned()));
+        }
+    }
+
+    /// Returns when a read times out, or when a question must be asked again.
+    pub(in crate::agent) fn reads_due(&self) -> Option<Timestamp> {
+        let Reads { new, indexed } = &self.reads;
+        let open = new.waiting().chain(indexed.iter().map(|(_, read)| read));
+        open.map(|read| read.until).chain(new.due()).min()
+    }
+
+    /// Makes this node ask for the read indexes again, because a new leader does not know the
+    /// earlier questions.
+    pub(in crate::agent) fn ask_reads_again(&mut self) {
+        self.reads.new.leader_changed();
+    }
+}

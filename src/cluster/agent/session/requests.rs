@@ -1,0 +1,475 @@
+//! Passes each NETCONF operation to the part of the agent that handles it.
+
+use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
+use crate::agent::event::{Answer, Sender};
+use crate::agent::fault;
+use crate::agent::notice::Notice;
+use crate::agent::origin::Order;
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::level::{LOCAL_DATA, PARTIAL_LOCKS};
+use crate::replication::candidate::SharedRequest;
+use crate::replication::confirmed::{CommitParameters, commit_step};
+use crate::replication::message::Control;
+use crate::replication::state::LockTarget;
+use quorate_model::base::ids::SessionKey;
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::store::Datastore;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
+use quorate_model::nacm::configuration::{changed_rules, names_nacm};
+use quorate_model::yang::tree::{KeyPath, Tree};
+use std::sync::Arc;
+
+impl SessionRole {
+    pub(in crate::agent) fn request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) {
+        if !self.open.contains_key(&from.session.id) {
+            let error = fault::operation_failed("the session is over");
+            return around.answer(from.reply, Answer::Errors(vec![error]));
+        }
+        if !around.is_open && request != Request::CloseSession {
+            let error = not_ready(around);
+            return around.answer(from.reply, Answer::Errors(vec![error]));
+        }
+        if request.touches_candidate() && self.candidate_must_wait(from, &request) {
+            return;
+        }
+        self.begin_request(around, from, request);
+    }
+
+    /// Handles a request that need not wait for the candidate.
+    pub(super) fn begin_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) {
+        if let Err(errors) = self.try_request(around, from, request) {
+            around.answer(from.reply, Answer::Errors(errors));
+        }
+    }
+
+    fn try_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        mut request: Request,
+    ) -> Result<(), Vec<RequestError>> {
+        // Members of the earlier version could not read such a request.
+        if !around.state.has_access_control()
+            && request.edit_mut().is_some_and(|edit| names_nacm(&around.schema, edit))
+        {
+            return Err(vec![fault::not_upgraded("access control")]);
+        }
+        self.check_scope(around, from.session).map_err(|error| vec![error])?;
+        let is_conditional =
+            self.open.get(&from.session.id).is_some_and(|it| !it.conditions.is_empty());
+        if around.state.level < PARTIAL_LOCKS && is_conditional {
+            return Err(vec![fault::not_upgraded("conditional edit")]);
+        }
+        if around.parameters.shares_candidate_in(&around.state) && request.touches_candidate() {
+            let Some(other) = self.order_shared(around, from, request)? else { return Ok(()) };
+            request = other;
+        }
+        match request {
+            Request::EditConfig { target: Datastore::Candidate, test_option, edit } => {
+                self.edit_candidate(around, from, test_option, edit)
+            }
+            Request::EditConfig { target: Datastore::Running, test_option, edit } => {
+                self.edit_running(around, from, edit, test_option == TestOption::TestOnly)
+            }
+            Request::EditConfig { target: Datastore::Startup, .. } => Err(no_startup()),
+            Request::EditData { target, edit }
+            | Request::CopyConfig { source: ConfigSource::Inline(edit), target } => {
+                let test_option = TestOption::Unstated;
+                self.try_request(around, from, Request::EditConfig { target, test_option, edit })
+            }
+            Request::CopyConfig { source: ConfigSource::Datastore(source), target } => {
+                self.copy_config(around, from, source, target)
+            }
+            Request::DeleteConfig { target } => Err(vec![delete_refused(target)]),
+            Request::Lock { target } => self.lock(around, from, target),
+            Request::Unlock { target } => self.unlock(around, from, target),
+            Request::CloseSession => {
+                around.notices.push(Notice::SessionEnds(from.session, from.reply));
+                Ok(())
+            }
+            Request::KillSession { session } => {
+                self.kill_session(around, from, session);
+                Ok(())
+            }
+            Request::Commit(commit) => self.commit(around, from, commit),
+            Request::Transact(transaction) => {
+                let [base, tree] = [transaction.candidate.base(), transaction.candidate.tree()];
+                if !around.state.has_access_control()
+                    && changed_rules(&around.schema, base, tree).is_some()
+                {
+                    return Err(vec![fault::not_upgraded("access control")]);
+                }
+                self.transact(around, from, *transaction);
+                Ok(())
+            }
+            Request::Partial(step) => self.order_partial(around, from, step),
+            Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
+                Err(no_files())
+            }
+            Request::DiscardChanges => self.discard_changes(around, from),
+            Request::CancelCommit { persist_id } => {
+                self.order_change(around, from, RequestedChange::Cancel { persist_id }, false);
+                Ok(())
+            }
+            Request::Validate { source } => self.validate_source(around, from, source),
+        }
+    }
+
+    fn order_partial(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        step: PartialStep<KeyPath>,
+    ) -> Result<(), Vec<RequestError>> {
+        if around.state.level < PARTIAL_LOCKS {
+            return Err(vec![fault::not_upgraded("partial lock")]);
+        }
+        let content = RequestContent::Control(Box::new(Control::Partial(step)));
+        self.order(around, self.order_of(around, from, content));
+        Ok(())
+    }
+
+    /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
+    fn order_shared(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) -> Result<Option<Request>, Vec<RequestError>> {
+        let (shared, test_only) = match request {
+            Request::EditConfig { test_option, edit, .. } => {
+                let is_tested =
+                    matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
+                (
+                    SharedRequest::Edit { edit: Arc::new(edit), is_tested },
+                    test_option == TestOption::TestOnly,
+                )
+            }
+            Request::DiscardChanges
+            | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
+                (SharedRequest::Discard, false)
+            }
+            Request::CopyConfig {
+                source: ConfigSource::Datastore(_),
+                target: Datastore::Running,
+            } => {
+                running_is_writable(around)?;
+                (SharedRequest::CopyToRunning, false)
+            }
+            Request::Lock { .. } => (SharedRequest::Lock, false),
+            Request::Unlock { .. } => (SharedRequest::Unlock, false),
+            Request::Validate { .. } => (SharedRequest::Validate, true),
+            Request::Commit(commit) if !self.knows_name(around, from.session) => {
+                let parameters = parameters_of(commit);
+                (
+                    SharedRequest::Commit {
+                        confirms: may_confirm(around, from.session, &parameters),
+                        parameters,
+                    },
+                    false,
+                )
+            }
+            Request::Commit(_)
+            | Request::CopyConfig { .. }
+            | Request::EditData { .. }
+            | Request::DeleteConfig { .. }
+            | Request::CloseSession
+            | Request::KillSession { .. }
+            | Request::Transact(_)
+            | Request::Partial(_)
+            | Request::Url(_)
+            | Request::CancelCommit { .. } => return Ok(Some(request)),
+        };
+        self.order(
+            around,
+            Order { test_only, ..self.order_of(around, from, RequestContent::Shared(shared)) },
+        );
+        Ok(None)
+    }
+
+    /// Checks that the leader can be told which view a request is for.
+    pub(super) fn check_scope(
+        &self,
+        around: &Surroundings,
+        session: SessionKey,
+    ) -> Result<(), RequestError> {
+        if around.state.level < LOCAL_DATA && self.scope_of(session) != ViewScope::default() {
+            return Err(fault::not_upgraded("node-local data"));
+        }
+        Ok(())
+    }
+
+    fn edit_running(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        edit: Edit,
+        test_only: bool,
+    ) -> Result<(), Vec<RequestError>> {
+        let ViewScope { member, is_local } = self.scope_of(from.session);
+        let is_repair = is_local && self.identity_of(from.session).recovery;
+        if !is_repair {
+            running_is_writable(around)?;
+        }
+        if is_local {
+            let shared = around
+                .state
+                .running
+                .layout()
+                .map_or(Some("/".to_owned()), |it| it.shared_part_of(&around.schema, &edit));
+            if let Some(path) = shared {
+                let message = format!(
+                    "this edit may change only node-local data, but it touches shared data at {path}"
+                );
+                return Err(vec![fault::invalid_value(message)]);
+            }
+        }
+        let is_alone = around.leaderless_since.is_some() && !around.is_diverged;
+        if is_repair
+            && is_alone
+            && !test_only
+            && member.is_none_or(|name| name == around.own_name())
+        {
+            around.notices.push(Notice::RepairAsked(from, Box::new(edit)));
+            return Ok(());
+        }
+        self.order_change(around, from, RequestedChange::Edit(edit), test_only);
+        Ok(())
+    }
+
+    /// Requests a change of running for a session.
+    fn order_change(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        change: RequestedChange,
+        test_only: bool,
+    ) {
+        let mut order = self.order_of(around, from, RequestContent::of(change));
+        order.test_only = test_only;
+        self.order(around, order);
+    }
+
+    /// Requests a change of running that commits the whole candidate. The candidate is busy until
+    /// there is an outcome. If the change takes place, the candidate has no changes afterwards.
+    fn order_commit(&mut self, around: &mut Surroundings, from: Sender, change: RequestedChange) {
+        let mut order = self.order_of(around, from, RequestContent::of(change));
+        order.candidate = true;
+        self.set_candidate_busy();
+        self.order(around, order);
+    }
+
+    fn commit(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        commit: Commit,
+    ) -> Result<(), Vec<RequestError>> {
+        let parameters = parameters_of(commit);
+        if self.knows_name(around, from.session) {
+            // The leader recognizes the commit by its name, so it does not matter what the
+            // candidate contains now, or which session uses it. `confirms` is true because the
+            // change may have been rolled back since it was committed. In that case, this request
+            // must fail and not become an empty commit.
+            let candidate = Box::new(Candidate::new(around.state.revision, &around.own_view()));
+            let change = RequestedChange::Candidate { candidate, parameters, confirms: true };
+            self.order_change(around, from, change, false);
+            return Ok(());
+        }
+        self.candidate_free_for(from.session)?;
+        let candidate = Box::new(self.candidate_now()?);
+        let confirms = may_confirm(around, from.session, &parameters);
+        if !confirms {
+            around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
+        }
+        self.order_commit(
+            around,
+            from,
+            RequestedChange::Candidate { candidate, parameters, confirms },
+        );
+        Ok(())
+    }
+
+    fn copy_config(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        source: Datastore,
+        target: Datastore,
+    ) -> Result<(), Vec<RequestError>> {
+        if source == target {
+            return Err(vec![fault::invalid_value("source and target are the same datastore")]);
+        }
+        match target {
+            Datastore::Candidate if source == Datastore::Running => {
+                self.discard_changes(around, from)
+            }
+            Datastore::Running => {
+                running_is_writable(around)?;
+                let takes_candidate =
+                    source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
+                let (tree, stated) = self.source_tree(around, from, source)?;
+                if takes_candidate {
+                    around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
+                    // Running then contains what the candidate contains, as after a commit.
+                    self.order_commit(around, from, RequestedChange::Replace(tree, stated));
+                } else {
+                    self.order_change(around, from, RequestedChange::Replace(tree, stated), false);
+                }
+                Ok(())
+            }
+            // Scripts save their work in this way. Running is durable, unless it waits for confirmation.
+            Datastore::Startup if source == Datastore::Running => {
+                if around.state.confirmed.is_some() {
+                    let message = "running cannot be saved while a confirmed commit is pending: confirm it, and it is durable";
+                    return Err(vec![
+                        fault::operation_failed(message).tagged("quorate:confirmed-commit-pending"),
+                    ]);
+                }
+                around.answer(from.reply, Answer::Ok);
+                Ok(())
+            }
+            // The source or the target is startup.
+            Datastore::Candidate | Datastore::Startup => Err(no_startup()),
+        }
+    }
+
+    /// Returns the content of a datastore in the view that the request is for, and the data that it
+    /// states.
+    fn source_tree(
+        &self,
+        around: &Surroundings,
+        from: Sender,
+        source: Datastore,
+    ) -> Result<(Tree, Stated), Vec<RequestError>> {
+        match source {
+            Datastore::Running => {
+                let member = self.scope_of(from.session).member;
+                Ok((
+                    around.state.running.view(member.as_deref().unwrap_or(around.own_name())),
+                    Stated::Everything,
+                ))
+            }
+            Datastore::Candidate => {
+                let candidate = self.candidate_now()?;
+                Ok((candidate.tree().clone(), candidate.stated().clone()))
+            }
+            Datastore::Startup => Err(no_startup()),
+        }
+    }
+
+    fn validate_source(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        source: ConfigSource,
+    ) -> Result<(), Vec<RequestError>> {
+        let content = match source {
+            ConfigSource::Inline(edit) => ValidatedContent::Inline(edit),
+            ConfigSource::Url(_) => return Err(no_files()),
+            ConfigSource::Datastore(source) => {
+                let (tree, stated) = self.source_tree(around, from, source)?;
+                ValidatedContent::Tree(tree, stated)
+            }
+        };
+        self.order_change(around, from, RequestedChange::Validate(content), true);
+        Ok(())
+    }
+
+    fn lock(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        target: Datastore,
+    ) -> Result<(), Vec<RequestError>> {
+        let Some(target) = logged_lock(target) else {
+            return self.lock_candidate(around, from, around.now.wall);
+        };
+        self.order(around, self.order_of(around, from, RequestContent::Lock(target)));
+        Ok(())
+    }
+
+    fn unlock(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        target: Datastore,
+    ) -> Result<(), Vec<RequestError>> {
+        let Some(target) = logged_lock(target) else { return self.unlock_candidate(around, from) };
+        self.order(around, self.order_of(around, from, RequestContent::Unlock(target)));
+        Ok(())
+    }
+}
+
+/// Returns the error for requests that arrive before this node is ready.
+pub(super) fn not_ready(around: &Surroundings) -> RequestError {
+    if around.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
+}
+
+fn running_is_writable(around: &Surroundings) -> Result<(), Vec<RequestError>> {
+    if around.parameters.datastores.writable_running() {
+        return Ok(());
+    }
+    Err(vec![fault::not_supported("running can only be changed through the candidate")])
+}
+
+pub(super) fn may_confirm(
+    around: &Surroundings,
+    session: SessionKey,
+    parameters: &CommitParameters,
+) -> bool {
+    let pending = around.head.state().unwrap_or(&around.state).confirmed.as_ref();
+    pending.is_some() && commit_step(pending, session, parameters).is_ok()
+}
+
+/// Returns `None` for the candidate of this node, whose lock is not in the log.
+fn logged_lock(target: Datastore) -> Option<LockTarget> {
+    match target {
+        Datastore::Running => Some(LockTarget::Running),
+        Datastore::Startup => Some(LockTarget::Startup),
+        Datastore::Candidate => None,
+    }
+}
+
+/// Returns the error for a request with a URL. Sessions read and write the files themselves.
+fn no_files() -> Vec<RequestError> {
+    vec![fault::not_supported("the agent has no access to files")]
+}
+
+pub(super) fn parameters_of(commit: Commit) -> CommitParameters {
+    CommitParameters {
+        confirmed: commit.confirmed.map(|confirmed| (confirmed.timeout_s, confirmed.persist)),
+        persist_id: commit.persist_id,
+    }
+}
+
+/// Returns the error for operations on startup. If there is such a datastore, sessions carry them out.
+fn no_startup() -> Vec<RequestError> {
+    vec![fault::not_supported("there is no startup datastore: running is durable")]
+}
+
+/// Returns the error for `<delete-config>`. Running cannot be deleted (RFC 6241, 7.4), and
+/// `<discard-changes>` resets the candidate.
+fn delete_refused(target: Datastore) -> RequestError {
+    let name = match target {
+        Datastore::Running => "running",
+        Datastore::Candidate => "candidate",
+        Datastore::Startup => "startup",
+    };
+    fault::not_supported(format!("{name} cannot be deleted"))
+}

@@ -1,0 +1,241 @@
+//! Sends pending requests to the leader, again and again until they have an outcome (PROTOCOL O1).
+
+use crate::agent::asked::{
+    Ack, ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, is_too_big,
+};
+use crate::agent::effects::ToPeer;
+use crate::agent::evaluation::purpose::EvaluationPurpose;
+use crate::agent::evaluation::{Outcome, Subject};
+use crate::agent::fault;
+use crate::agent::head::NotProposed;
+use crate::agent::notice::Notice;
+use crate::agent::session::SessionRole;
+use crate::agent::session::acknowledgement::await_ack;
+use crate::agent::session::pending::{Pending, PendingStage};
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::takeover::with_takeover_advice;
+use crate::agent::views::Views;
+use crate::limits::{ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS};
+use crate::logging;
+use crate::replication::message::{Age, PeerMessage};
+use quorate_model::base::ids::{Term, TxId};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::time::Timestamp;
+
+impl SessionRole {
+    /// Sends a request to the leader, if there is one (PROTOCOL O1).
+    pub(super) fn give(&mut self, around: &mut Surroundings, txid: TxId) {
+        let term = around.node.term();
+        let leads = around.head.state().is_some();
+        let leader = around.node.leader().filter(|leader| *leader != around.parameters.incarnation);
+        let is_known = around.origin.are_participants_known;
+        let is_up = around.phase != Phase::Recovering && is_known;
+        let Some(pending) = self.pending.get_mut(&txid) else { return };
+        if pending.stage != PendingStage::Open || !leads && leader.is_none() {
+            return;
+        }
+
+        if !is_up && !pending.asked.content.announces_boot() {
+            // The leader does not know this boot yet, or its participants.
+            return;
+        }
+
+        let is_new = pending.term == Term(0);
+        // Another node may be wrong about the disks, so it asks the leader.
+        let is_stuck = leads && around.peers.stuck_since.is_some();
+        let needs_room = (is_stuck || around.node.lacks_room()) && pending.asked.needs_room()
+            || is_stuck && pending.asked.is_command();
+        if is_new && needs_room {
+            return self.fail(around, txid, vec![fault::storage_full()]);
+        }
+
+        pending.given = around.now.monotonic;
+        if leads {
+            pending.term = term;
+            return around.notices.push(Notice::Requested(txid));
+        }
+
+        let asked = pending.asked.clone();
+        let Some(to) = leader else { unreachable!("another node leads") };
+        let on_way = OnWay { to, to_term: term, age: age_for_leader(around, &asked), is_new };
+        let tree = &around.state.running.view(asked.member(&around.state));
+        let here = LocalRunning { revision: around.state.revision, tree };
+        let steps = Steps::only(around.parameters.steps_at_once);
+        match asked.to_wire(on_way, &around.schema, here, &steps) {
+            Ok(message) => self.send_to_leader(around, txid, on_way, message),
+            Err(Stopped) => prepare_beside(around, on_way, asked),
+        }
+    }
+
+    /// Sends a request that was converted on a thread of its own. If there is another leader now,
+    /// the request is converted again, because the leader may need another form.
+    pub(in crate::agent) fn prepared(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        on_way: OnWay,
+        outcome: Outcome,
+    ) {
+        // If the evaluation has failed, the request is converted again when it is due.
+        let Outcome::ForLeader(message) = outcome else { return };
+        if let Some(pending) = self.pending.get_mut(&txid) {
+            (pending.given, pending.resend_ms) =
+                (around.now.monotonic, pending.resend_ms.max(RESEND_LONG_MS));
+        }
+
+        if around.node.leader() == Some(on_way.to) && around.node.term() == on_way.to_term {
+            self.send_to_leader(around, txid, on_way, message);
+        } else {
+            self.give(around, txid);
+        }
+    }
+
+    fn send_to_leader(
+        &mut self,
+        around: &mut Surroundings,
+        txid: TxId,
+        on_way: OnWay,
+        message: ForLeader,
+    ) {
+        let is_open = |pending: &&mut Pending| pending.stage == PendingStage::Open;
+        let Some(pending) = self.pending.get_mut(&txid).filter(is_open) else { return };
+        // A copy that was sent in the meantime may still be committed.
+        let is_new = pending.term == Term(0);
+        match message {
+            ForLeader::Request(request) if is_new && is_too_big(&request) => {
+                self.fail(around, txid, vec![fault::not_proposed(&NotProposed::TooBig)]);
+            }
+            ForLeader::Request(request) => {
+                pending.term = on_way.to_term;
+                let conditions = &pending.asked.conditions;
+                let message = match pending.asked.view.clone() {
+                    view if !conditions.is_empty() => {
+                        PeerMessage::RequestIf(conditions.clone(), view, request)
+                    }
+                    Some(member) => PeerMessage::RequestFor(member, request),
+                    None => PeerMessage::Request(request),
+                };
+                around.effects.sends.push(ToPeer { to: on_way.to, message });
+            }
+            ForLeader::Errors(errors) if is_new || pending.asked.test_only => {
+                self.fail(around, txid, errors)
+            }
+            ForLeader::Errors(_) | ForLeader::Nothing => {}
+        }
+    }
+
+    /// Sends all requests without an outcome again, for example because the leader, its term or the
+    /// connection to it is new.
+    pub(in crate::agent) fn give_all(&mut self, around: &mut Surroundings) {
+        let open: Vec<TxId> = self.pending.keys().copied().collect();
+        for txid in open {
+            match self.pending.get(&txid).map(|pending| pending.stage) {
+                Some(PendingStage::Open) => self.give(around, txid),
+                Some(PendingStage::Applied(index, until)) => {
+                    await_ack(around, Ack { txid, index, until });
+                }
+                Some(PendingStage::Unchanged(_)) | None => {}
+            }
+        }
+    }
+
+    /// Sends requests again that may be lost. Answers requests that have waited too long for a
+    /// leader or for space on the disk.
+    pub(in crate::agent) fn look_after_pending(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        let full_since = around.node.lacks_room().then_some(Timestamp::default());
+        let full_since = full_since.or(around.peers.stuck_since);
+        let alone_since = around.leaderless_since.or(full_since);
+        let is_named = |pending: &Pending| pending.asked.head.transaction.is_some();
+        let waited = |pending: &Pending| {
+            alone_since
+                .is_some_and(|since| now.ms_since(since.max(pending.since)) >= NO_LEADER_WAIT_MS)
+        };
+        let is_due = |pending: &Pending| match pending.stage {
+            PendingStage::Open => {
+                waited(pending) || now.ms_since(pending.given) >= pending.resend_ms
+            }
+            PendingStage::Applied(_, until) => now >= until,
+            PendingStage::Unchanged(_) => full_since.is_some() && waited(pending),
+        };
+        let due: Vec<TxId> =
+            self.pending.iter().filter(|(_, own)| is_due(own)).map(|(txid, _)| *txid).collect();
+        for txid in due {
+            let Some(pending) = self.pending.get_mut(&txid) else {
+                unreachable!("a timeout ends no other request")
+            };
+            match pending.stage {
+                PendingStage::Open | PendingStage::Unchanged(_)
+                    if waited(pending) && pending.reply.is_some() =>
+                {
+                    let error = match pending.term {
+                        // A named request may have been sent before, and may still be committed.
+                        Term(0) if full_since.is_some() && !is_named(pending) => {
+                            fault::storage_full()
+                        }
+                        Term(0) if full_since.is_some() => fault::outcome_unknown(txid),
+                        Term(0) => {
+                            with_takeover_advice(fault::no_leader(), around.pair_state().as_ref())
+                        }
+                        _ => fault::outcome_unknown(txid),
+                    };
+                    self.fail(around, txid, vec![error]);
+                }
+                PendingStage::Open if now.ms_since(pending.given) >= pending.resend_ms => {
+                    // Set the time even if there is no leader, so that the next attempt does not
+                    // follow at once.
+                    pending.given = now;
+                    if pending.asked.may_be_long() {
+                        pending.resend_ms = pending.resend_ms.saturating_mul(2).min(RESEND_MAX_MS);
+                    }
+                    self.give(around, txid);
+                }
+                PendingStage::Applied(_, until) if now >= until.plus_ms(ACK_REPORT_MS) => {
+                    self.acknowledged(around, txid, None);
+                }
+                PendingStage::Open | PendingStage::Unchanged(_) | PendingStage::Applied(..) => {}
+            }
+        }
+    }
+
+    /// Returns when `look_after_pending` has something to do.
+    pub(in crate::agent) fn pending_due(&self, around: &Surroundings) -> Option<Timestamp> {
+        let alone = around.peers.alone;
+        let due = |pending: &Pending| match pending.stage {
+            // In a cluster of one, a request that is in the log cannot get lost. A request that the
+            // leader has postponed is sent again.
+            PendingStage::Open
+                if alone && matches!(pending.asked.content, RequestContent::Logged) =>
+            {
+                None
+            }
+            PendingStage::Open => Some(pending.given.plus_ms(pending.resend_ms)),
+            PendingStage::Applied(_, until) => Some(until.plus_ms(ACK_REPORT_MS)),
+            PendingStage::Unchanged(_) => None,
+        };
+        self.pending.values().filter_map(due).min()
+    }
+}
+
+/// Gives a long request of this node the form for the leader, unless that is being done.
+fn prepare_beside(around: &mut Surroundings, on_way: OnWay, asked: LeaderRequest) {
+    let txid = asked.txid();
+    let is_same = |purpose: &EvaluationPurpose| matches!(purpose, EvaluationPurpose::ToLeader { txid: known, .. } if *known == txid);
+    if around.evaluations.purposes().any(is_same) {
+        return;
+    }
+
+    logging::debug!(%txid, "encoding a change for the leader on a separate thread");
+    let views = Views::of(&around.state, asked.member(&around.state));
+    let subject = Subject::ToLeader(Box::new(asked), on_way);
+    let evaluation = around.evaluation_on(around.state.revision, views, subject);
+    around.evaluate_beside(EvaluationPurpose::ToLeader { txid, on_way }, evaluation);
+}
+
+/// Returns the age of a request in the form for the leader of this term. `at` is the latest
+/// time of the leader's clock that this member has received. The leader adds the time since
+/// then.
+fn age_for_leader(around: &Surroundings, asked: &LeaderRequest) -> Age {
+    let at = around.peers.heard_in(around.node.term()).unwrap_or_default();
+    Age { at, ..asked.age_at(around.now.monotonic) }
+}

@@ -1,0 +1,336 @@
+//! The sessions of this node: how they open and end, and what their end releases.
+
+use crate::agent::access::RequestSource;
+use crate::agent::asked::RequestContent;
+use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
+use crate::agent::origin::Order;
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::limits::EARLY_SESSIONS_MAX;
+use crate::replication::entry::{NamedRequest, Task};
+use crate::replication::limits::SESSION_ID_BLOCK;
+use crate::replication::message::{Age, Control};
+use crate::replication::state::{FIRST_EARLY_ID, early_session_ids};
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{SessionId, SessionKey};
+use quorate_model::datastore::conditions::ChangeConditions;
+use quorate_model::management::request::{ClientName, ViewScope};
+use quorate_model::management::view::SessionState;
+use quorate_model::nacm::configuration::Nacm;
+use smol_str::SmolStr;
+use std::collections::BTreeSet;
+
+/// Early session-ids: sessions get them while this boot has no ids from the log. Only early ids are
+/// reused.
+#[derive(Debug, Default)]
+pub(super) struct EarlyIds {
+    /// The last id that a session got.
+    last: u32,
+    /// The sessions that have ended, but whose connections have not reported their end yet.
+    ///
+    /// Invariant: no new session gets one of these ids, because the late report would end it.
+    pub(in crate::agent) closing: BTreeSet<SessionId>,
+}
+
+/// An open session.
+#[derive(Debug)]
+pub(in crate::agent) struct OpenSession {
+    pub(in crate::agent) client: Client,
+    /// The source of the last request.
+    pub(super) source: RequestSource,
+    /// The message-id of the last request. A client can find the outcome by it, or by
+    /// `transaction`.
+    pub(in crate::agent) message_id: Option<SmolStr>,
+    pub(in crate::agent) transaction: Option<NamedRequest>,
+    /// The view that the last request is for.
+    pub(super) scope: ViewScope,
+    /// The transaction ids on which that request depends.
+    pub(super) conditions: ChangeConditions,
+    /// The age of the last request, if it has a name.
+    pub(in crate::agent) age: Option<Age>,
+}
+
+impl OpenSession {
+    /// Returns the state of the session for readers.
+    pub(in crate::agent) fn state(&self, id: SessionId) -> SessionState {
+        SessionState {
+            id,
+            transport: self.client.transport,
+            user: self.client.identity.user.to_string(),
+            source_host: self.client.source_host.clone(),
+            login_time: self.client.login_time,
+            counters: std::sync::Arc::clone(&self.client.counters),
+        }
+    }
+}
+
+/// Returns the age of a named request: the age that its client states, counted from the time when
+/// the request began to arrive. The client counts whole seconds, so one second is added.
+fn age_of(named: &ClientName) -> Age {
+    let ms = named.age_s.map_or(0, |age_s| (u64::from(age_s) + 1) * 1000);
+    Age { ms, on_way_ms: 0, at: named.came }
+}
+
+impl SessionRole {
+    /// Takes over the newest block of session-ids. If it directly follows the current block, the
+    /// rest of the current block is used too. Otherwise, that rest is dropped.
+    pub(in crate::agent) fn take_session_ids(&mut self, around: &Surroundings) {
+        self.ids_requested = false;
+        let Some(member) = around.state.member(around.parameters.incarnation) else { return };
+        let (newest, current) = (member.session_ids.clone(), &mut self.ids);
+        if newest.end != current.end {
+            let follows = current.end == newest.start && current.start != 0;
+            *current = if follows { current.start..newest.end } else { newest };
+        }
+    }
+
+    /// Requests the end of sessions that are closed on this member, but that the log still contains
+    /// (PROTOCOL N2).
+    pub(in crate::agent) fn end_leftovers(&mut self, around: &mut Surroundings) {
+        let own = around.parameters.incarnation;
+        let boot = around.parameters.boot.counter;
+        let is_left = |session: &SessionKey| {
+            session.is_of(own, boot)
+                && !around.origin.is_open(session.id)
+                && !self.is_ending(*session)
+        };
+        // For sessions that another member has ended, this member must confirm that it sends no
+        // more of their requests.
+        let unsaid = around.state.member(own).into_iter().flat_map(|member| {
+            let unsaid = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
+            unsaid.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
+        });
+        let mut left: Vec<SessionKey> =
+            around.state.holders().chain(unsaid).filter(is_left).collect();
+        left.sort_unstable();
+        left.dedup();
+        for session in left {
+            self.order(
+                around,
+                Order::of_agent(around.now, Task::SessionEnd, RequestContent::SessionEnd(session)),
+            );
+        }
+    }
+
+    /// Returns whether a change with the name of the session's request has taken place, as far as
+    /// this member has applied the log.
+    pub(super) fn knows_name(&self, around: &Surroundings, session: SessionKey) -> bool {
+        let open = self.open.get(&session.id);
+        let known = open.and_then(|open| {
+            let named = open.transaction.as_ref()?;
+            around.state.names.find(&open.client.identity.user, &named.name)
+        });
+        known.is_some()
+    }
+
+    pub(in crate::agent) fn open_session(
+        &mut self,
+        around: &mut Surroundings,
+        reply: ReplyTo,
+        client: Client,
+    ) {
+        if !around.is_open || !around.takes_part() {
+            return self.open_before_ready(around, reply, client);
+        }
+        if !client.identity.recovery
+            && Nacm::of(around.state.models(&around.schema), &around.state.running.shared)
+                .is_some_and(Nacm::needs_repair)
+        {
+            let why = "the access rules need repair: see `quorate cluster status`";
+            return around.answer(reply, Answer::Refused(why.to_owned()));
+        }
+        if around.phase == Phase::Recovering {
+            return self.open_without_leader(around, reply, client);
+        }
+        self.refill_session_ids(around);
+        match self.next_session_id(around) {
+            Some(id) => self.enter(around, reply, id, client),
+            // New ids come through the log, and there may be no leader for a long time.
+            None => self.open_without_leader(around, reply, client),
+        }
+    }
+
+    /// Returns the next session-id that the log does not mark as ended. Another member may have
+    /// ended an id that no session has used yet, while this member could not be asked.
+    fn next_session_id(&mut self, around: &Surroundings) -> Option<SessionId> {
+        let is_free = |id: &SessionId| around.state.is_alive(session_key(around, *id));
+        let id = self.ids.clone().map(SessionId).find(is_free)?;
+        self.ids.start = id.0.saturating_add(1);
+        Some(id)
+    }
+
+    /// Opens a session before the node is ready. The local socket is open from the beginning, so
+    /// that administrators can see the state and use the operations of the cluster (PROTOCOL M3).
+    fn open_before_ready(&mut self, around: &mut Surroundings, reply: ReplyTo, client: Client) {
+        let may_enter = client.transport.is_local() && client.admin;
+        if may_enter && self.open.range(SessionId(FIRST_EARLY_ID)..).count() < EARLY_SESSIONS_MAX {
+            return self.open_without_leader(around, reply, client);
+        }
+        around.answer(reply, Answer::Refused("the node is starting".to_owned()));
+    }
+
+    /// Opens a session while this boot has no session-ids from the log. The session gets an id from
+    /// the fixed range of this member.
+    fn open_without_leader(&mut self, around: &mut Surroundings, reply: ReplyTo, client: Client) {
+        let is_free = |id: &SessionId| {
+            let session = session_key(around, *id);
+            !self.open.contains_key(id)
+                && !self.early_ids.closing.contains(id)
+                && !self.has_open_request(session)
+                && !self.is_ending(session)
+                && !around.state.has_ended(session)
+        };
+        let ids = early_session_ids(around.parameters.incarnation);
+        // Use the ids in turn, so that an id is not reused soon. Another member may still take it
+        // for the id of the ended session.
+        let is_next = |id: &u32| *id > self.early_ids.last;
+        let (next, earlier) = (ids.clone().filter(is_next), ids.filter(|id| !is_next(id)));
+        let found = next.chain(earlier).map(SessionId).find(is_free);
+        match found {
+            Some(id) => {
+                self.early_ids.last = id.0;
+                self.enter(around, reply, id, client);
+            }
+            None => around.answer(reply, Answer::Refused("no session-id is free".to_owned())),
+        }
+    }
+
+    fn enter(&mut self, around: &mut Surroundings, reply: ReplyTo, id: SessionId, client: Client) {
+        let host = client.source_host.as_deref().unwrap_or("local").into();
+        let source = RequestSource { host, transport: client.transport.name(), operation: "" };
+        around.origin.users.insert(id, client.identity.user.clone());
+        self.open.insert(
+            id,
+            OpenSession {
+                client,
+                source,
+                message_id: None,
+                transaction: None,
+                scope: ViewScope::default(),
+                conditions: ChangeConditions::default(),
+                age: None,
+            },
+        );
+        self.is_changed = true;
+        around.view_is_stale = true;
+        let key = session_key(around, id);
+        around.answer(reply, Answer::Opened(key));
+    }
+
+    /// Requests the next block of session-ids when half of the current one is used, unless such a
+    /// request is pending.
+    fn refill_session_ids(&mut self, around: &mut Surroundings) {
+        let left = self.ids.end.saturating_sub(self.ids.start);
+        if self.ids_requested || left > SESSION_ID_BLOCK / 2 {
+            return;
+        }
+        self.ids_requested = true;
+        let body = Control::SessionIds { lowest: self.lowest_session() };
+        self.order_control(around, body);
+    }
+
+    /// Closes a session of this node that the log has ended, for example because another member has
+    /// killed it (PROTOCOL N2).
+    pub(in crate::agent) fn ended_by_log(
+        &mut self,
+        around: &mut Surroundings,
+        session: SessionKey,
+        by: Option<SessionId>,
+    ) {
+        self.end_pending_of(around, session);
+        if self.close_session(around, session.id).is_some() {
+            around.evaluations.stop_candidate_edit(&mut around.effects, session);
+            around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
+            self.release_candidate(around, session);
+        }
+    }
+
+    /// Takes no more requests of a session. Returns the identity of its client, if it was open.
+    pub(in crate::agent) fn close_session(
+        &mut self,
+        around: &mut Surroundings,
+        id: SessionId,
+    ) -> Option<Identity> {
+        let ended = self.open.remove(&id)?;
+        around.origin.users.remove(&id);
+        self.early_ids.closing.insert(id);
+        self.is_changed = true;
+        around.view_is_stale = true;
+        Some(ended.client.identity)
+    }
+
+    /// Forgets a session whose connection has ended, without releasing what it holds.
+    pub(in crate::agent) fn forget_session(&mut self, around: &mut Surroundings, id: SessionId) {
+        self.close_session(around, id);
+        self.free_early_id(id);
+        around.view_is_stale = true;
+    }
+
+    /// Closes all sessions of this boot that the applied log has ended.
+    pub(in crate::agent) fn close_ended_sessions(&mut self, around: &mut Surroundings) {
+        let record = around.state.member(around.parameters.incarnation);
+        let ids = record.into_iter().flat_map(|member| member.ended.keys());
+        let ended: Vec<SessionKey> = ids.map(|id| session_key(around, *id)).collect();
+        for session in ended {
+            self.ended_by_log(around, session, None);
+        }
+    }
+
+    /// Handles a new block of session-ids from the log for this boot.
+    pub(in crate::agent) fn has_session_ids(&mut self, around: &mut Surroundings) {
+        self.forget_pending(around, RequestContent::asks_session_ids);
+        self.take_session_ids(around);
+    }
+
+    /// Records the operation, the message-id, the name and the age of the session's current request.
+    pub(in crate::agent) fn note_request(
+        &mut self,
+        session: SessionKey,
+        operation: &'static str,
+        message_id: String,
+        transaction: Option<ClientName>,
+    ) {
+        if let Some(open) = self.open.get_mut(&session.id) {
+            open.source.operation = operation;
+            open.message_id = Some(message_id.into());
+            open.age = transaction.as_ref().map(age_of);
+            open.transaction = transaction.map(|ClientName { name, request, .. }| NamedRequest {
+                name: name.into(),
+                request,
+            });
+        }
+    }
+
+    /// Records the view that the next request of a session is for, and the ids on which it depends.
+    pub(in crate::agent) fn note_scope(
+        &mut self,
+        session: SessionKey,
+        scope: ViewScope,
+        conditions: ChangeConditions,
+    ) {
+        if let Some(open) = self.open.get_mut(&session.id) {
+            (open.scope, open.conditions) = (scope, conditions);
+        }
+    }
+
+    /// Returns the view that the last request of a session is for.
+    pub(in crate::agent) fn scope_of(&self, session: SessionKey) -> ViewScope {
+        self.open.get(&session.id).map(|open| open.scope.clone()).unwrap_or_default()
+    }
+
+    /// Returns the identity of the client of a session.
+    pub(in crate::agent) fn identity_of(&self, session: SessionKey) -> Identity {
+        let open = self.open.get(&session.id);
+        open.map_or_else(Identity::default, |open| open.client.identity.clone())
+    }
+
+    /// Lets a new session have this id, because the connection of the last one has ended.
+    pub(in crate::agent) fn free_early_id(&mut self, id: SessionId) {
+        self.early_ids.closing.remove(&id);
+    }
+}
+
+pub(super) fn session_key(around: &Surroundings, id: SessionId) -> SessionKey {
+    let parameters = &around.parameters;
+    SessionKey { incarnation: parameters.incarnation, boot: parameters.boot.counter, id }
+}

@@ -1,0 +1,47 @@
+//! The confirmed commits that were undone, so that private candidates get their changes back.
+
+use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
+use crate::replication::entry::Body;
+use crate::replication::limits::HISTORY_MAX;
+use quorate_model::base::ids::{LogIndex, Revision};
+use std::collections::VecDeque;
+use std::ops::Range;
+
+/// The last confirmed commits that this member has seen undone.
+#[derive(Default)]
+pub(super) struct UndoneCommits {
+    /// The generation and the base of the pending commit. The state forgets them when it ends.
+    pending: Option<(LogIndex, Revision)>,
+    /// Each range has undone revisions, and ends at the revision that has undone them.
+    undone: VecDeque<Range<u64>>,
+}
+
+impl UndoneCommits {
+    /// Notes the entry that has made `revision`, and the commit that is pending after it.
+    pub(super) fn note(
+        &mut self,
+        body: &Body,
+        revision: Revision,
+        pending: Option<&ConfirmedCommit>,
+    ) {
+        if let Body::Decision(decision) = body
+            && let Some(
+                ConfirmedStep::Cancel { generation } | ConfirmedStep::Rollback { generation, .. },
+            ) = &decision.confirmed
+            && let Some((_, base)) = self.pending.filter(|(known, _)| known == generation)
+        {
+            if self.undone.len() == HISTORY_MAX {
+                self.undone.pop_front();
+            }
+            self.undone.push_back(base.0 + 1..revision.0);
+        }
+
+        self.pending = pending.map(|commit| (commit.generation, commit.base_revision));
+    }
+
+    /// Returns the revision that has undone this one, if there is one.
+    pub(super) fn undoing(&self, revision: u64) -> Option<Revision> {
+        let range = self.undone.iter().rfind(|range| range.contains(&revision))?;
+        Some(Revision(range.end))
+    }
+}

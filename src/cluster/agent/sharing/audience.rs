@@ -1,0 +1,54 @@
+//! Decides which members must be told something that each of them should know.
+
+use quorate_model::base::ids::Incarnation;
+use std::collections::BTreeSet;
+
+/// The members that have been told the present content.
+#[derive(Debug, Default)]
+pub(super) struct Audience {
+    told: BTreeSet<Incarnation>,
+    /// The member that `repeat` has chosen last.
+    repeated: Option<Incarnation>,
+}
+
+impl Audience {
+    /// Lets all members be told again, because the content has changed.
+    pub(super) fn forget_all(&mut self) {
+        self.told.clear();
+    }
+
+    pub(super) fn forget(&mut self, member: Incarnation) {
+        self.told.remove(&member);
+    }
+
+    /// Lets one member after the other be told again, because a message can be lost. So the idle traffic of
+    /// a member does not grow with the number of members (PROTOCOL G4).
+    pub(super) fn repeat(&mut self) {
+        let next = self.told.iter().find(|it| Some(**it) > self.repeated);
+        self.repeated = next.or(self.told.first()).copied();
+        self.told.retain(|it| Some(*it) != self.repeated);
+    }
+
+    /// Returns the connected members that must be told now. Afterwards, they count as told.
+    pub(super) fn take_untold(&mut self, connected: &BTreeSet<Incarnation>) -> Vec<Incarnation> {
+        let untold = connected.difference(&self.told).copied().collect();
+        self.told.clone_from(connected);
+        untold
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Audience, Incarnation};
+
+    #[test]
+    fn all_members_are_told_once_and_then_one_after_the_other() {
+        let (mut audience, connected) = (Audience::default(), [2, 3, 4].map(Incarnation).into());
+        assert_eq!(audience.take_untold(&connected).len(), 3);
+        assert_eq!(audience.take_untold(&connected), []);
+        for expected in [2, 3, 4, 2] {
+            audience.repeat();
+            assert_eq!(audience.take_untold(&connected), [Incarnation(expected)]);
+        }
+    }
+}

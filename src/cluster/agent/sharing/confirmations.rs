@@ -1,0 +1,135 @@
+//! Answers a push of replicated state when a majority of the voters holds it (PROTOCOL E3).
+
+use super::{ShareContext, outcome_unknown};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::limits::COPY_CONFIRMED_MS;
+use crate::replication::shared::{CopyName, Serial};
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+use std::collections::BTreeMap;
+
+/// The pushes of this member that wait, and the versions of its state that the connected members hold.
+#[derive(Debug, Default)]
+pub(super) struct Confirmations {
+    waiting: Vec<WaitingPush>,
+    held: BTreeMap<(Incarnation, CopyName), Serial>,
+}
+
+#[derive(Debug)]
+struct WaitingPush {
+    reply: ReplyTo,
+    name: CopyName,
+    serial: Serial,
+    until: Timestamp,
+}
+
+impl Confirmations {
+    pub(super) fn wait(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        reply: ReplyTo,
+        name: CopyName,
+        serial: Serial,
+    ) {
+        let until = around.now.plus_ms(COPY_CONFIRMED_MS);
+        self.waiting.push(WaitingPush { reply, name, serial, until });
+        self.settle(around);
+    }
+
+    pub(super) fn waits_for(&self, name: &CopyName) -> bool {
+        self.waiting.iter().any(|push| push.name == *name)
+    }
+
+    /// Records that a member holds this version of state that this member has pushed or adopted.
+    pub(super) fn heard(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        from: Incarnation,
+        name: CopyName,
+        serial: Serial,
+    ) {
+        let held = self.held.entry((from, name)).or_default();
+        *held = serial.max(*held);
+        self.settle(around);
+    }
+
+    /// Forgets what a member holds, because it may have restarted.
+    pub(super) fn forget(&mut self, member: Incarnation) {
+        self.held.retain(|(holder, _), _| *holder != member);
+    }
+
+    /// Answers the pushes that a majority holds, and those whose time is over.
+    pub(super) fn settle(&mut self, around: &mut ShareContext<'_>) {
+        self.held.retain(|(holder, name), _| {
+            around.connected.contains(holder) && !around.was_removed(name.0)
+        });
+        for push in std::mem::take(&mut self.waiting) {
+            if self.has_majority(around, &push) || !around.rules.hold(Rule::CopyOnMajority) {
+                around.answer(push.reply, Answer::Ok);
+            } else if push.until <= around.now {
+                let message = format!(
+                    "no majority has confirmed the state within {COPY_CONFIRMED_MS} ms. This member \
+                     has it, and passes it on when the others are back"
+                );
+                around.refuse(push.reply, outcome_unknown(message));
+            } else {
+                self.waiting.push(push);
+            }
+        }
+    }
+
+    fn has_majority(&self, around: &ShareContext<'_>, push: &WaitingPush) -> bool {
+        let holds = |voter: &&Incarnation| {
+            **voter == around.own
+                || self.held.get(&(**voter, push.name.clone())) >= Some(&push.serial)
+        };
+        let most = |voters: &[Incarnation]| voters.iter().filter(holds).count() > voters.len() / 2;
+        most(&around.conf.voters) && (!around.conf.is_joint() || most(&around.conf.voters_outgoing))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::Bench;
+    use super::{COPY_CONFIRMED_MS, Confirmations, Incarnation, ReplyTo, Serial};
+
+    /// Returns the answer to a push of version 5, after members have said which versions they hold.
+    fn check(voters: &[u64], outgoing: &[u64], held: &[(u64, u64)]) -> String {
+        let (mut bench, mut confirmations) = (Bench::new(), Confirmations::default());
+        let of = |voters: &[u64]| voters.iter().copied().map(Incarnation).collect();
+        (bench.conf.voters, bench.conf.voters_outgoing) = (of(voters), of(outgoing));
+        let serial = |number| Serial { boot: 1, number };
+        confirmations.wait(
+            &mut bench.around(),
+            ReplyTo(1),
+            (Incarnation(1), "leases".into()),
+            serial(5),
+        );
+        for (from, number) in held {
+            confirmations.heard(
+                &mut bench.around(),
+                Incarnation(*from),
+                (Incarnation(1), "leases".into()),
+                serial(*number),
+            );
+        }
+        bench.now = bench.now.plus_ms(COPY_CONFIRMED_MS);
+        confirmations.settle(&mut bench.around());
+        bench.answers().concat()
+    }
+
+    #[test]
+    fn a_push_needs_a_majority_of_the_voters_with_this_version_or_a_later_one() {
+        assert_eq!(check(&[1], &[], &[]), "ok");
+        assert_eq!(check(&[1, 2, 3], &[], &[(2, 6), (3, 5)]), "ok");
+        assert_eq!(check(&[1, 2, 3], &[], &[(2, 4)]), "outcome-unknown");
+        assert_eq!(check(&[1, 2], &[], &[(3, 5)]), "outcome-unknown", "a learner holds it");
+        assert_eq!(check(&[2, 3], &[], &[(3, 5)]), "outcome-unknown", "a learner has pushed it");
+        assert_eq!(
+            check(&[1, 2], &[1, 3], &[(2, 5)]),
+            "outcome-unknown",
+            "the voters are changing"
+        );
+    }
+}

@@ -1,0 +1,394 @@
+//! Keeps the replicated state of applications on all members (PROTOCOL E3). The agent does not look into it.
+
+mod adoption;
+
+use super::audience::Audience;
+use super::confirmations::Confirmations;
+use super::{ShareAnswer, ShareContext};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::limits::{COPIES_BYTES_MAX, COPIES_MAX, COPY_ORPHAN_MS, COPY_WANTED_MS};
+use crate::replication::shared::{CopyName, Serial, SharedMessage};
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::copies::{StateCopies, StateCopy};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The copies that this member holds, and those that it is fetching.
+///
+/// Invariant: `shown` and `serials` have the same keys.
+#[derive(Debug, Default)]
+pub(super) struct CopyStore {
+    shown: Arc<StateCopies>,
+    serials: BTreeMap<CopyName, Serial>,
+    last: Serial,
+    wanted: BTreeMap<CopyName, WantedCopy>,
+    audience: Audience,
+    confirmations: Confirmations,
+    /// The names of the writers of the copies, and the time at which each was last a member.
+    writers: BTreeMap<Incarnation, (SmolStr, Timestamp)>,
+}
+
+/// A copy for which this member has asked. It asks for each one only once at a time, so a slow member skips
+/// versions instead of filling a queue.
+#[derive(Debug)]
+struct WantedCopy {
+    asked: Incarnation,
+    until: Timestamp,
+    /// The newest version that is known, and a member that holds it.
+    newest: (Serial, Incarnation),
+}
+
+/// A copy that stays in the process while its node starts again with other models.
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+pub struct KeptCopy {
+    pub name: CopyName,
+    serial: Serial,
+    kept_at: Timestamp,
+    age_ms: u64,
+    #[serde(with = "serde_bytes")]
+    pub bytes: Vec<u8>,
+}
+
+impl CopyStore {
+    pub(super) fn of(kept: Vec<KeptCopy>) -> Self {
+        let mut store = Self::default();
+        for KeptCopy { name, serial, kept_at, age_ms, bytes } in kept {
+            store.serials.insert(name.clone(), serial);
+            Arc::make_mut(&mut store.shown).insert(name, StateCopy::new(bytes, kept_at, age_ms));
+        }
+        store
+    }
+
+    pub(super) fn kept(&self, now: Timestamp) -> Vec<KeptCopy> {
+        let all = self.shown.iter().zip(self.serials.values());
+        all.map(|((name, copy), serial)| KeptCopy {
+            name: name.clone(),
+            serial: *serial,
+            kept_at: now,
+            age_ms: copy.age_ms(now),
+            bytes: copy.bytes.to_vec(),
+        })
+        .collect()
+    }
+
+    pub(super) fn shown(&self) -> Arc<StateCopies> {
+        Arc::clone(&self.shown)
+    }
+
+    /// Replaces the state of an application of this member, and tells the others.
+    pub(super) fn push(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        reply: ReplyTo,
+        application: SmolStr,
+        bytes: Vec<u8>,
+    ) {
+        let name = (around.own, application);
+        if let Err(error) = self.check(around, &name, bytes.len()) {
+            return around.refuse(reply, error);
+        }
+        if around.rules.hold(Rule::PushOutranksAdoption) {
+            // The serial after each version is reserved for its adoption (E4).
+            self.last.advance(around.boot);
+        }
+        let serial = self.last.advance(around.boot);
+        self.store(around, name.clone(), serial, StateCopy::new(bytes, around.now, 0));
+        if around.may_send() {
+            announce(around, &name, serial);
+        }
+        around.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
+    }
+
+    fn check(
+        &self,
+        around: &ShareContext<'_>,
+        name: &CopyName,
+        bytes: usize,
+    ) -> Result<(), RequestError> {
+        if !around.is_alone {
+            around.check_level("replicated state")?;
+        }
+        let before = self.shown.get(name).map(|it| it.bytes.len());
+        let others = self.shown.iter().filter(|(other, _)| *other != name);
+        let all = others.map(|(_, it)| it.bytes.len()).fold(bytes, usize::saturating_add);
+        let message = if before.is_none() && self.shown.len() >= COPIES_MAX {
+            format!("at most {COPIES_MAX} applications of all members can have replicated state")
+        } else if all > COPIES_BYTES_MAX && Some(bytes) > before {
+            format!(
+                "the replicated state of all members would take more than {} MiB",
+                COPIES_BYTES_MAX >> 20
+            )
+        } else {
+            return Ok(());
+        };
+        Err(RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message))
+    }
+
+    /// Answers when a majority holds this version of the state of an application of this member, or a later one.
+    pub(super) fn confirm(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        reply: ReplyTo,
+        application: SmolStr,
+        serial: Serial,
+    ) {
+        self.confirmations.wait(around, reply, (around.own, application), serial);
+    }
+
+    fn store(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        name: CopyName,
+        serial: Serial,
+        copy: StateCopy,
+    ) {
+        if let Some(writer) = around.state.member(name.0) {
+            self.writers.insert(name.0, (writer.name.clone(), around.now));
+        }
+        self.serials.insert(name.clone(), serial);
+        Arc::make_mut(&mut self.shown).insert(name, copy);
+        *around.view_is_stale = true;
+    }
+
+    fn lacks(&self, around: &ShareContext<'_>, name: &CopyName, serial: Serial) -> bool {
+        !around.was_removed(name.0) && self.serials.get(name).is_none_or(|held| *held < serial)
+    }
+
+    /// Handles the news that a member holds these copies.
+    pub(super) fn heard_holds(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        from: Incarnation,
+        all: Vec<(CopyName, Serial)>,
+    ) {
+        for (name, serial) in all {
+            if name.0 == around.own || self.confirmations.waits_for(&name) {
+                self.confirmations.heard(around, from, name.clone(), serial);
+            }
+            self.want(around, name, (serial, from));
+        }
+    }
+
+    fn want(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        name: CopyName,
+        newest: (Serial, Incarnation),
+    ) {
+        let (serial, holder) = newest;
+        if let Some(wanted) = self.wanted.get_mut(&name) {
+            wanted.newest = wanted.newest.max(newest);
+        } else if self.lacks(around, &name, serial) && around.connected.contains(&holder) {
+            let until = around.now.plus_ms(COPY_WANTED_MS);
+            self.wanted.insert(name.clone(), WantedCopy { asked: holder, until, newest });
+            around.send(holder, SharedMessage::Wants(name));
+        }
+    }
+
+    pub(super) fn heard_wants(
+        &self,
+        around: &mut ShareContext<'_>,
+        from: Incarnation,
+        name: CopyName,
+    ) {
+        if let Some((&serial, copy)) = self.serials.get(&name).zip(self.shown.get(&name)) {
+            let (age_ms, bytes) = (copy.age_ms(around.now), copy.bytes.to_vec());
+            around.send(from, SharedMessage::Copy { name, serial, age_ms, bytes });
+        }
+    }
+
+    pub(super) fn heard_copy(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        name: CopyName,
+        serial: Serial,
+        copy: StateCopy,
+    ) {
+        if self.lacks(around, &name, serial) {
+            let is_adopted = copy.is_adopted();
+            self.store(around, name.clone(), serial, copy);
+            if is_adopted {
+                // Any member may be the one that waits for this.
+                announce(around, &name, serial);
+            } else if around.connected.contains(&name.0) {
+                around.send(name.0, SharedMessage::Holds(vec![(name.clone(), serial)]));
+            }
+        }
+        if let Some(wanted) = self.wanted.remove(&name) {
+            self.want(around, name, wanted.newest);
+        }
+    }
+
+    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
+        self.wanted.retain(|_, it| it.asked != member);
+        self.confirmations.forget(member);
+        self.audience.forget(member);
+        self.tell(around);
+    }
+
+    /// Ends the waits that have lasted too long, drops the state of removed members, and tells one member what
+    /// this one holds.
+    pub(super) fn look(&mut self, around: &mut ShareContext<'_>) {
+        self.wanted.retain(|_, it| around.now < it.until);
+        self.confirmations.settle(around);
+        self.pass_to_successors(around);
+        self.serials
+            .retain(|name, _| !around.was_removed(name.0) || self.writers.contains_key(&name.0));
+        if self.serials.len() < self.shown.len() {
+            Arc::make_mut(&mut self.shown).retain(|name, _| self.serials.contains_key(name));
+            *around.view_is_stale = true;
+        }
+        if around.repeats {
+            self.audience.repeat();
+        }
+        self.tell(around);
+    }
+
+    /// Gives the copies of a removed member to the member that has taken its name soon after, as after a lost disk.
+    fn pass_to_successors(&mut self, around: &mut ShareContext<'_>) {
+        let (state, now) = (around.state, around.now);
+        let present = self.serials.keys().filter_map(|name| state.member(name.0));
+        self.writers.extend(present.map(|it| (it.incarnation, (it.name.clone(), now))));
+        let is_orphan = |it: &(&CopyName, &Serial)| around.was_removed(it.0.0);
+        let orphans = Vec::from_iter(
+            self.serials.iter().filter(is_orphan).map(|(name, it)| (name.clone(), *it)),
+        );
+        for (name, old) in orphans {
+            let successor = self.writers.get(&name.0).and_then(|it| state.member_named(&it.0));
+            let Some((successor, copy)) = successor.zip(self.shown.get(&name).cloned()) else {
+                continue;
+            };
+            self.serials.remove(&name);
+            // The versions keep their order, and come before all of the successor, whose boots count from 1.
+            let serial = Serial { boot: 0, number: old.boot << 40 | old.number };
+            let name = (successor.incarnation, name.1);
+            if self.lacks(around, &name, serial) {
+                self.store(around, name, serial, copy);
+            }
+        }
+        self.writers.retain(|_, it| now.ms_since(it.1) < COPY_ORPHAN_MS);
+    }
+
+    fn tell(&mut self, around: &mut ShareContext<'_>) {
+        if self.serials.is_empty() || !around.may_send() {
+            return;
+        }
+        for to in self.audience.take_untold(around.connected) {
+            around.send(to, SharedMessage::Holds(self.serials.clone().into_iter().collect()));
+        }
+    }
+}
+
+/// Tells all connected members that this one holds a version.
+fn announce(around: &mut ShareContext<'_>, name: &CopyName, serial: Serial) {
+    for to in around.connected {
+        around.send(*to, SharedMessage::Holds(vec![(name.clone(), serial)]));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::Bench;
+    use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_WANTED_MS, CopyName, CopyStore, Incarnation};
+    use super::{ReplyTo, Serial, SharedMessage, StateCopy};
+    use crate::level::SEEDS;
+
+    fn of_n2() -> CopyName {
+        (Incarnation(2), "leases".into())
+    }
+
+    fn serial(number: u64) -> Serial {
+        Serial { boot: 1, number }
+    }
+
+    fn arrives(store: &mut CopyStore, bench: &mut Bench, number: u64) {
+        let copy = StateCopy::new(vec![7], bench.now, 500);
+        store.heard_copy(&mut bench.around(), of_n2(), serial(number), copy);
+    }
+
+    #[test]
+    fn a_member_fetches_one_version_at_a_time_and_confirms_it_to_its_writer() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        for (holder, number) in [(2, 1), (2, 2), (3, 3)] {
+            store.heard_holds(
+                &mut bench.around(),
+                Incarnation(holder),
+                vec![(of_n2(), serial(number))],
+            );
+        }
+        assert_eq!(bench.sent(), [(2, SharedMessage::Wants(of_n2()))]);
+        let holds = |number| (2, SharedMessage::Holds(vec![(of_n2(), serial(number))]));
+        arrives(&mut store, &mut bench, 2);
+        assert_eq!(bench.sent(), [holds(2), (3, SharedMessage::Wants(of_n2()))]);
+        arrives(&mut store, &mut bench, 3);
+        arrives(&mut store, &mut bench, 1);
+        assert_eq!(bench.sent(), [holds(3)]);
+    }
+
+    #[test]
+    fn a_member_asks_again_if_no_copy_comes() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        for _ in 0..2 {
+            store.heard_holds(&mut bench.around(), Incarnation(2), vec![(of_n2(), serial(1))]);
+            assert_eq!(bench.sent().len(), 1);
+            bench.now = bench.now.plus_ms(COPY_WANTED_MS);
+            store.look(&mut bench.around());
+        }
+    }
+
+    #[test]
+    fn a_copy_is_passed_on_with_its_age_until_its_member_is_removed() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        bench.connected.remove(&Incarnation(2));
+        arrives(&mut store, &mut bench, 1);
+        bench.now = bench.now.plus_ms(100);
+        store.heard_wants(&mut bench.around(), Incarnation(3), of_n2());
+        let copy =
+            SharedMessage::Copy { name: of_n2(), serial: serial(1), age_ms: 600, bytes: vec![7] };
+        assert_eq!(bench.sent(), [(3, copy)]);
+        bench.state.members = bench.state.members.iter().take(1).cloned().collect();
+        bench.now = bench.now.plus_ms(super::COPY_ORPHAN_MS);
+        store.look(&mut bench.around());
+        arrives(&mut store, &mut bench, 2);
+        assert!(store.shown().is_empty());
+    }
+
+    #[test]
+    fn the_copy_of_a_replaced_member_belongs_to_its_successor() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        arrives(&mut store, &mut bench, 1);
+        let mut members = bench.state.members.to_vec();
+        let mut successor = members.remove(1);
+        bench.state.members.clone_from(&members);
+        store.look(&mut bench.around());
+        successor.incarnation = Incarnation(9);
+        bench.state.members.push(successor);
+        store.look(&mut bench.around());
+        assert!(store.shown().keys().eq([&(Incarnation(9), of_n2().1)]));
+    }
+
+    #[test]
+    fn a_push_beyond_a_limit_or_before_the_upgrade_changes_nothing() {
+        let (mut bench, mut store) = (Bench::new(), CopyStore::default());
+        let mut push = |bench: &mut Bench, application: usize, bytes| {
+            store.push(
+                &mut bench.around(),
+                ReplyTo(1),
+                application.to_string().into(),
+                vec![0; bytes],
+            );
+            bench.answers().concat()
+        };
+        assert_eq!(push(&mut bench, 0, COPIES_BYTES_MAX), "shared");
+        assert_eq!(push(&mut bench, 1, 1), "ResourceDenied");
+        assert!((0..COPIES_MAX).all(|application| push(&mut bench, application, 1) == "shared"));
+        assert_eq!(push(&mut bench, COPIES_MAX, 1), "ResourceDenied");
+        bench.state.level = SEEDS;
+        assert_eq!(push(&mut bench, 0, 2), "not-ready");
+        assert_eq!(store.shown().values().map(|it| it.bytes.len()).sum::<usize>(), COPIES_MAX);
+    }
+}

@@ -1,0 +1,69 @@
+//! Passes the replicated state of a dead member to an application of this one (PROTOCOL E4).
+
+use super::{CopyStore, announce};
+use crate::agent::event::ReplyTo;
+use crate::agent::fault;
+use crate::agent::sharing::{ShareAnswer, ShareContext, denied, outcome_unknown};
+use crate::level::SAFE_UPDATES;
+use crate::replication::shared::{CopyName, Serial};
+use quorate_model::management::copies::StateCopy;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+impl CopyStore {
+    /// Returns the state of an application of `member`.
+    ///
+    /// # Errors
+    /// The member runs or has no such state, or the feature level is too low.
+    pub(in crate::agent::sharing) fn orphan(
+        &self,
+        around: &ShareContext<'_>,
+        member: &str,
+        application: SmolStr,
+    ) -> Result<ShareAnswer, RequestError> {
+        if around.state.level < SAFE_UPDATES {
+            let message = format!(
+                "adopting state needs feature level {SAFE_UPDATES}: upgrade all members, and run \
+                 `quorate cluster finish-upgrade`"
+            );
+            return Err(denied("quorate:not-ready", message));
+        }
+
+        let writer = around.state.member_named(member);
+        let writer = writer.ok_or_else(|| fault::no_member(member, around.state))?.incarnation;
+        if writer == around.own || around.connected.contains(&writer) {
+            let message = format!("{member} runs, so its state cannot be adopted");
+            return Err(RequestError::new(ErrorType::Application, ErrorTag::InUse, message));
+        }
+
+        let name = (writer, application);
+        let copy = self.shown.get(&name).filter(|copy| !copy.is_adopted());
+        let Some((copy, serial)) = copy.zip(self.serials.get(&name)) else {
+            let message =
+                format!("{member} has no state of this application, or it is already adopted");
+            return Err(RequestError::new(ErrorType::Application, ErrorTag::DataMissing, message));
+        };
+        Ok(ShareAnswer::Orphan(name, *serial, Arc::clone(&copy.bytes)))
+    }
+
+    /// Replaces a version by the mark that it is adopted, and answers when a majority holds the mark.
+    pub(in crate::agent::sharing) fn adopted(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        reply: ReplyTo,
+        name: CopyName,
+        version: Serial,
+    ) {
+        let mark = Serial { number: version.number.saturating_add(1), ..version };
+        if self.serials.get(&name).is_none_or(|held| *held > mark) {
+            let message = "this application has got the state, but that of the other member has \
+                           changed in the meantime, and stays";
+            return around.refuse(reply, outcome_unknown(message.to_owned()));
+        }
+
+        self.store(around, name.clone(), mark, StateCopy::new(Vec::new(), around.now, 0));
+        announce(around, &name, mark);
+        self.confirmations.wait(around, reply, name, mark);
+    }
+}

@@ -1,0 +1,271 @@
+//! Everything that members share outside the log: their problems, requests for each other, and the
+//! replicated state of applications.
+//!
+//! The agent only carries these between the sessions of this node and the other members. None of it is
+//! durable, and none of it has an influence on the replicated state.
+
+mod audience;
+mod confirmations;
+mod copies;
+mod relay;
+mod reports;
+#[cfg(test)]
+mod testing;
+mod waits;
+
+pub(in crate::agent) use self::reports::KnownReports;
+
+pub(crate) use self::copies::KeptCopy;
+
+use crate::agent::Agent;
+use crate::agent::effects::{Effects, ToPeer};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::sharing::copies::CopyStore;
+use crate::agent::sharing::relay::Relay;
+use crate::agent::sharing::reports::ReportExchange;
+use crate::agent::sharing::waits::WaitWatch;
+use crate::level::ONE_DEVICE;
+use crate::limits::SHARING_LOOK_MS;
+use crate::raft::ConfState;
+use crate::replication::message::PeerMessage;
+use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial, SharedMessage};
+use crate::replication::state::State;
+use crate::rules::Rules;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::report::{CommitWait, ReportedAlarm};
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::copies::{StateCopies, StateCopy};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The mechanisms with which members share things outside the log.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct Sharing {
+    look_at: Timestamp,
+    repeated_at: Timestamp,
+    waits: WaitWatch,
+    reports: ReportExchange,
+    relay: Relay,
+    copies: CopyStore,
+}
+
+/// A request of this node to its agent.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum ShareRequest {
+    /// These are the alarms of this member now. The answer is `Ok`.
+    Report(Vec<ReportedAlarm>),
+    /// The member with this name is to carry out a request. The answer is `Replied` or `Errors`.
+    Relay(SmolStr, RelayedRequest),
+    /// The answer is `Asked`, as soon as another member has a request for this one.
+    NextRequest,
+    /// The reply to a request from `Asked`. The answer is `Ok`.
+    Reply(Asker, RelayedReply),
+    /// This is the whole replicated state of the application with this name. The answer is `Pushed` or `Errors`.
+    Push(SmolStr, #[serde(with = "serde_bytes")] Vec<u8>),
+    /// The answer is `Ok` when a majority holds the version from `Pushed`, or else `Errors`.
+    Confirm(SmolStr, Serial),
+    /// An application wants to adopt its state of a dead member. The answer is `Orphan` or `Errors`.
+    FindOrphan { member: SmolStr, application: SmolStr },
+    /// A majority holds the data from `Orphan` as state of this member, so that version ends. The answer is
+    /// `Ok` when a majority knows that, or else `Errors`.
+    Adopted(CopyName, Serial),
+}
+
+/// An answer to a `ShareRequest`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ShareAnswer {
+    Replied { bytes: Vec<u8>, is_error: bool },
+    Asked(Asker, Box<RelayedRequest>),
+    Pushed(Serial),
+    Orphan(CopyName, Serial, Arc<Vec<u8>>),
+}
+
+/// The member that has relayed a request, and the serial of the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Asker(Incarnation, Serial);
+
+/// An event for `Sharing`.
+pub(in crate::agent) enum ShareEvent {
+    Request(ReplyTo, ShareRequest),
+    Message(Incarnation, SharedMessage),
+    /// A connection has begun or ended, so messages may have been lost.
+    LinkChanged(Incarnation),
+    Tick,
+}
+
+/// The parts of the agent that the mechanisms use during one event.
+struct ShareContext<'a> {
+    now: Timestamp,
+    own: Incarnation,
+    boot: u64,
+    is_alone: bool,
+    /// True if it is time to repeat what a member may have missed.
+    repeats: bool,
+    conf: &'a ConfState,
+    state: &'a State,
+    connected: &'a BTreeSet<Incarnation>,
+    rules: Rules,
+    effects: &'a mut Effects,
+    view_is_stale: &'a mut bool,
+}
+
+impl ShareContext<'_> {
+    /// Returns whether all members understand the messages.
+    fn may_send(&self) -> bool {
+        self.state.level >= ONE_DEVICE
+    }
+
+    /// Returns whether the applied log says that another member is gone. It may not know a new one yet.
+    fn was_removed(&self, member: Incarnation) -> bool {
+        member != self.own
+            && member.0 < self.state.next_incarnation
+            && self.state.member(member).is_none()
+    }
+
+    fn send(&mut self, to: Incarnation, message: SharedMessage) {
+        self.effects.sends.push(ToPeer { to, message: PeerMessage::Shared(Box::new(message)) });
+    }
+
+    fn answer(&mut self, reply: ReplyTo, answer: Answer) {
+        self.effects.answers.push((reply, answer));
+    }
+
+    fn refuse(&mut self, reply: ReplyTo, error: RequestError) {
+        self.answer(reply, Answer::Errors(vec![error]));
+    }
+
+    /// Returns the error for a feature that cannot be used yet, if it cannot.
+    fn check_level(&self, feature: &str) -> Result<(), RequestError> {
+        let why = if self.state.members.is_empty() {
+            "this node has not got the data of its cluster yet".to_owned()
+        } else if self.may_send() {
+            return Ok(());
+        } else {
+            format!(
+                "{feature} needs feature level {ONE_DEVICE}: upgrade all members, and run \
+                 `quorate cluster finish-upgrade`"
+            )
+        };
+        Err(denied("quorate:not-ready", why))
+    }
+}
+
+fn denied(app_tag: &str, message: String) -> RequestError {
+    RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message).tagged(app_tag)
+}
+
+fn outcome_unknown(message: String) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+        .tagged("quorate:outcome-unknown")
+}
+
+impl Sharing {
+    /// Returns the mechanisms with the copies of the agent before a switch to new models.
+    pub(in crate::agent) fn with_copies(kept: Vec<KeptCopy>) -> Self {
+        Self { copies: CopyStore::of(kept), ..Self::default() }
+    }
+
+    /// Returns the copies for the agent after a switch.
+    pub(in crate::agent) fn kept_copies(&self, now: Timestamp) -> Vec<KeptCopy> {
+        self.copies.kept(now)
+    }
+
+    /// Returns the problems of the members, for readers.
+    pub(in crate::agent) fn reports(&self) -> KnownReports {
+        self.reports.known()
+    }
+
+    /// Returns the replicated state of applications, for readers.
+    pub(in crate::agent) fn copies(&self) -> Arc<StateCopies> {
+        self.copies.shown()
+    }
+
+    fn request(&mut self, around: &mut ShareContext<'_>, reply: ReplyTo, request: ShareRequest) {
+        match request {
+            ShareRequest::Report(alarms) => {
+                self.reports.set_alarms(around, alarms);
+                around.answer(reply, Answer::Ok);
+            }
+            ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
+            ShareRequest::Push(name, bytes) => self.copies.push(around, reply, name, bytes),
+            ShareRequest::Confirm(name, serial) => self.copies.confirm(around, reply, name, serial),
+            ShareRequest::FindOrphan { member, application } => {
+                match self.copies.orphan(around, &member, application) {
+                    Ok(orphan) => around.answer(reply, Answer::Shared(orphan)),
+                    Err(error) => around.refuse(reply, error),
+                }
+            }
+            ShareRequest::Adopted(name, serial) => self.copies.adopted(around, reply, name, serial),
+            ShareRequest::NextRequest => self.relay.take_next(around, reply),
+            ShareRequest::Reply(Asker(to, serial), message) => {
+                around.send(to, SharedMessage::Reply(serial, message));
+                around.answer(reply, Answer::Ok);
+            }
+        }
+    }
+
+    fn heard(&mut self, around: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
+        match message {
+            SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
+            SharedMessage::Request(serial, it) => self.relay.asked(around, Asker(from, serial), it),
+            SharedMessage::Reply(serial, it) => self.relay.replied(around, from, serial, it),
+            SharedMessage::Holds(all) => self.copies.heard_holds(around, from, all),
+            SharedMessage::Wants(name) => self.copies.heard_wants(around, from, name),
+            SharedMessage::Copy { name, serial, age_ms, bytes } => {
+                let copy = StateCopy::new(bytes, around.now, age_ms);
+                self.copies.heard_copy(around, name, serial, copy);
+            }
+        }
+    }
+
+    fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
+        self.reports.link_changed(around, member);
+        self.relay.link_changed(around, member);
+        self.copies.link_changed(around, member);
+    }
+
+    /// Does the regular work. `waits` are the present waits of commits, each with the number of what it waits for.
+    fn look(&mut self, around: &mut ShareContext<'_>, waits: BTreeSet<(CommitWait, u64)>) {
+        self.look_at = around.now.plus_ms(SHARING_LOOK_MS);
+        if around.repeats {
+            self.repeated_at = around.now;
+        }
+
+        self.reports.look(around, self.waits.lasting(waits));
+        self.relay.look(around);
+        self.copies.look(around);
+    }
+}
+
+impl Agent {
+    /// Passes an event to `Sharing`, with the parts of the agent that it needs.
+    pub(super) fn share(&mut self, event: ShareEvent) {
+        let is_tick = matches!(event, ShareEvent::Tick);
+        if is_tick && self.around.now.monotonic < self.sharing.look_at {
+            return;
+        }
+        let waits = if is_tick { waits::present(self) } else { BTreeSet::new() };
+        let around = &mut ShareContext {
+            now: self.around.now.monotonic,
+            own: self.around.parameters.incarnation,
+            boot: self.around.parameters.boot.counter,
+            is_alone: self.around.peers.alone,
+            repeats: self.around.may_repeat(self.sharing.repeated_at),
+            conf: &self.around.node.conf_state(),
+            state: &self.around.state,
+            connected: self.around.peers.connected(),
+            rules: self.around.rules,
+            effects: &mut self.around.effects,
+            view_is_stale: &mut self.around.view_is_stale,
+        };
+        match event {
+            ShareEvent::Request(reply, request) => self.sharing.request(around, reply, request),
+            ShareEvent::Message(from, message) => self.sharing.heard(around, from, message),
+            ShareEvent::LinkChanged(member) => self.sharing.link_changed(around, member),
+            ShareEvent::Tick => self.sharing.look(around, waits),
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Passes the request of a client to another member, at most once, and brings the reply back (PROTOCOL E2).
+
+use super::{Asker, ShareAnswer, ShareContext, denied, outcome_unknown};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::limits::{RELAY_MS, RELAYS_MAX};
+use crate::replication::shared::{RelayedReply, RelayedRequest, Serial, SharedMessage};
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::error::RequestError;
+use smol_str::SmolStr;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The requests that this member has relayed, and those that it has got from others.
+///
+/// Invariant: `arrived` is empty while there is a `taker`.
+#[derive(Debug, Default)]
+pub(super) struct Relay {
+    last: Serial,
+    open: BTreeMap<Serial, OpenRelay>,
+    /// The serial of the last request of each member. A request that does not exceed it is dropped.
+    newest: BTreeMap<Incarnation, Serial>,
+    arrived: VecDeque<(Asker, RelayedRequest)>,
+    /// The receiver of the next request that arrives.
+    taker: Option<ReplyTo>,
+}
+
+#[derive(Debug)]
+struct OpenRelay {
+    reply: ReplyTo,
+    to: Incarnation,
+    name: SmolStr,
+    is_read: bool,
+    until: Timestamp,
+}
+
+impl Relay {
+    /// Sends a request to the member with this name.
+    pub(super) fn ask(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        reply: ReplyTo,
+        name: &str,
+        request: RelayedRequest,
+    ) {
+        let to = match self.receiver(around, name) {
+            Ok(to) => to,
+            Err(error) => return around.refuse(reply, error),
+        };
+        let (serial, until) = (self.last.advance(around.boot), around.now.plus_ms(RELAY_MS));
+        let open = OpenRelay { reply, to, name: name.into(), is_read: request.is_read, until };
+        self.open.insert(serial, open);
+        around.send(to, SharedMessage::Request(serial, request));
+    }
+
+    fn receiver(&self, around: &ShareContext<'_>, name: &str) -> Result<Incarnation, RequestError> {
+        around.check_level("the attribute member for state and operations")?;
+        let Some(member) = around.state.member_named(name) else {
+            let names: Vec<&str> = around.state.members.iter().map(|it| &*it.name).collect();
+            return Err(RequestError::no_member(name, &names));
+        };
+        if !around.connected.contains(&member.incarnation) {
+            let message = format!("this member has no connection to {name}");
+            return Err(denied("quorate:member-unreachable", message));
+        }
+        if self.open.len() >= RELAYS_MAX {
+            let message = format!("{RELAYS_MAX} requests wait for other members: try again later");
+            return Err(denied("quorate:queue-full", message));
+        }
+        Ok(member.incarnation)
+    }
+
+    pub(super) fn replied(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        from: Incarnation,
+        serial: Serial,
+        message: RelayedReply,
+    ) {
+        let Entry::Occupied(open) = self.open.entry(serial) else { return };
+        if open.get().to != from {
+            return;
+        }
+        let OpenRelay { reply, name, .. } = open.remove();
+        match message {
+            RelayedReply::Message { bytes, is_error } => {
+                around.answer(reply, Answer::Shared(ShareAnswer::Replied { bytes, is_error }));
+            }
+            RelayedReply::Busy => {
+                let message =
+                    format!("{name} has too many requests of other members: try again later");
+                around.refuse(reply, denied("quorate:queue-full", message));
+            }
+        }
+    }
+
+    /// Handles a request of another member.
+    pub(super) fn asked(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        asker: Asker,
+        it: RelayedRequest,
+    ) {
+        let Asker(from, serial) = asker;
+        let newest = self.newest.entry(from).or_default();
+        if serial <= *newest && around.rules.hold(Rule::RelayedOnce) {
+            return;
+        }
+        *newest = serial;
+        if self.arrived.len() >= RELAYS_MAX {
+            return around.send(from, SharedMessage::Reply(serial, RelayedReply::Busy));
+        }
+        self.arrived.push_back((asker, it));
+        if let Some(taker) = self.taker.take() {
+            self.take_next(around, taker);
+        }
+    }
+
+    /// Answers with the next request of another member, now or when it arrives.
+    pub(super) fn take_next(&mut self, around: &mut ShareContext<'_>, reply: ReplyTo) {
+        match self.arrived.pop_front() {
+            Some((asker, it)) => {
+                around.answer(reply, Answer::Shared(ShareAnswer::Asked(asker, Box::new(it))));
+            }
+            None => self.taker = Some(reply),
+        }
+    }
+
+    /// Ends the waits for a member, because its request or its reply may have been lost.
+    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
+        self.give_up(around, "has lost its connection to this member", |it| it.to == member);
+    }
+
+    /// Ends the waits that have lasted too long, and forgets the members that were removed.
+    pub(super) fn look(&mut self, around: &mut ShareContext<'_>) {
+        let (now, state) = (around.now, around.state);
+        self.give_up(around, "has not answered in time", |it| it.until <= now);
+        self.give_up(around, "was removed", |it| state.member(it.to).is_none());
+        self.newest.retain(|it, _| !around.was_removed(*it));
+    }
+
+    fn give_up(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        why: &str,
+        is_it: impl Fn(&OpenRelay) -> bool,
+    ) {
+        let (ended, open) =
+            std::mem::take(&mut self.open).into_iter().partition(|(_, it)| is_it(it));
+        self.open = open;
+        for OpenRelay { reply, name, is_read, .. } in ended.into_values() {
+            let error = if is_read {
+                denied("quorate:member-unreachable", format!("{name} {why}"))
+            } else {
+                outcome_unknown(format!("{name} {why}: the operation may have been executed"))
+            };
+            around.refuse(reply, error);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::Bench;
+    use super::{Asker, Incarnation, RELAY_MS, RELAYS_MAX, Relay, RelayedReply, RelayedRequest};
+    use super::{ReplyTo, Serial, SharedMessage};
+    use crate::level::SEEDS;
+
+    fn ask(relay: &mut Relay, bench: &mut Bench, name: &str, is_read: bool) {
+        let request = RelayedRequest { is_read, ..RelayedRequest::default() };
+        relay.ask(&mut bench.around(), ReplyTo(1), name, request);
+    }
+
+    fn serial(number: usize) -> Serial {
+        Serial { boot: 1, number: number.try_into().unwrap() }
+    }
+
+    #[test]
+    fn a_request_that_is_refused_is_not_sent() {
+        let (mut bench, mut relay) = (Bench::new(), Relay::default());
+        (0..RELAYS_MAX).for_each(|_| ask(&mut relay, &mut bench, "n2", false));
+        assert_eq!(bench.sent().len(), RELAYS_MAX);
+        bench.connected.remove(&Incarnation(3));
+        ["n2", "n3", "n4"].into_iter().for_each(|name| ask(&mut relay, &mut bench, name, false));
+        bench.state.level = SEEDS;
+        ask(&mut relay, &mut bench, "n2", false);
+        assert_eq!(
+            bench.answers(),
+            ["queue-full", "member-unreachable", "InvalidValue", "not-ready"]
+        );
+        assert_eq!(bench.sent(), []);
+    }
+
+    #[test]
+    fn an_operation_without_a_reply_has_an_unknown_outcome_and_is_not_repeated() {
+        let (mut bench, mut relay) = (Bench::new(), Relay::default());
+        for (name, is_read) in [("n2", false), ("n2", true), ("n3", false)] {
+            ask(&mut relay, &mut bench, name, is_read);
+        }
+        assert_eq!(bench.sent().len(), 3);
+        relay.link_changed(&mut bench.around(), Incarnation(2));
+        assert_eq!(bench.answers(), ["outcome-unknown", "member-unreachable"]);
+        relay.replied(&mut bench.around(), Incarnation(2), serial(3), RelayedReply::Busy);
+        relay.look(&mut bench.around());
+        assert!(bench.answers().is_empty(), "only the member that was asked can reply");
+        bench.now = bench.now.plus_ms(RELAY_MS);
+        relay.look(&mut bench.around());
+        assert_eq!(bench.answers(), ["outcome-unknown"]);
+        assert_eq!(bench.sent(), []);
+    }
+
+    #[test]
+    fn a_request_is_taken_once_and_only_so_many_wait() {
+        let (mut bench, mut relay) = (Bench::new(), Relay::default());
+        relay.take_next(&mut bench.around(), ReplyTo(1));
+        for number in [1, 1].into_iter().chain(1..=RELAYS_MAX + 2) {
+            let asker = Asker(Incarnation(2), serial(number));
+            relay.asked(&mut bench.around(), asker, RelayedRequest::default());
+        }
+        assert_eq!(bench.answers(), ["shared"]);
+        let busy = SharedMessage::Reply(serial(RELAYS_MAX + 2), RelayedReply::Busy);
+        assert_eq!(bench.sent(), [(2, busy)]);
+    }
+}

@@ -1,0 +1,180 @@
+//! Tells the other members the problems of this one, and keeps theirs (PROTOCOL E1).
+
+use super::ShareContext;
+use super::audience::Audience;
+use crate::replication::shared::{Serial, SharedMessage};
+use crate::replication::state::State;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::report::{CommitWait, MemberReport, ReportedAlarm};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The report of this member, and those of the connected ones.
+#[derive(Debug, Default)]
+pub(super) struct ReportExchange {
+    known: KnownReports,
+    /// The serial of the own report. `None` until this node has stated its alarms.
+    serial: Option<Serial>,
+    audience: Audience,
+}
+
+/// The reports at one moment. A copy is cheap.
+#[derive(Debug, Clone, Default)]
+pub(in crate::agent) struct KnownReports {
+    own: Arc<MemberReport>,
+    others: Arc<BTreeMap<Incarnation, (Serial, MemberReport)>>,
+}
+
+impl ReportExchange {
+    pub(super) fn known(&self) -> KnownReports {
+        self.known.clone()
+    }
+
+    pub(super) fn set_alarms(&mut self, around: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
+        Arc::make_mut(&mut self.known.own).alarms = alarms;
+        self.serial.get_or_insert_default().advance(around.boot);
+        self.audience.forget_all();
+        self.tell(around);
+    }
+
+    pub(super) fn heard(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        from: Incarnation,
+        serial: Serial,
+        report: MemberReport,
+    ) {
+        let is_new = self.known.others.get(&from).is_none_or(|(known, _)| *known < serial);
+        if is_new && around.connected.contains(&from) {
+            Arc::make_mut(&mut self.known.others).insert(from, (serial, report));
+            *around.view_is_stale = true;
+        }
+    }
+
+    pub(super) fn link_changed(&mut self, around: &mut ShareContext<'_>, member: Incarnation) {
+        self.audience.forget(member);
+        self.forget_absent(around);
+        self.tell(around);
+    }
+
+    /// Sets the waits that this member knows of, and repeats its report to one member.
+    pub(super) fn look(&mut self, around: &mut ShareContext<'_>, waits: Vec<CommitWait>) {
+        if self.known.own.waits != waits {
+            Arc::make_mut(&mut self.known.own).waits = waits;
+            self.serial = self.serial.map(|mut serial| serial.advance(around.boot));
+            self.audience.forget_all();
+            *around.view_is_stale = true;
+        }
+        if around.repeats && around.rules.hold(Rule::ReportsAgain) {
+            self.audience.repeat();
+        }
+        self.forget_absent(around);
+        self.tell(around);
+    }
+
+    /// Drops the reports that nobody keeps current any more.
+    fn forget_absent(&mut self, around: &mut ShareContext<'_>) {
+        if !self.known.others.keys().all(|it| around.connected.contains(it)) {
+            Arc::make_mut(&mut self.known.others).retain(|it, _| around.connected.contains(it));
+            *around.view_is_stale = true;
+        }
+    }
+
+    fn tell(&mut self, around: &mut ShareContext<'_>) {
+        let Some(serial) = self.serial.filter(|_| around.may_send()) else { return };
+        for to in self.audience.take_untold(around.connected) {
+            around.send(to, SharedMessage::Report(serial, MemberReport::clone(&self.known.own)));
+        }
+    }
+}
+
+impl KnownReports {
+    /// Returns the alarms of the other members, each with the name of its member.
+    pub(in crate::agent) fn alarms(&self, state: &State) -> Vec<(String, ReportedAlarm)> {
+        let named = self.others.iter().filter_map(|(it, (_, own))| Some((state.member(*it)?, own)));
+        named
+            .flat_map(|(member, report)| {
+                report.alarms.iter().map(|alarm| (member.name.to_string(), alarm.clone()))
+            })
+            .collect()
+    }
+
+    /// Returns whether another member reports this alarm.
+    pub(in crate::agent) fn has_alarm(
+        &self,
+        member: Incarnation,
+        id: &str,
+        resource: &str,
+    ) -> bool {
+        self.others.get(&member).is_some_and(|(_, report)| {
+            report.alarms.iter().any(|alarm| alarm.id == id && alarm.resource == resource)
+        })
+    }
+
+    /// Returns one wait for each member and step. If the member names an application, that one is returned.
+    pub(in crate::agent) fn waits(&self) -> Vec<CommitWait> {
+        let others = self.others.values().flat_map(|(_, report)| &report.waits);
+        let mut all: Vec<&CommitWait> = self.own.waits.iter().chain(others).collect();
+        all.sort_by_key(|it| (&it.member, it.step, it.application.is_none()));
+        all.dedup_by_key(|it| (&it.member, it.step));
+        all.into_iter().cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::Bench;
+    use super::{CommitWait, Incarnation, MemberReport, ReportExchange, ReportedAlarm, Serial};
+    use crate::level::SEEDS;
+    use quorate_model::base::report::AwaitedStep;
+
+    fn report(id: &str) -> MemberReport {
+        let alarms = vec![ReportedAlarm { id: id.to_owned(), ..ReportedAlarm::default() }];
+        MemberReport { alarms, waits: Vec::new() }
+    }
+
+    #[test]
+    fn the_newest_report_of_a_member_counts_while_it_is_connected() {
+        let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
+        for (boot, number, id, expected) in [(1, 5, "a", "a"), (1, 4, "b", "a"), (2, 1, "c", "c")] {
+            exchange.heard(
+                &mut bench.around(),
+                Incarnation(2),
+                Serial { boot, number },
+                report(id),
+            );
+            let alarms = exchange.known().alarms(&bench.state);
+            assert_eq!(alarms, [("n2".to_owned(), report(expected).alarms.remove(0))]);
+        }
+        bench.connected.remove(&Incarnation(2));
+        exchange.link_changed(&mut bench.around(), Incarnation(2));
+        assert_eq!(exchange.known().alarms(&bench.state), []);
+    }
+
+    #[test]
+    fn a_change_is_told_to_all_and_repeated_to_one_but_never_to_an_earlier_version() {
+        let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
+        exchange.set_alarms(&mut bench.around(), report("a").alarms);
+        assert_eq!(bench.sent().len(), 2);
+        exchange.look(&mut bench.around(), Vec::new());
+        assert_eq!(bench.sent().len(), 1);
+        bench.state.level = SEEDS;
+        exchange.set_alarms(&mut bench.around(), Vec::new());
+        assert_eq!(bench.sent(), []);
+    }
+
+    #[test]
+    fn the_wait_that_names_an_application_is_shown() {
+        let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
+        let wait = |application: Option<&str>| CommitWait {
+            member: "n2".to_owned(),
+            step: AwaitedStep::Vote,
+            application: application.map(str::to_owned),
+        };
+        exchange.look(&mut bench.around(), vec![wait(None)]);
+        let named = MemberReport { alarms: Vec::new(), waits: vec![wait(Some("routes"))] };
+        exchange.heard(&mut bench.around(), Incarnation(2), Serial::default(), named);
+        assert_eq!(exchange.known().waits(), [wait(Some("routes"))]);
+    }
+}

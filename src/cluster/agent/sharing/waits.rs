@@ -1,0 +1,68 @@
+//! Finds the members for which a commit has been waiting for some time (PROTOCOL E1).
+
+use crate::agent::Agent;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::report::{AwaitedStep, CommitWait};
+use std::collections::BTreeSet;
+
+/// The waits at the last look, each with the number of its vote or log entry.
+#[derive(Debug, Default)]
+pub(super) struct WaitWatch(BTreeSet<(CommitWait, u64)>);
+
+impl WaitWatch {
+    /// Returns those of the present waits that were there at the last look. Under load there is always some
+    /// wait, but not for the same vote or entry.
+    pub(super) fn lasting(&mut self, present: BTreeSet<(CommitWait, u64)>) -> Vec<CommitWait> {
+        let before = std::mem::replace(&mut self.0, present);
+        let mut lasting: Vec<_> = self.0.intersection(&before).map(|it| it.0.clone()).collect();
+        lasting.dedup();
+        lasting
+    }
+}
+
+/// Returns the waits for the applications of this member, and on the leader those for all members.
+pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
+    let wait = |member: Incarnation, step| CommitWait {
+        member: agent.around.state.name_of(member).to_owned(),
+        step,
+        application: None,
+    };
+    let mut all = BTreeSet::new();
+    for (name, call) in agent.member.awaited_applications() {
+        let own = wait(agent.around.parameters.incarnation, AwaitedStep::Vote);
+        all.insert((CommitWait { application: Some(name.to_owned()), ..own }, call.0));
+    }
+    if agent.around.node.is_leader() {
+        all.extend(
+            agent.leader.awaited_votes().map(|(it, slot)| (wait(it, AwaitedStep::Vote), slot)),
+        );
+        let committed = agent.around.node.committed();
+        if agent.around.node.last_index() > committed {
+            let voters = agent.around.node.conf_state().voters.into_iter();
+            let behind = voters
+                .filter(|it| agent.around.node.matched(*it).is_some_and(|it| it <= committed));
+            all.extend(behind.map(|it| (wait(it, AwaitedStep::Store), committed.0)));
+        }
+        if let Some(ack) = agent.leader.first_unacknowledged() {
+            let behind = agent.around.awaited_for(ack);
+            all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), ack.index.0)));
+        }
+    }
+    all.retain(|(wait, _)| !wait.member.is_empty());
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{AwaitedStep, CommitWait, WaitWatch};
+
+    #[test]
+    fn only_a_wait_for_the_same_entry_lasts() {
+        let wait = CommitWait { member: "n2".into(), step: AwaitedStep::Store, application: None };
+        let mut watch = WaitWatch::default();
+        for (entry, lasts) in [(Some(1), 0), (Some(2), 0), (Some(2), 1), (None, 0), (Some(2), 0)] {
+            let present = entry.map(|entry| (wait.clone(), entry)).into_iter().collect();
+            assert_eq!(watch.lasting(present).len(), lasts, "{entry:?}");
+        }
+    }
+}

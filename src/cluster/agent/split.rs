@@ -1,0 +1,239 @@
+//! A member that meets another lineage (PROTOCOL T8 to T11). It gives up its data by itself only if
+//! the other side has all its changes. Otherwise, it goes on until an operator chooses.
+
+use crate::agent::effects::{NextStart, Rejoin, RejoinOrder};
+use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::replay::replay;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::{Agent, Parameters, fault};
+use crate::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, OTHER_SIDE_MS};
+use crate::replication::fork::{Fork, is_ahead};
+use crate::replication::state::State;
+use crate::rules::Rule;
+use quorate_model::base::advice::superseded;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
+use quorate_model::base::limits::MEMBERS_MAX;
+use quorate_model::base::time::Timestamp;
+use quorate_model::base::token::JoinToken;
+use quorate_model::management::split::OtherSide;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+
+/// The members of other clusters that this one has met lately, by their addresses.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ForeignMembers(BTreeMap<String, ForeignMember>);
+
+#[derive(Debug, Clone, Default)]
+struct ForeignMember {
+    met_at: Timestamp,
+    /// Its last word, with the time. An earlier program says nothing.
+    side: Option<(OtherSide, Timestamp)>,
+}
+
+impl ForeignMembers {
+    fn met(&mut self, now: Timestamp, address: String, side: Option<OtherSide>) {
+        self.0.retain(|_, member| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS);
+
+        let member = self.0.entry(address).or_default();
+        member.met_at = now;
+        member.side = side.map(|side| (side, now)).or(member.side);
+
+        if self.0.len() > MEMBERS_MAX {
+            self.0.pop_last();
+        }
+    }
+
+    /// Forgets the node at this address, because it has joined this cluster.
+    pub(super) fn forget(&mut self, address: &str) {
+        self.0.remove(address);
+    }
+
+    /// Returns the addresses for the alarm.
+    pub(super) fn addresses(&self, now: Timestamp) -> Vec<String> {
+        let recent =
+            self.0.iter().filter(|(_, member)| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS);
+        recent.map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Returns whether this member must leave the virtual addresses to one of them.
+    pub(super) fn keep_addresses(&self, now: Timestamp) -> bool {
+        let mut sides = self.0.values().filter_map(|member| member.side);
+        sides.any(|(side, at)| side.keeps_addresses && now.ms_since(at) <= OTHER_SIDE_MS)
+    }
+
+    /// Returns the address of one that can admit this node.
+    fn with_leader(&self, now: Timestamp) -> Option<String> {
+        let admits = |member: &ForeignMember| {
+            now.ms_since(member.met_at) <= OTHER_SIDE_MS
+                && member.side.is_none_or(|(side, _)| side.has_leader)
+        };
+        self.0.iter().find(|(_, member)| admits(member)).map(|(address, _)| address.clone())
+    }
+}
+
+impl Agent {
+    /// Records a contact with a member of another cluster.
+    pub(super) fn met_foreign_member(&mut self, address: String, side: Option<OtherSide>) {
+        let around = &mut self.around;
+
+        // The news can be older than its join.
+        let mut connected =
+            around.peers.connected().iter().filter_map(|id| around.state.member(*id));
+        if connected.any(|member| member.address == address) {
+            return;
+        }
+
+        around.facts.foreign.met(around.now.monotonic, address, side);
+        around.view_is_stale = true;
+    }
+
+    /// Handles the token of a connected member that takes over (T9). With a newer log, this member
+    /// waits until the survivor has started, and says what it has (T8).
+    pub(super) fn follow_survivor(&mut self, by: Incarnation, secret: [u8; 16]) {
+        self.invitation = Some((by, secret));
+
+        let around = &self.around;
+        let loses_nothing = if around.phase == Phase::Quarantined {
+            !around.parameters.keeps_data
+        } else {
+            let own = around.node.last_position();
+            around.peers.logs.get(&by).is_some_and(|last| !is_ahead(own, *last))
+        };
+        if loses_nothing || !around.rules.hold(Rule::OwnChangesStay) {
+            self.leave_for_survivor(by);
+        }
+    }
+
+    /// Handles the news that the member `by` has taken over without this one (T8). An earlier program
+    /// states no `fork`.
+    pub(super) fn was_taken_over(
+        &mut self,
+        by: Incarnation,
+        fork: Option<Fork>,
+        side: Option<OtherSide>,
+    ) {
+        let around = &self.around;
+        let Some(survivor) = around.state.member(by).filter(|_| around.effects.fatal.is_none())
+        else {
+            return;
+        };
+
+        let loses_nothing = fork.is_some_and(|fork| has_all_changes(around, &fork));
+        if loses_nothing || !around.rules.hold(Rule::OwnChangesStay) {
+            self.leave_for_survivor(by);
+        } else {
+            self.met_foreign_member(survivor.address.to_string(), side);
+        }
+    }
+
+    /// Ends this agent. Its next start joins the survivor, if it has a token (T9) or seeds (T10).
+    fn leave_for_survivor(&mut self, by: Incarnation) {
+        let token = self.token_of(by);
+        let around = &mut self.around;
+        let Some(survivor) = around.state.member(by) else { return };
+        let by = survivor.name.to_string();
+        let address = survivor.address.to_string();
+
+        self.session.answer_pending(around);
+        if let Some(token) = token {
+            let former = around.parameters.incarnation;
+            around.effects.rejoin = Some(Rejoin { former, token, members: vec![address.clone()] });
+            around.give_up(format!("{by} takes over the cluster"));
+        } else if around.parameters.seeds.count > 0 {
+            around.give_up(format!("{by} has taken over the cluster"));
+        } else {
+            around.give_up(superseded(&by, &address));
+            around.effects.removed = true;
+        }
+
+        let lineage = around.parameters.lineage;
+        around.effects.next_start = Some(NextStart::Superseded { lineage, by, address });
+    }
+
+    fn token_of(&self, survivor: Incarnation) -> Option<JoinToken> {
+        let (_, secret) = self.invitation.filter(|(by, _)| *by == survivor)?;
+        let certificate = &self.around.state.cluster_identity.as_ref()?.authority.certificate;
+        Some(JoinToken { secret, authority: Digest(Sha256::digest(certificate).into()) })
+    }
+
+    /// Carries out the operation `rejoin`: an operator gives up the data of this member.
+    pub(super) fn rejoin(&mut self, reply: ReplyTo, is_test: bool) {
+        let next = match start_for_rejoin(&self.around) {
+            Ok(next) => next,
+            Err(why) => {
+                return self
+                    .around
+                    .answer(reply, Answer::Errors(vec![fault::operation_failed(why)]));
+            }
+        };
+
+        if !is_test {
+            self.session.end_for(&mut self.around, next, "the rejoin is prepared");
+        }
+        self.around.answer(reply, Answer::Ok);
+    }
+}
+
+/// Returns the task with which the next start joins the other side, or why it could not.
+fn start_for_rejoin(around: &Surroundings) -> Result<NextStart, &'static str> {
+    let now = around.now.monotonic;
+    let foreign = &around.facts.foreign;
+    let is_split = !foreign.addresses(now).is_empty();
+    if !is_split && around.phase != Phase::Quarantined {
+        return Err("this node has no contact with a second cluster, so there is nothing to join");
+    }
+    if around.parameters.seeds.count == 0 {
+        return Err(
+            "this node has no seeds, so it needs a token: start it with --join, --token and \
+                    --discard-local-data. See `man quorate-lost-majority`",
+        );
+    }
+
+    let Parameters { lineage, incarnation, .. } = around.parameters;
+    let address = if is_split {
+        foreign.with_leader(now)
+    } else {
+        let other = around.state.members.iter().find(|member| member.incarnation != incarnation);
+        other.map(|member| member.address.to_string())
+    };
+    let address = address.ok_or(
+        "the other cluster has no leader, or does not answer, so it cannot admit this node. Start \
+         its members, or take over there: see `man quorate-lost-majority`",
+    )?;
+    Ok(NextStart::Rejoin(RejoinOrder { lineage, incarnation, address, leaves_lineage: is_split }))
+}
+
+/// Returns whether a survivor has every change in the log of this member.
+fn has_all_changes(around: &Surroundings, fork: &Fork) -> bool {
+    // A member that is catching up must not leave a side that has gone on.
+    let own = around.node.last_position();
+    let mut logs = around.peers.connected().iter().filter_map(|peer| around.peers.logs.get(peer));
+    if logs.any(|last| is_ahead(*last, own) && is_ahead(*last, fork.last)) {
+        return false;
+    }
+
+    // Positions prove nothing about a log that contradicts others.
+    if !is_ahead(own, fork.last) && !around.parameters.keeps_data {
+        return true;
+    }
+
+    // The later entries may be only those of starts, elections and fences.
+    state_after_log(around).is_some_and(|state| fork.has_content_of(&state, &around.schema))
+}
+
+/// Applies the rest of the log to a copy of the state, because any entry may have been acknowledged.
+/// Returns `None` if that fails, or would take long.
+fn state_after_log(around: &Surroundings) -> Option<State> {
+    let mut tail = Vec::new();
+    let mut bytes: usize = 0;
+    for index in around.applied.0.saturating_add(1)..=around.node.last_index().0 {
+        let entry = around.node.entry(LogIndex(index))?;
+        bytes = bytes.saturating_add(entry.data.len());
+        if bytes > COMPARED_TAIL_BYTES_MAX {
+            return None;
+        }
+        tail.push(entry.clone());
+    }
+
+    replay(around.state.clone(), &tail, &around.schema).ok()
+}

@@ -1,0 +1,279 @@
+//! The steps of a start until the phase `Ready` (PROTOCOL M3): the data fit the YANG modules, the
+//! `NodeUp` of this boot is applied, a confirmed commit that the restart ends is rolled back, and
+//! the initial configuration is committed.
+
+use crate::agent::asked::RequestContent;
+use crate::agent::member::feed::feed;
+use crate::agent::origin::Order;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::{Agent, asked};
+use crate::replication::entry::{Body, Task};
+use crate::replication::message::Control;
+use crate::replication::state::RegisteredParticipant;
+use quorate_model::base::ids::{Revision, TxId};
+use quorate_model::base::time::Now;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::stated::Stated;
+use quorate_model::datastore::store::Datastore;
+
+impl Agent {
+    /// Starts the agent. The only member of a cluster elects itself, others wait for a leader.
+    pub(crate) fn start(&mut self, now: Now) {
+        self.around.now = now;
+        let applied = self.around.applied;
+        feed(&mut self.around, applied, None);
+        self.member.load_provisional(&mut self.around);
+        self.around.members_changed();
+        self.around.pass_time(self.member.condition(&self.around));
+        self.around.leaderless_since = Some(now.monotonic);
+        self.around.lead_alone();
+        self.announce();
+    }
+
+    /// Counts the time without a leader from the end of the replay, during which this member could
+    /// hear nobody (PROTOCOL U0).
+    pub(super) fn wait_for_leader_after_replay(&mut self) {
+        if std::mem::take(&mut self.has_replayed)
+            && !self.around.is_open
+            && let Some(since) = &mut self.around.leaderless_since
+        {
+            *since = self.around.now.monotonic;
+        }
+    }
+
+    /// Requests the `NodeUp` of this boot.
+    pub(super) fn announce(&mut self) {
+        let body = Control::NodeUp {
+            boot: self.around.parameters.boot,
+            name: self.around.parameters.name.clone(),
+            address: self.around.parameters.address.clone(),
+            participants: self.member.registered_participants(&self.around),
+            schema_id: self.around.schema.schema_id,
+            key: self.around.parameters.key,
+            newest_level: self.around.parameters.newest_level,
+        };
+        self.session.order_control(&mut self.around, body);
+        self.pass_on();
+    }
+
+    /// Repeats the `NodeUp` of a card with a slow disk, because only a flush shows its speed (P1).
+    pub(super) fn probe_slow_disk(&mut self) {
+        if self.around.pair.disk_speed.take_probe(self.around.now.monotonic)
+            && self.around.phase == Phase::Ready
+            && !self.around.node.is_voter()
+            && !self.session.has_pending(RequestContent::announces_boot)
+        {
+            self.announce();
+        }
+    }
+
+    /// Requests a log entry that lists the participants and states which have started, unless the
+    /// log states it already or such a request is pending.
+    pub(super) fn register_participants(&mut self) {
+        let is_up = matches!(self.around.phase, Phase::Starting | Phase::Ready);
+        let is_announced = self.session.has_pending(RequestContent::announces_boot);
+        let own = self.member.registered_participants(&self.around);
+        let logged = self
+            .around
+            .state
+            .member(self.around.parameters.incarnation)
+            .map(|it| &*it.participants);
+        // Requests do not wait for applications, which vote only when the log lists them.
+        let is_linked = |it: &&RegisteredParticipant| it.is_linked();
+        let is_known =
+            logged.is_some_and(|it| it.iter().filter(is_linked).eq(own.iter().filter(is_linked)));
+        if is_up && !is_announced && logged != Some(&own) {
+            self.announce();
+        }
+
+        if self.member.has_delivered()
+            && !std::mem::replace(&mut self.around.origin.are_participants_known, is_known)
+            && is_known
+        {
+            self.session.give_all(&mut self.around);
+            self.pass_on();
+        }
+    }
+
+    /// Requests that running gets the content of startup (RFC 6241, 8.7).
+    fn load_startup(&mut self, startup: &Edit) {
+        match tree_of(&self.around.schema, self.around.state.running.shared.seed, startup) {
+            Ok(tree) => {
+                let content =
+                    RequestContent::of(asked::RequestedChange::Replace(tree, Stated::Everything));
+                let order = Order::of_agent(self.around.now, Task::InitialConfiguration, content);
+                self.session.order(
+                    &mut self.around,
+                    Order { comment: Some("loaded startup".to_owned()), ..order },
+                );
+                self.pass_on();
+                self.ready_when_started();
+            }
+            Err(error) => {
+                self.around.give_up(format!("startup cannot be loaded: {}", error.message))
+            }
+        }
+    }
+
+    /// Goes on with the start if startup has changed nothing, because no log entry follows then.
+    pub(super) fn ready_after_startup(&mut self) {
+        if self.around.phase == Phase::Starting
+            && self.around.peers.alone
+            && self.around.parameters.datastores.has(Datastore::Startup)
+        {
+            self.ready_when_started();
+        }
+    }
+
+    /// Continues the start after each applied entry: takes over new session-ids, and changes to the
+    /// phase `Ready` when all steps are complete.
+    pub(super) fn progress(&mut self, body: &Body) {
+        let own = self.around.parameters.incarnation;
+        let boot = self.around.parameters.boot.counter;
+        match body {
+            Body::NodeUp { incarnation, boot: up, .. }
+                if *incarnation == own && up.counter == boot =>
+            {
+                self.is_up();
+            }
+            Body::SessionIds { incarnation, boot: up, .. }
+                if *incarnation == own && *up == boot =>
+            {
+                self.session.has_session_ids(&mut self.around);
+            }
+            Body::NodeUp { .. }
+            | Body::NodeDown { .. }
+            | Body::SessionIds { .. }
+            | Body::Schema { .. }
+            | Body::Decision(_)
+            | Body::Lock { .. }
+            | Body::Unlock { .. }
+            | Body::SessionEnd { .. }
+            | Body::Init { .. }
+            | Body::Token { .. }
+            | Body::LearnerToken { .. }
+            | Body::Candidate { .. }
+            | Body::HostKeys { .. }
+            | Body::Logins { .. }
+            | Body::Partial { .. }
+            | Body::Policy { .. }
+            | Body::Level { .. }
+            | Body::Layout { .. }
+            | Body::Switch { .. }
+            | Body::Seat { .. } => {}
+        }
+        self.ready_when_started();
+    }
+
+    /// Handles the `NodeUp` of this boot. This node has now applied all entries before it.
+    pub(super) fn is_up(&mut self) {
+        self.session.forget_pending(&mut self.around, RequestContent::announces_boot);
+        let is_new = self.around.phase == Phase::Recovering;
+        if is_new {
+            self.session.take_session_ids(&self.around);
+            let founds = self.around.parameters.seeds.founds.take();
+            if let Some(cluster_identity) =
+                founds.filter(|_| self.around.state.cluster_identity.is_none())
+            {
+                self.around.phase = Phase::Unfounded;
+                self.session.order_first_host_keys(&mut self.around);
+                self.pass_on();
+                let body = Control::Init {
+                    cluster_identity,
+                    address: self.around.parameters.address.clone(),
+                };
+                self.session.order_control(&mut self.around, body);
+                return self.pass_on();
+            }
+            if self.around.is_unfounded() {
+                self.around.phase = Phase::Unfounded;
+                self.around.effects.unfounded = true;
+                self.around.view_is_stale = true;
+                return;
+            }
+            self.around.phase = Phase::Starting;
+        }
+
+        // Register the participants before this node requests changes, so that the leader asks
+        // them.
+        self.register_participants();
+        if is_new {
+            self.session.order_initial(&mut self.around);
+            self.pass_on();
+            self.session.give_all(&mut self.around);
+            self.pass_on();
+        }
+    }
+
+    /// Handles the foundation of the cluster on this node. The client that requested it gets its
+    /// answer when the initial configuration is in force.
+    pub(super) fn is_founded(&mut self, txid: TxId) {
+        if self.around.phase != Phase::Unfounded {
+            return;
+        }
+
+        self.member.set_founder(self.session.take_reply(txid));
+        self.around.phase = Phase::Starting;
+        self.register_participants();
+        self.session.order_initial(&mut self.around);
+        self.pass_on();
+
+        self.session.give_all(&mut self.around);
+        self.pass_on();
+    }
+
+    /// Changes to the phase `Ready` when this boot is up, a confirmed commit that the restart ends
+    /// is rolled back, and the initial configuration is committed.
+    pub(super) fn ready_when_started(&mut self) {
+        if self.around.awaits_configuration() {
+            // The founder of the cluster may have to start the application first.
+            return self.member.answer_founder(&mut self.around);
+        }
+
+        let undecided =
+            self.around.state.confirmed.as_ref().is_some_and(|pending| pending.alive.is_empty());
+        let initial = |content: &RequestContent| {
+            matches!(
+                content.change(),
+                Some(asked::RequestedChange::Initial(_) | asked::RequestedChange::Replace(..))
+            )
+        };
+        if self.around.phase != Phase::Starting
+            || undecided
+            || self.around.peers.alone && self.around.head.has_proposed()
+            || self.session.has_pending(initial)
+        {
+            return;
+        }
+
+        if let Some(startup) = self.around.parameters.startup.take() {
+            return self.load_startup(&startup);
+        }
+
+        self.around.phase = Phase::Ready;
+        self.around.view_is_stale = true;
+        if !self.member.has_delivered() {
+            self.member.start_participants(&mut self.around);
+            self.pass_on();
+        }
+        self.duties();
+    }
+}
+
+impl Surroundings {
+    /// Returns whether this node serves nobody until an application has written the first configuration.
+    pub(super) fn awaits_configuration(&self) -> bool {
+        self.parameters.awaits_configuration
+            && self.phase == Phase::Starting
+            && self.state.revision == Revision(0)
+    }
+
+    /// Returns whether this node listens for members, but has neither data nor a cluster.
+    pub(super) fn is_unfounded(&self) -> bool {
+        self.parameters.listens
+            && self.peers.alone
+            && self.state.cluster_identity.is_none()
+            && self.state.revision == Revision(0)
+    }
+}

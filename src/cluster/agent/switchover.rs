@@ -1,0 +1,329 @@
+//! The switch of a cluster to new models (PROTOCOL K1 to K5).
+//!
+//! A member serves the models that are in force, and offers those in its files. When all offer the same, the leader
+//! lets the open requests end. If the conversion of the data loses nothing, all members start again with the new
+//! models, and A9 puts the converted data in force.
+
+mod dry_runs;
+mod leading;
+mod lost_edits;
+mod offers;
+mod plan;
+
+use crate::agent::asked::LeaderRequest;
+use crate::agent::effects::ModelsNote;
+use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::switchover::dry_runs::{DryRunFacts, DryRunSchedule};
+use crate::agent::switchover::lost_edits::LostEdits;
+use crate::agent::switchover::offers::OfferExchange;
+use crate::agent::switchover::plan::SwitchPlan;
+use crate::agent::{Agent, KeptAcrossSwitch, ModelParameters, fault};
+use crate::limits::{SWITCH_LIKELY_OPENING_MS, SWITCH_OPENING_MS, SWITCH_STEP_MS, TX_QUEUE_MAX};
+use crate::replication::entry::Body;
+use crate::replication::message::SwitchOrder;
+use crate::replication::state::{LockTarget, Member, State};
+use crate::rules::Rule;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
+use quorate_model::base::limits::TICK_MS;
+use quorate_model::base::models::{
+    DryRunOrder, DryRunResult, ModelOffer, ServedModels, SwitchProspect,
+};
+use quorate_model::base::time::Timestamp;
+use std::collections::BTreeMap;
+
+/// The part of one member in a switch.
+pub(super) struct Switchover {
+    own: Incarnation,
+    /// The served models, with the rank that they had at the start.
+    served: ServedModels,
+    offer: Option<ModelOffer>,
+    /// Models that this program cannot compile. Another start with them would not help.
+    unusable: Option<Digest>,
+    others: OfferExchange,
+    dry_runs: DryRunSchedule,
+    plan: SwitchPlan,
+    /// The command that waits for the decision on the switch.
+    command: Option<TxId>,
+    /// The order that this leader has sent last, and the time at which it is repeated.
+    sent_order: Option<(DryRunOrder, Timestamp)>,
+    /// The edits that the candidate of this node has lost.
+    pub(super) own_edits: LostEdits,
+    /// The same for the candidate of the cluster. Every member follows them, because it may lead later.
+    pub(super) shared_edits: LostEdits,
+    /// The requests that came while the leader waited for the open ones.
+    held: Vec<LeaderRequest>,
+    /// The order of the leader, and until when this member waits for its last entry.
+    ordered: Option<(SwitchOrder, Timestamp)>,
+    /// The time at which NETCONF could have opened.
+    opens_at: Option<Timestamp>,
+    /// True if this member has ordered the switch that has started it, and there has been no leader since.
+    leads_again: bool,
+}
+
+impl Switchover {
+    pub(super) fn new(own: Incarnation, schema_id: Digest, parameters: &ModelParameters) -> Self {
+        let noted = parameters.note.filter(|it| it.models.schema_id == schema_id);
+        Self {
+            own,
+            served: noted.map_or(ServedModels::at(schema_id, LogIndex(0)), |it| it.models),
+            offer: parameters
+                .offer
+                .clone()
+                .map(|offer| ModelOffer { prospect: Some(SwitchProspect::default()), ..offer }),
+            unusable: parameters.unusable,
+            others: OfferExchange::default(),
+            dry_runs: DryRunSchedule::default(),
+            plan: SwitchPlan::default(),
+            command: None,
+            sent_order: None,
+            own_edits: if parameters.kept.had_edits {
+                LostEdits::Unnoticed
+            } else {
+                LostEdits::None
+            },
+            shared_edits: LostEdits::None,
+            held: Vec::new(),
+            ordered: None,
+            opens_at: None,
+            leads_again: noted.is_some_and(|it| it.was_leader),
+        }
+    }
+
+    /// Returns the served models with their present rank.
+    pub(super) fn served(&self, state: &State, applied: LogIndex) -> ServedModels {
+        let index = if state.schema_id == self.served.schema_id { applied } else { LogIndex(0) };
+        self.served.or_later(ServedModels::at(self.served.schema_id, index))
+    }
+
+    /// Records the offer of a member. Returns whether it is new.
+    pub(super) fn hear(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
+        self.others.hear(from, boot, offer)
+    }
+
+    /// Records the order of a leader.
+    pub(super) fn obey(&mut self, now: Timestamp, order: SwitchOrder) {
+        self.ordered.get_or_insert((order, now.plus_ms(SWITCH_STEP_MS)));
+    }
+
+    fn offer_of(&self, member: Incarnation) -> Option<&ModelOffer> {
+        if member == self.own { self.offer.as_ref() } else { self.others.of(member) }
+    }
+
+    /// Returns the offers that are known here.
+    pub(super) fn offers(&self, state: &State) -> BTreeMap<Incarnation, ModelOffer> {
+        let members = state.members.iter().map(|it| it.incarnation);
+        members.filter_map(|it| Some((it, self.offer_of(it)?.clone()))).collect()
+    }
+
+    /// Returns the first member that counts and does not offer the models of this one.
+    fn dissenter<'a>(
+        &self,
+        state: &'a State,
+        counts: impl Fn(Incarnation) -> bool,
+    ) -> Option<&'a Member> {
+        let id = |member| self.offer_of(member).map(|it| it.schema_id);
+        state.members.iter().find(|it| counts(it.incarnation) && id(it.incarnation) != id(self.own))
+    }
+
+    /// Records the request of a leader for a dry run.
+    pub(super) fn order_dry_run(&mut self, order: DryRunOrder) {
+        self.dry_runs.obey(order);
+    }
+
+    pub(super) fn dry_run_ended(&mut self, now: Timestamp, result: DryRunResult) {
+        self.dry_runs.ended(now, result);
+    }
+
+    /// Follows the edits of the candidate of the cluster through an entry that has taken effect.
+    pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
+        let had_edits =
+            || before.candidate.as_ref().is_some_and(|shared| shared.candidate.is_modified());
+        if matches!(body, Body::Schema { .. }) && had_edits() {
+            self.shared_edits = LostEdits::Unnoticed;
+        } else if matches!(body, Body::Lock { target: LockTarget::Candidate, .. }) {
+            self.shared_edits.locked();
+        } else if matches!(body, Body::Candidate { step: Some(_), .. }) {
+            self.shared_edits.edited();
+        } else if matches!(body, Body::Candidate { step: None, .. })
+            || matches!(body, Body::Decision(decision) if decision.empties_candidate)
+        {
+            self.shared_edits.forget();
+        }
+    }
+
+    /// Returns whether the members must hear of a discard, even if the candidate of the cluster has no changes.
+    pub(super) fn has_lost_shared_edits(&self) -> bool {
+        self.shared_edits != LostEdits::None
+    }
+
+    /// Returns the request, unless it must wait for the end of an attempt to switch.
+    pub(super) fn let_pass(&mut self, asked: LeaderRequest) -> Option<LeaderRequest> {
+        if !self.plan.holds_requests() {
+            return Some(asked);
+        }
+        // The origin sends a request again if it is dropped.
+        if self.held.len() < TX_QUEUE_MAX {
+            self.held.push(asked);
+        }
+        None
+    }
+
+    /// Returns whether this leader is about to start again with new models.
+    pub(super) fn is_decided(&self) -> bool {
+        self.plan.is_decided()
+    }
+
+    /// Returns whether a switch has begun here.
+    pub(super) fn is_under_way(&self) -> bool {
+        self.plan.holds_requests() || self.is_ordered()
+    }
+
+    /// Returns whether the leader has ordered this member to do so.
+    pub(super) fn is_ordered(&self) -> bool {
+        self.ordered.is_some()
+    }
+
+    /// Forgets the attempt of a term that is over (PROTOCOL L1).
+    pub(super) fn stop_leading(&mut self) {
+        (self.plan, self.held) = Default::default();
+        self.command = None;
+    }
+
+    /// Returns whether NETCONF stays closed for a moment, because a switch would close it again.
+    pub(super) fn delays_opening(
+        &mut self,
+        now: Timestamp,
+        state: &State,
+        all_are_connected: bool,
+    ) -> bool {
+        if self.offer.is_none() {
+            return false;
+        }
+
+        let objects = |member: &Member| {
+            let prospect =
+                self.offer_of(member.incarnation).and_then(|offer| offer.prospect.as_ref());
+            prospect.is_some_and(|prospect| {
+                prospect.is_manual || prospect.is_known && !prospect.is_clear()
+            })
+        };
+        let is_likely = self.dissenter(state, |_| true).is_none()
+            && !state.members.iter().any(objects)
+            && state.confirmed.is_none()
+            && state.locks.is_empty();
+        let wait_ms = if is_likely { SWITCH_LIKELY_OPENING_MS } else { SWITCH_OPENING_MS };
+        all_are_connected && now.ms_since(*self.opens_at.get_or_insert(now)) < wait_ms
+    }
+
+    /// Returns whether this member should stand for election without waiting for a timeout.
+    pub(super) fn is_eager(&mut self, state: &State, has_leader: bool) -> bool {
+        self.leads_again &= !has_leader && state.schema_id != self.served.schema_id;
+        self.leads_again
+    }
+
+    /// Returns when a member without others must look at its switch again.
+    pub(super) fn due(&self, now: Timestamp) -> Option<Timestamp> {
+        self.offer.as_ref().map(|_| now.plus_ms(TICK_MS))
+    }
+}
+
+impl Agent {
+    /// Makes the offer of this member, and takes the next step of a switch.
+    pub(super) fn look_after_models(&mut self) {
+        self.around.switchover.others.keep_of(self.around.peers.boots());
+        if let Some((order, until)) = self.around.switchover.ordered {
+            if self.around.applied >= order.last.index || self.around.now.monotonic >= until {
+                self.switch_models(order, false);
+            }
+            return;
+        }
+        let Some(schema_id) = self.around.switchover.offer.as_ref().map(|offer| offer.schema_id)
+        else {
+            return;
+        };
+
+        make_offer(&mut self.around);
+        self.lead_switch(schema_id);
+        begin_dry_run_when_due(&mut self.around);
+    }
+
+    /// Returns the data that the next agent of this process needs after a switch.
+    pub fn kept_across_switch(&self, now: Timestamp) -> KeptAcrossSwitch {
+        let is_modified = self.session.candidate().is_some_and(|candidate| candidate.is_modified());
+        KeptAcrossSwitch {
+            copies: self.sharing.kept_copies(now),
+            had_edits: is_modified || self.around.switchover.own_edits != LostEdits::None,
+            arming: self.around.kept_arming(now),
+        }
+    }
+
+    /// Answers the clients, and ends this agent for a start with other models.
+    fn switch_models(
+        &mut self,
+        SwitchOrder { models, last, vacated }: SwitchOrder,
+        was_leader: bool,
+    ) {
+        let is_applied =
+            self.around.applied >= last.index || !self.around.rules.hold(Rule::SwitchDrains);
+        if is_applied && self.around.node.term() == last.term {
+            self.session.settle_pending(&mut self.around, &fault::switching());
+        }
+        let on_loss = self.around.switchover.dry_runs.on_loss_at(last.index);
+        self.serve_other_models(ModelsNote { models, vacated, was_leader, on_loss });
+    }
+
+    /// Ends this agent for a start with the models of the note, if they are later than the served ones (PROTOCOL K4).
+    pub(super) fn serve_other_models(&mut self, note: ModelsNote) {
+        self.around.switchover.ordered = None;
+        let is_usable = self.around.switchover.unusable != Some(note.models.schema_id);
+        if is_usable
+            && self.around.effects.fatal.is_none()
+            && self
+                .around
+                .switchover
+                .served(&self.around.state, self.around.applied)
+                .yield_to(note.models)
+        {
+            self.session.answer_pending(&mut self.around);
+            self.around.effects.models = Some(note);
+            self.around.give_up("the cluster uses other YANG modules from now on".to_owned());
+        }
+    }
+}
+
+fn make_offer(around: &mut Surroundings) {
+    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut around.switchover else {
+        unreachable!("this member has an offer")
+    };
+
+    let is_manual = around.parameters.models.is_manual;
+    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(around.room) });
+    if offer.prospect != prospect {
+        offer.prospect = prospect;
+        others.tell_again();
+        around.view_is_stale = true;
+    }
+
+    let boot = around.parameters.boot.counter;
+    let receivers = around.peers.with_offers(&around.state);
+    around.effects.sends.extend(others.tell(around.now.monotonic, (boot, offer), receivers));
+}
+
+fn begin_dry_run_when_due(around: &mut Surroundings) {
+    let state = &around.state;
+    if !around.takes_part() || state.schema_id != around.schema.schema_id {
+        return;
+    }
+
+    let awaits_data = state.revision == Revision(0) && around.phase != Phase::Recovering;
+    let facts = DryRunFacts {
+        applied: around.applied,
+        revision: state.revision,
+        has_started: around.phase == Phase::Ready || around.is_open || awaits_data,
+        expects_order: !around.parameters.models.is_manual
+            && around.switchover.dissenter(state, |_| true).is_none(),
+    };
+    if around.switchover.dry_runs.begin(around.now.monotonic, facts) {
+        around.effects.dry_run = Some(Box::new(state.clone()));
+    }
+}

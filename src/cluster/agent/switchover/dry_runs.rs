@@ -1,0 +1,130 @@
+//! Decides when a member tries the conversion to the models that it offers (PROTOCOL K5).
+
+use crate::limits::{DRY_RUN_PAUSE_FACTOR, DRY_RUN_PAUSE_MS};
+use crate::replication::message::Room;
+use quorate_model::base::ids::{LogIndex, Revision};
+use quorate_model::base::models::{DryRunOrder, DryRunResult, OnLoss, SwitchProspect};
+use quorate_model::base::time::Timestamp;
+
+/// The dry runs of one member. At most one is in progress.
+#[derive(Debug, Default)]
+pub(super) struct DryRunSchedule {
+    current: Option<Run>,
+    last: Option<(Run, DryRunResult)>,
+    /// The last order of a leader.
+    order: Option<DryRunOrder>,
+    /// Before this time, only an order begins a run.
+    rests_until: Timestamp,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Run {
+    began: Timestamp,
+    revision: Revision,
+    order: Option<DryRunOrder>,
+}
+
+/// The facts on which the next run depends.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DryRunFacts {
+    pub(super) applied: LogIndex,
+    pub(super) revision: Revision,
+    /// True if the member has the data with which it serves.
+    pub(super) has_started: bool,
+    /// True if an order may come soon. A run on earlier data would delay it, and with it all writers.
+    pub(super) expects_order: bool,
+}
+
+impl DryRunSchedule {
+    pub(super) fn obey(&mut self, order: DryRunOrder) {
+        self.order = Some(order);
+    }
+
+    /// Returns the choice of the operator for the switch after this entry.
+    pub(super) fn on_loss_at(&self, last: LogIndex) -> OnLoss {
+        self.order.filter(|order| order.last == last).map_or(OnLoss::Refuse, |order| order.on_loss)
+    }
+
+    /// Returns whether a run begins now.
+    pub(super) fn begin(&mut self, now: Timestamp, facts: DryRunFacts) -> bool {
+        if self.current.is_some() {
+            return false;
+        }
+
+        let order = self.order.filter(|order| order.last <= facts.applied);
+        let is_due = match &self.last {
+            None => facts.has_started || order.is_some(),
+            Some((run, _)) if order.is_some() && order != run.order => true,
+            Some(_) if now < self.rests_until => false,
+            // A loss can also end without a commit, for example when the converter is repaired.
+            Some((_, result)) if result.loss.is_some() => true,
+            Some((run, _)) => run.revision != facts.revision && !facts.expects_order,
+        };
+        if is_due {
+            self.current = Some(Run { began: now, revision: facts.revision, order });
+        }
+        is_due
+    }
+
+    pub(super) fn ended(&mut self, now: Timestamp, result: DryRunResult) {
+        let Some(run) = self.current.take() else { return };
+
+        let pause_ms = now.ms_since(run.began).saturating_mul(DRY_RUN_PAUSE_FACTOR);
+        self.rests_until =
+            now.plus_ms(pause_ms.clamp(*DRY_RUN_PAUSE_MS.start(), *DRY_RUN_PAUSE_MS.end()));
+        self.last = Some((run, result));
+    }
+
+    /// Returns the prospect of a member with this free space.
+    pub(super) fn prospect(&self, room: Room) -> SwitchProspect {
+        let Some((run, result)) = &self.last else { return SwitchProspect::default() };
+        SwitchProspect {
+            is_known: true,
+            order: run.order,
+            loss: result.loss.clone(),
+            lacks_space: result.change_bytes >= room.change,
+            is_manual: false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(index: u64) -> DryRunFacts {
+        let revision = Revision(index);
+        DryRunFacts { applied: LogIndex(index), revision, has_started: true, expects_order: false }
+    }
+
+    fn after_a_run_of_one_second() -> DryRunSchedule {
+        let mut schedule = DryRunSchedule::default();
+        assert!(schedule.begin(Timestamp(0), at(1)));
+        assert!(!schedule.begin(Timestamp(999), at(2)));
+        schedule.ended(Timestamp(1_000), DryRunResult::default());
+        schedule
+    }
+
+    #[test]
+    fn only_changed_data_are_tried_again_and_only_after_a_pause() {
+        let mut schedule = after_a_run_of_one_second();
+        assert!(!schedule.begin(Timestamp(4_999), at(2)));
+        assert!(!schedule.begin(Timestamp(5_000), at(1)));
+        assert!(schedule.begin(Timestamp(5_000), at(2)));
+    }
+
+    #[test]
+    fn an_order_is_carried_out_once_as_soon_as_its_entry_is_applied() {
+        let mut schedule = after_a_run_of_one_second();
+        let now = Timestamp(1_001);
+        let order = DryRunOrder { last: LogIndex(3), attempt: now, on_loss: OnLoss::Refuse };
+        schedule.obey(order);
+        assert!(!schedule.begin(now, at(2)));
+        assert!(schedule.begin(now, at(3)));
+
+        schedule.ended(now, DryRunResult::default());
+        assert!(!schedule.begin(now, at(3)));
+        assert_eq!(schedule.prospect(Room::ENOUGH).order, Some(order));
+        assert!(schedule.prospect(Room::NONE).lacks_space);
+    }
+}

@@ -1,0 +1,251 @@
+//! The part of the leader in a switch to new models (PROTOCOL K2, K3, K5).
+
+use crate::agent::effects::{ModelsNote, ToPeer};
+use crate::agent::status::pending_commit;
+use crate::agent::surroundings::Surroundings;
+use crate::agent::switchover::plan::SwitchFacts;
+use crate::agent::{Agent, fault};
+use crate::level::PAIRS;
+use crate::limits::{LINKS_REPORT_MS, SWITCH_LAG_ENTRIES};
+use crate::replication::message::{PeerMessage, SwitchOrder};
+use crate::replication::state::State;
+use crate::rules::Rule;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex, TxId};
+use quorate_model::base::models::{DryRunOrder, OnLoss, SwitchProspect};
+use quorate_model::management::error::RequestError;
+
+/// The reason why the cluster does not switch now.
+#[derive(Debug, Clone, Copy)]
+enum SwitchObstacle {
+    OtherFiles(Incarnation),
+    Loss(Incarnation),
+    NoSpace(Incarnation),
+    /// A confirmed commit is pending, leadership moves, or a member waits for a command or for its first dry run.
+    NotNow,
+}
+
+impl Agent {
+    /// Takes the next step of a switch to these models, if this member leads.
+    pub(super) fn lead_switch(&mut self, schema_id: Digest) {
+        let Some(head) = self.around.head.state() else { return };
+        let obstacle = self.switch_obstacle(head);
+        let facts = SwitchFacts { is_possible: obstacle.is_none(), ..self.switch_facts(head) };
+        let is_due = self.around.switchover.plan.advance(self.around.now.monotonic, facts);
+
+        if let Some(obstacle) = obstacle
+            && let Some(txid) = self.around.switchover.command.take()
+        {
+            let error = refusal_of_switch(&self.around, obstacle);
+            self.leader.abort(&mut self.around, txid, vec![error]);
+            self.pass_on();
+        }
+
+        // From this level on, the origin answers when it has stored the order.
+        if self.around.switchover.plan.is_decided()
+            && self.around.state.level < PAIRS
+            && let Some(txid) = self.around.switchover.command.take()
+        {
+            // The switch waits for this answer, as for any open request.
+            self.leader.unchanged(&mut self.around, txid);
+            self.pass_on();
+        } else if is_due {
+            self.order_switch(schema_id);
+        } else if self.around.switchover.plan.awaits_dry_runs() {
+            order_dry_runs(&mut self.around);
+        } else if !self.around.switchover.plan.holds_requests() {
+            for asked in std::mem::take(&mut self.around.switchover.held) {
+                self.leader.lead(&mut self.around, asked);
+                self.pass_on();
+            }
+        }
+    }
+
+    fn switch_obstacle(&self, head: &State) -> Option<SwitchObstacle> {
+        let forced = self.around.switchover.plan.forced;
+        let needs_all = forced.is_none() && self.around.rules.hold(Rule::AllOffer);
+        if let Some(member) = self
+            .around
+            .switchover
+            .dissenter(head, |member| needs_all || self.around.reaches(member))
+        {
+            return Some(SwitchObstacle::OtherFiles(member.incarnation));
+        }
+
+        for (member, prospect) in prospects(&self.around) {
+            let minds_loss = match forced {
+                None => self.around.rules.hold(Rule::LossBlocksSwitch),
+                // The operator may have repaired the data just before the command.
+                Some(OnLoss::Refuse) => is_about_attempt(&self.around, prospect),
+                Some(OnLoss::Accept) => false,
+            };
+            if minds_loss && prospect.loss.is_some() {
+                return Some(SwitchObstacle::Loss(member));
+            }
+            if prospect.lacks_space {
+                return Some(SwitchObstacle::NoSpace(member));
+            }
+            if forced.is_none() && (prospect.is_manual || !prospect.is_known) {
+                return Some(SwitchObstacle::NotNow);
+            }
+        }
+
+        let must_wait = head.confirmed.is_some()
+            || self.around.node.transferring_to().is_some()
+            || self.member.is_about_to_end();
+        must_wait.then_some(SwitchObstacle::NotNow)
+    }
+
+    fn switch_facts(&self, head: &State) -> SwitchFacts {
+        let last = self.around.node.last_index();
+        let is_idle = self.leader.is_idle_except(self.around.switchover.command)
+            && self.around.applied == last
+            && self.around.shown_by_all() >= last;
+        let is_tried = prospects(&self.around).all(|(member, prospect)| {
+            // Writers must not wait for a member that does not catch up.
+            let is_behind =
+                member != self.around.switchover.own && self.around.peers.applied_by(member) < last;
+            is_behind || is_about_attempt(&self.around, prospect)
+        });
+        let drains = self.around.rules.hold(Rule::SwitchDrains);
+        let recent = LogIndex(self.around.applied.0.saturating_sub(SWITCH_LAG_ENTRIES));
+
+        SwitchFacts {
+            is_possible: true,
+            is_in_use: !head.locks.is_empty()
+                || head.partial_locks.node_count() > 0
+                || head.candidate.is_some(),
+            has_laggard: !self.around.peers.have_applied(recent) || self.around.awaits_arming(),
+            is_quiet: is_idle || !drains,
+            is_tried: is_tried || !drains || !self.around.rules.hold(Rule::LastDataAreTried),
+            is_clear: !drains
+                || self.around.peers.have_applied(last)
+                    && !self.around.peers.address.may_hold()
+                    && !self.around.partner_would_fence(),
+        }
+    }
+
+    fn order_switch(&mut self, schema_id: Digest) {
+        let order = SwitchOrder {
+            models: self
+                .around
+                .switchover
+                .served(&self.around.state, self.around.applied)
+                .followed_by(schema_id),
+            last: self.around.node.last_position(),
+            vacated: self.around.peers.address.vacated_at_end(),
+        };
+        for to in self.around.peers.connected() {
+            if self.around.switchover.others.of(*to).is_some() {
+                self.around
+                    .effects
+                    .sends
+                    .push(ToPeer { to: *to, message: PeerMessage::SwitchModels(order) });
+            }
+        }
+
+        self.switch_models(order, true);
+    }
+}
+
+impl Surroundings {
+    /// Handles a command to switch. Returns `None` if its answer waits until the switch is decided or
+    /// refused, and ok if there are no new models.
+    pub(in crate::agent) fn command_switch(
+        &mut self,
+        txid: TxId,
+        on_loss: OnLoss,
+    ) -> Option<Result<(), RequestError>> {
+        let head = self.head.state().unwrap_or(&self.state);
+        if let Some(member) = self.switchover.dissenter(head, |member| self.reaches(member)) {
+            let error = refusal_of_switch(self, SwitchObstacle::OtherFiles(member.incarnation));
+            return Some(Err(error));
+        }
+        if self.switchover.offer.is_none() {
+            return Some(Ok(()));
+        }
+        if self.switchover.command.is_some() {
+            let error = fault::in_use("another command waits for the switch".to_owned());
+            return Some(Err(error));
+        }
+
+        self.switchover.command = Some(txid);
+        self.switchover.plan.forced = Some(on_loss);
+        None
+    }
+
+    /// Ends this agent for a start with the models of the data. The other members follow (PROTOCOL K4).
+    pub(in crate::agent) fn take_switch_back(&mut self) {
+        let served = self.switchover.served(&self.state, self.applied);
+        let models = served.followed_by(self.state.schema_id);
+        self.effects.models = Some(ModelsNote { models, ..ModelsNote::default() });
+        self.give_up(
+            "the data cannot be converted, and the earlier YANG modules stay in force".to_owned(),
+        );
+    }
+}
+
+/// Returns the prospects of this member and of the connected ones.
+fn prospects(around: &Surroundings) -> impl Iterator<Item = (Incarnation, &SwitchProspect)> {
+    let members = std::iter::once(&around.switchover.own).chain(around.peers.connected());
+    members.filter_map(|member| {
+        Some((*member, around.switchover.offer_of(*member)?.prospect.as_ref()?))
+    })
+}
+
+fn dry_run_order(around: &Surroundings) -> DryRunOrder {
+    let plan = &around.switchover.plan;
+    DryRunOrder {
+        last: around.node.last_index(),
+        attempt: plan.attempt,
+        on_loss: plan.forced.unwrap_or_default(),
+    }
+}
+
+/// Returns whether a prospect is about the data of the present attempt.
+fn is_about_attempt(around: &Surroundings, prospect: &SwitchProspect) -> bool {
+    around.switchover.plan.holds_requests() && prospect.order == Some(dry_run_order(around))
+}
+
+fn refusal_of_switch(around: &Surroundings, obstacle: SwitchObstacle) -> RequestError {
+    let head = around.head.state().unwrap_or(&around.state);
+    let message = match obstacle {
+        SwitchObstacle::OtherFiles(member) => format!(
+            "{} and {} have different YANG modules in their files: install the same ones on both",
+            head.name_of(member),
+            around.own_name()
+        ),
+        SwitchObstacle::Loss(member) => format!(
+            "the switch to the YANG modules of {} would lose configuration: `quorate cluster status` \
+             names it, and `quorate cluster switch-models --accept-loss` switches nevertheless",
+            head.name_of(member)
+        ),
+        SwitchObstacle::NoSpace(member) => format!(
+            "the disk of {} has no space for the switch to the new YANG modules",
+            head.name_of(member)
+        ),
+        SwitchObstacle::NotNow => match pending_commit(head) {
+            Some(pending) => return fault::in_use(fault::pending_commit(&pending, None)),
+            None => "leadership is moving to another member: try again".to_owned(),
+        },
+    };
+    fault::operation_failed(message)
+}
+
+/// Asks the members for a dry run on the present data. It repeats that, because a message can be lost.
+fn order_dry_runs(around: &mut Surroundings) {
+    let order = dry_run_order(around);
+    if around
+        .switchover
+        .sent_order
+        .is_some_and(|(sent, again)| sent == order && around.now.monotonic < again)
+    {
+        return;
+    }
+    around.switchover.sent_order = Some((order, around.now.monotonic.plus_ms(LINKS_REPORT_MS)));
+
+    around.switchover.order_dry_run(order);
+    let others = prospects(around).filter(|(member, _)| *member != around.switchover.own);
+    let messages: Vec<_> =
+        others.map(|(to, _)| ToPeer { to, message: PeerMessage::DryRun(order) }).collect();
+    around.effects.sends.extend(messages);
+}

@@ -1,0 +1,90 @@
+//! The models that the members have in their files (PROTOCOL K1).
+
+use crate::agent::effects::ToPeer;
+use crate::level::{FeatureLevel, SAFE_UPDATES};
+use crate::limits::LINKS_REPORT_MS;
+use crate::replication::message::PeerMessage;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::models::ModelOffer;
+use quorate_model::base::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The offers of the connected members, and who knows that of this one.
+#[derive(Debug, Default)]
+pub(super) struct OfferExchange {
+    /// Each offer has the boot counter of its sender: after a restart, a member may have gone back.
+    heard: BTreeMap<Incarnation, (u64, ModelOffer)>,
+    told: BTreeSet<Incarnation>,
+    /// The time at which all are told again, because a message can be lost.
+    repeat_at: Timestamp,
+}
+
+impl OfferExchange {
+    /// Records an offer. Returns whether it is new.
+    pub(super) fn hear(&mut self, from: Incarnation, boot: u64, offer: ModelOffer) -> bool {
+        let earlier = self.heard.insert(from, (boot, offer));
+        earlier.as_ref() != self.heard.get(&from)
+    }
+
+    /// Makes all receivers due, because the offer of this member has changed.
+    pub(super) fn tell_again(&mut self) {
+        self.told.clear();
+    }
+
+    /// Forgets the offers of boots that are not connected.
+    pub(super) fn keep_of(&mut self, boots: &BTreeMap<Incarnation, u64>) {
+        self.heard.retain(|member, (boot, _)| boots.get(member) == Some(boot));
+    }
+
+    pub(super) fn of(&self, member: Incarnation) -> Option<&ModelOffer> {
+        self.heard.get(&member).map(|(_, offer)| offer)
+    }
+
+    /// Returns the messages for those receivers that are due.
+    pub(super) fn tell(
+        &mut self,
+        now: Timestamp,
+        (boot, offer): (u64, &ModelOffer),
+        receivers: impl Iterator<Item = (Incarnation, FeatureLevel)>,
+    ) -> Vec<ToPeer> {
+        if now >= self.repeat_at {
+            (self.repeat_at, self.told) = (now.plus_ms(LINKS_REPORT_MS), BTreeSet::new());
+        }
+
+        let mut messages = Vec::new();
+        for (to, level) in receivers.filter(|(to, _)| self.told.insert(*to)) {
+            let message = match offer.prospect.clone() {
+                Some(prospect) if level >= SAFE_UPDATES => {
+                    PeerMessage::TriedOffer { boot, offer: Box::new(offer.clone()), prospect }
+                }
+                // An earlier program takes every offer as consent to the switch.
+                Some(prospect) if !prospect.is_clear() => continue,
+                Some(_) | None => PeerMessage::Offer { boot, offer: offer.clone() },
+            };
+            messages.push(ToPeer { to, message });
+        }
+        messages
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_model::base::ids::Digest;
+
+    #[test]
+    fn an_offer_is_repeated_and_ends_with_its_boot() {
+        let offer =
+            ModelOffer { schema_id: Digest([1; 32]), modules: "m".to_owned(), prospect: None };
+        let (mut exchange, other) = (OfferExchange::default(), Incarnation(2));
+        let sent = [0, 249, 250].map(|ms| {
+            exchange.tell(Timestamp(ms), (1, &offer), [(other, SAFE_UPDATES)].into_iter()).len()
+        });
+        assert_eq!(sent, [1, 0, 1]);
+        assert!(exchange.hear(other, 4, offer.clone()) && !exchange.hear(other, 4, offer.clone()));
+        exchange.keep_of(&[(other, 4)].into());
+        assert_eq!(exchange.of(other), Some(&offer));
+        exchange.keep_of(&[(other, 5)].into());
+        assert_eq!(exchange.of(other), None);
+    }
+}

@@ -1,0 +1,285 @@
+//! A takeover by this member (PROTOCOL T1 to T6, T9). The agent only checks it. The next start carries
+//! it out.
+
+use crate::agent::effects::{MemberList, NextStart, PeerAddress, ToPeer};
+use crate::agent::event::Answer;
+use crate::agent::input::SnapshotContent;
+use crate::agent::replay::replay;
+use crate::agent::surroundings::Surroundings;
+use crate::agent::{Agent, fault};
+use crate::level::{ONE_DEVICE, ROLES};
+use crate::limits::TAKEOVER_WAIT_MS;
+use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
+use crate::replication::fork::{Fork, content_digest, is_ahead};
+use crate::replication::message::PeerMessage;
+use crate::replication::state::{Member, State};
+use crate::replication::takeover::{Follower, Takeover};
+use crate::rules::{Rule, Rules};
+use quorate_model::base::advice::shell_flag;
+use quorate_model::base::ids::{Incarnation, Lineage, LogIndex, Revision, Term};
+use quorate_model::base::token::secret_digest;
+use quorate_model::management::error::{ErrorInfo, RequestError};
+use quorate_model::management::pair::PairState;
+use quorate_model::yang::schema::Schema;
+use sha2::{Digest as _, Sha256};
+use smol_str::SmolStr;
+
+/// The element of `error-info` with the command for a card that waits for its partner.
+const COMMAND_ELEMENT: &str = "takeover-command";
+
+/// Returns the snapshot with which the new lineage begins, and the members of the old one. `state` is
+/// the one before the entries of `log`. All of them count, because any may have been acknowledged (T4).
+///
+/// # Errors
+/// If an entry cannot be applied.
+pub fn first_snapshot(
+    takeover: &Takeover,
+    state: State,
+    log: &RecoveredLog,
+    schema: &Schema,
+    rules: Rules,
+) -> Result<(SnapshotContent, Vec<PeerAddress>), String> {
+    let counts = |index| index <= log.hard_state.committed || rules.hold(Rule::WholeLogCounts);
+    let (entries, _) = log.entries.split_at(log.entries.partition_point(|it| counts(it.index)));
+    let last = replay(state, entries, schema)?;
+    let members = MemberList::of(&last, log.last().index).members;
+
+    let state = takeover.first_state(last, rules);
+    let index = LogIndex(log.last().index.0.saturating_add(1));
+    let term = Term(log.hard_state.term.0.saturating_add(1));
+    let conf_state = ConfState { voters: vec![takeover.survivor], ..ConfState::default() };
+    let meta = SnapshotMeta { position: LogPosition { index, term }, conf_state };
+    Ok((SnapshotContent { meta, state }, members))
+}
+
+/// Returns what the survivor tells the members of the `lineage` whose `log` has led to `first` (T8).
+pub fn fork_of(
+    takeover: &Takeover,
+    lineage: Lineage,
+    log: &RecoveredLog,
+    first: &State,
+    schema: &Schema,
+) -> Fork {
+    let content = content_digest(first, schema);
+    Fork { lineage, survivor: takeover.survivor, last: log.last(), content }
+}
+
+/// Says how a card that waits for its partner can write again (PROTOCOL P6).
+pub fn takeover_advice(command: &str) -> String {
+    format!(
+        "this card takes no writes without its partner, which may have newer changes. Start the \
+         partner, or make sure that it is switched off or empty, and run `{command}`"
+    )
+}
+
+/// Gives the error about a missing leader this advice, if it fits the state of the pair.
+pub fn with_takeover_advice(error: RequestError, pair: Option<&PairState>) -> RequestError {
+    let Some(command) = pair.and_then(PairState::takeover_command) else { return error };
+
+    RequestError { message: takeover_advice(&command), ..error }
+        .with(ErrorInfo::Quorate { element: COMMAND_ELEMENT.into(), text: command })
+}
+
+/// Returns whether an error has got this advice.
+pub fn advises_takeover(error: &RequestError) -> bool {
+    error.info.iter().any(
+        |info| matches!(info, ErrorInfo::Quorate { element, .. } if &**element == COMMAND_ELEMENT),
+    )
+}
+
+impl Agent {
+    /// Checks whether this member may go on without the `lost` ones, and returns what that means. With
+    /// an `operator`, also ends the agent for the takeover.
+    pub(super) fn take_over(
+        &mut self,
+        lost: &[String],
+        operator: Option<SmolStr>,
+        random: [u8; 16],
+    ) -> Result<Answer, RequestError> {
+        may_go_on_alone(&self.around)?;
+        if let Some(unknown) =
+            lost.iter().find(|name| self.around.state.member_named(name).is_none())
+        {
+            return Err(fault::no_member(unknown, &self.around.state));
+        }
+        let is_lost = |member: &Member| lost.iter().any(|name| *name == member.name);
+        for member in
+            self.around.state.members.iter().filter(|_| self.around.rules.hold(Rule::LostAreNamed))
+        {
+            check_naming(&self.around, member, is_lost(member)).map_err(fault::operation_failed)?;
+        }
+        if self.around.room.is_full() {
+            return Err(fault::storage_full());
+        }
+        let mut output = vec![("revision", self.around.state.revision.to_string())];
+        let others = self
+            .around
+            .state
+            .members
+            .iter()
+            .filter(|it| self.around.peers.connected().contains(&it.incarnation));
+        output.extend(others.clone().map(|member| ("connected", member.name.to_string())));
+        output.extend(
+            (self.around.state.level >= ONE_DEVICE).then(|| ("members-follow", "true".to_owned())),
+        );
+        let runs = |it: &&Member| {
+            self.around.facts.refusal_of(it.incarnation, self.around.now.monotonic).is_some()
+                && is_lost(it)
+        };
+        let unheard = self.around.state.members.iter().filter(runs).map(|Member { name, .. }| {
+            format!("{name} runs, and its log may be newer. Compare them: see the end of `man quorate-lost-majority`.")
+        });
+        let warnings = others
+            .filter_map(|member| warning_about(&self.around, member))
+            .chain(unheard)
+            .chain(self.own_warnings());
+        output.extend(warnings.map(|warning| ("warning", warning)));
+        if let Some(user) = operator {
+            let followers = invite_followers(&mut self.around, random);
+            let (survivor, name) =
+                (self.around.parameters.incarnation, SmolStr::new(self.around.own_name()));
+            let comment = format!("takeover by {name}, without {}", lost.join(", "));
+            let random =
+                u64::try_from(u128::from_le_bytes(random) >> u64::BITS).unwrap_or_default();
+            let takeover = Takeover {
+                survivor,
+                name,
+                user,
+                at: self.around.now.wall,
+                comment,
+                random,
+                followers,
+            };
+            self.session.end_for(
+                &mut self.around,
+                NextStart::TakeOver(takeover),
+                "the takeover is prepared",
+            );
+        }
+        Ok(Answer::Output(output))
+    }
+
+    fn own_warnings(&self) -> impl Iterator<Item = String> {
+        let pending = self.around.state.confirmed.as_ref().map(|pending| {
+            format!(
+                "A commit that is not confirmed is undone: it was made on revision {}.",
+                pending.base_revision
+            )
+        });
+        let is_old = |member: &Member| !member.has_not_started() && member.newest_level < ROLES;
+        let others = [
+            (
+                self.around.state.revision == Revision(0),
+                "This node has no configuration yet. Unless its log has one, revisions begin at 1, and \
+                 the lost members may have used these numbers.",
+            ),
+            (
+                self.member.is_provisional(),
+                "The provisional change or `fall-back` of this node is taken back.",
+            ),
+            (
+                !self.around.node.conf_state().voters.contains(&self.around.parameters.incarnation),
+                "This node is a learner, so the voters may have gone on without it for a long time.",
+            ),
+            (
+                self.around.parameters.models.offer.is_some(),
+                "The files of this node have other YANG modules than those in force. Once it is \
+                 alone, it can switch to them: update its firmware first if they are older.",
+            ),
+            (
+                self.around.state.members.iter().any(is_old),
+                "Members with an earlier version of Quorate do not stop by themselves: never start \
+                 them with their data.",
+            ),
+        ];
+        pending.into_iter().chain(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()))
+    }
+}
+
+/// Sends each connected member the secret of a token for the new lineage, while it still trusts this one (T9).
+fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower> {
+    let may_follow = around.state.level >= ONE_DEVICE && around.rules.hold(Rule::SurvivorsFollow);
+    let connected = around
+        .state
+        .members
+        .iter()
+        .filter(|it| may_follow && around.peers.connected().contains(&it.incarnation));
+    let invite = |member: &Member| {
+        let hash = Sha256::new()
+            .chain_update(random)
+            .chain_update(member.incarnation.0.to_le_bytes())
+            .finalize();
+        let secret = hash.first_chunk().copied().unwrap_or_default();
+        around
+            .effects
+            .sends
+            .push(ToPeer { to: member.incarnation, message: PeerMessage::Follow(secret) });
+        Follower { token: secret_digest(&secret), is_learner: member.role.stays_learner }
+    };
+    connected.map(invite).collect()
+}
+
+/// Returns whether a member is connected, and can help to form a majority. One that is quarantined cannot.
+fn takes_part_here(around: &Surroundings, member: Incarnation) -> bool {
+    around.reaches(member) && around.facts.refusal_of(member, around.now.monotonic).is_none()
+}
+
+/// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
+fn may_go_on_alone(around: &Surroundings) -> Result<(), RequestError> {
+    let has_majority = around.node.conf_state().is_majority(|voter| takes_part_here(around, voter));
+    let message = if around.state.member(around.parameters.incarnation).is_none() {
+        "this node has no data of a cluster, so it cannot take over"
+    } else if around.is_diverged {
+        "the data of this node differ from its log: restart it, or take over on another member"
+    } else if !around.rules.hold(Rule::NoMajorityHeard) {
+        return Ok(());
+    } else if has_majority || around.leaderless_since.is_none() {
+        "this node has contact with a leader or with a majority, so no takeover is needed. \
+         `quorate cluster status` shows what to do instead"
+    } else if around.leaderless_ms() < TAKEOVER_WAIT_MS {
+        "this node has just started, or has just lost its leader, so other members may still \
+         connect: try again in a few seconds"
+    } else {
+        return Ok(());
+    };
+    Err(fault::operation_failed(message))
+}
+
+/// Checks that a member is named as lost if and only if there is no sign of it (T1).
+fn check_naming(around: &Surroundings, member: &Member, is_lost: bool) -> Result<(), String> {
+    let (name, member) = (&member.name, member.incarnation);
+    let flag = shell_flag("--lost", name);
+    match (around.reaches(member), is_lost, around.peers.links.reacher_of(member)) {
+        (true, false, _) => Ok(()),
+        (true, true, _) if !takes_part_here(around, member) => Ok(()),
+        (true, true, _) => Err(format!("{name} is not lost: it is this node, or connected to it")),
+        (false, _, Some(other)) => Err(format!(
+            "{name} is not lost: {} is connected to it. Look at the status there, or stop {name}",
+            around.state.name_of(other)
+        )),
+        (false, false, None) => Err(match around.facts.refusal_of(member, around.now.monotonic) {
+            Some(why) => {
+                format!("{name} runs, but is not connected: {why}. To go on without it, add {flag}")
+            }
+            None => {
+                format!("{name} is neither connected nor named as lost: start it, or add {flag}")
+            }
+        }),
+        (false, true, None) => Ok(()),
+    }
+}
+
+fn warning_about(around: &Surroundings, member: &Member) -> Option<String> {
+    let (name, own) = (&member.name, around.node.last_position());
+    match around.peers.logs.get(&member.incarnation) {
+        Some(last) if !is_ahead(*last, own) => None,
+        Some(_) => Some(format!(
+            "{name} has a newer log than this node, so it may have acknowledged changes that are \
+             missing here. To keep them, take over on {name} instead. With such changes, it does not \
+             join by itself."
+        )),
+        None => Some(format!(
+            "{name} has not reported its log yet. It may be newer than that of this node."
+        )),
+    }
+}

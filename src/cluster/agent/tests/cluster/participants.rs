@@ -1,0 +1,109 @@
+//! Votes of participants on several members (PROTOCOL L5, M1).
+
+use super::*;
+use crate::agent::question::Question;
+use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
+use crate::replication::message::{PrepareAsk, Verdict};
+
+#[test]
+fn participants_of_several_members_amend_a_change_in_the_order_of_their_priority() {
+    let priorities = [3, 1, 2];
+    let mut cluster = Cluster::with(3, |id| {
+        let priority = priorities[usize::try_from(id).unwrap() - 1];
+        vec![LocalParticipant { rewrites: true, ..registration(0, priority) }]
+    });
+    let at = cluster.open(1);
+    cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
+    let is_amending = |hook: &HookCall| matches!(hook.call, Hook::Rewrite { .. });
+    for expected in [&[2][..], &[2, 3], &[1, 2, 3]] {
+        let asked = cluster.nodes.iter().filter(|(_, node)| node.hooks.iter().any(is_amending));
+        let asked: Vec<u64> = asked.map(|(id, _)| *id).collect();
+        assert_eq!(asked, expected);
+        for id in asked {
+            cluster.answer_call(id, HookAnswer::Yes);
+        }
+    }
+}
+
+#[test]
+fn a_prepared_change_is_released_if_no_decision_arrives() {
+    let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let at = cluster.open(leader);
+    cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
+    for _ in ["validate", "prepare"] {
+        cluster.answer_call(follower, HookAnswer::Yes);
+    }
+    cluster.nodes.retain(|id, _| *id == follower);
+    let is_released = |cluster: &Cluster| {
+        matches!(
+            cluster.nodes[&follower].hooks.last(),
+            Some(HookCall { call: Hook::Abort { .. }, .. })
+        )
+    };
+    cluster.clock_ms += PREPARE_LEASE_MS - 100;
+    cluster.wait(50);
+    assert!(!is_released(&cluster), "the leader may still decide");
+    cluster.wait(50);
+    assert!(is_released(&cluster));
+}
+
+#[test]
+fn a_member_whose_participant_does_not_answer_holds_up_only_a_strict_cluster() {
+    for (policy, is_committed) in [(Policy::Synchronous, true), (Policy::FullySynchronous, false)] {
+        let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
+        let (leader, silent) = (cluster.leader(), cluster.follower());
+        let at = cluster.open(leader);
+        let set = cluster.cluster(at, ClusterRequest::SetPolicy { policy });
+        assert_eq!(cluster.answer(leader, set), Some(Answer::Ok));
+        let change = cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
+        cluster.nodes.remove(&silent);
+        for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
+            for _ in ["validate", "prepare"] {
+                cluster.answer_call(id, HookAnswer::Yes);
+            }
+        }
+        assert_eq!(cluster.answer(leader, change), None);
+        cluster.wait(PREPARE_TIMEOUT_MS + 5_000);
+        let answer = cluster.answer(leader, change);
+        assert_eq!(answer == Some(Answer::Ok), is_committed, "{answer:?}");
+        assert!(answer.is_some());
+    }
+}
+
+#[test]
+fn a_member_repeats_its_vote_only_for_the_same_question() {
+    let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let at = cluster.open(leader);
+    cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
+    let Hook::Validate { change, .. } = cluster.nodes[&follower].hooks.last().unwrap().call.clone()
+    else {
+        panic!()
+    };
+    let question = Question {
+        term: cluster.nodes[&follower].agent.around.node.term(),
+        slot: 99,
+        scope: None,
+        due: None,
+        before: change.before,
+        result: change.after.clone().into(),
+        after: change.after,
+        user: String::new(),
+        session: None,
+        ask: PrepareAsk::Prepare,
+    };
+    let gets_vote = |cluster: &mut Cluster| {
+        let (now, node) = (cluster.now(), cluster.nodes.get_mut(&follower).unwrap());
+        node.agent.member_asked(now, Incarnation(leader), question.clone());
+        cluster.carry_out(follower);
+        let is_yes =
+            |sent: ToPeer| matches!(sent.message, PeerMessage::Vote { verdict: Verdict::Yes, .. });
+        cluster.network.drain(..).any(|(_, sent)| is_yes(sent))
+    };
+    for _ in ["validate", "prepare"] {
+        assert!(!gets_vote(&mut cluster), "the participant has not answered yet");
+        cluster.answer_call(follower, HookAnswer::Yes);
+    }
+    assert!(gets_vote(&mut cluster));
+}

@@ -1,0 +1,48 @@
+//! Single steps of the roles, which tests take without the input that leads to them.
+
+use crate::agent::Agent;
+use crate::agent::head::NotProposed;
+use crate::agent::leader::proposals::propose;
+use crate::agent::member::overload::Measured;
+use crate::agent::question::Question;
+use crate::raft::ReadyNumber;
+use crate::replication::entry::Body;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision};
+use quorate_model::base::time::Now;
+use quorate_model::management::view::OwnDataState;
+
+impl Agent {
+    pub(super) fn measured(&mut self, measured: Measured) {
+        self.member.measured(&mut self.around, measured);
+    }
+
+    pub(super) fn prepare_to_end(&mut self) {
+        self.member.prepare_to_end();
+    }
+
+    pub(super) fn peer_refused(&mut self, now: Now, peer: Incarnation, why: String) {
+        self.around.now = now;
+        self.around.peer_refused(peer, why);
+    }
+
+    pub(super) fn member_asked(&mut self, now: Now, leader: Incarnation, question: Question) {
+        self.around.now = now;
+        self.member.member_asked(&mut self.around, leader, question);
+    }
+
+    pub(super) fn propose(&mut self, body: Body) -> Result<LogIndex, NotProposed> {
+        propose(&mut self.around, body)
+    }
+
+    pub(super) fn long_write(&self) -> Option<ReadyNumber> {
+        self.member.long_write()
+    }
+
+    pub(super) fn own_data_state(&self) -> OwnDataState {
+        self.member.own_data_state(&self.around)
+    }
+
+    pub(super) fn before_unconfirmed(&self) -> Option<Revision> {
+        self.member.before_unconfirmed(&self.around)
+    }
+}

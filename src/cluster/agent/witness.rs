@@ -1,0 +1,56 @@
+//! Members with the setting `leads = false` (PROTOCOL W5).
+//!
+//! Such a witness must be able to win an election, because it may be the only voter that is left with
+//! an acknowledged entry. Then it only passes its log on, and transfers leadership. If no other voter
+//! may lead, the setting has no effect, because nobody could decide anything.
+
+use crate::agent::surroundings::Surroundings;
+use crate::logging;
+use crate::rules::Rule;
+use quorate_model::base::ids::Incarnation;
+
+impl Surroundings {
+    /// Returns whether a member leaves leadership to others. A restart without the setting has effect
+    /// at once, so that an operator can get a leader in this way.
+    pub(super) fn is_witness(&self, member: Incarnation) -> bool {
+        let is_witness = |member| {
+            self.state.role_of(member).is_witness
+                && (member != self.parameters.incarnation || !self.parameters.leads)
+        };
+        is_witness(member) && !self.node.conf_state().voters.into_iter().all(is_witness)
+    }
+
+    /// Lets this member take its part in elections.
+    pub(super) fn look_after_witnesses(&mut self) {
+        let members = self.state.members.iter().filter(|member| member.role.is_witness);
+        let witnesses: Vec<Incarnation> =
+            members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
+        let is_witness = witnesses.contains(&self.parameters.incarnation);
+        let is_fit = |voter| {
+            self.reaches(voter) && !witnesses.contains(&voter) && !self.peers.has_diverged(voter)
+        };
+        let successor = is_witness.then(|| self.node.best_voter_of(is_fit)).flatten();
+        // Without a successor, clients would wait for a leader that never decides.
+        let abstains = is_witness && (successor.is_none() || !self.rules.hold(Rule::WitnessStands));
+        self.node.set_witnesses(witnesses, abstains);
+        let only_passes_log = is_witness && self.node.is_leader() && self.head.state().is_none();
+        if !only_passes_log || self.node.transferring_to().is_some() {
+            return;
+        }
+
+        match successor {
+            None => self.node.step_down(),
+            Some(to) => hand_over_when_equal(self, to),
+        }
+    }
+}
+
+fn hand_over_when_equal(around: &mut Surroundings, to: Incarnation) {
+    if around.node.matched(to) == Some(around.node.last_index())
+        && around.rules.hold(Rule::WitnessHandsOver)
+        && around.node.transfer_leader(to).is_ok()
+    {
+        let to = around.state.name_of(to);
+        logging::info!(to, "this witness has passed its log on: leadership is handed over");
+    }
+}

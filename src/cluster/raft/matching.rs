@@ -1,0 +1,100 @@
+//! Checks that two logs with an entry of the same index and term contain the same entry there.
+//!
+//! Raft relies on this (Raft, 5.3: log matching), because a term has only one leader. But a member
+//! whose disk is an older copy may have forgotten its vote, and then a term can have two leaders.
+//! Without this check, the members would have different data from then on, and not notice it.
+//!
+//! Each message with entries states the mark of the entry before them, and each vote that of the last
+//! entry that the voter has committed. A mark cannot be computed if the entry is known only from a
+//! snapshot. Then nothing is compared.
+
+use crate::raft::LogPosition;
+use crate::raft::{EntryPayload, RaftNode, StepError, large};
+use quorate_model::base::ids::{LogIndex, Term};
+use raft::eraftpb::{Message, MessageType};
+
+/// The part of an entry that its mark depends on. It contains the request and, for a change of
+/// running, the digests of the data.
+const BEGINNING_BYTES: usize = 8192;
+
+/// A checksum that differs for different entries with the same index and term.
+pub(super) type Mark = u32;
+
+/// Returns the mark of an entry. The first entry of each leader is empty, so its mark depends on the
+/// entry before it, which has the mark `before`.
+pub(super) fn mark(term: Term, data: &[u8], before: Option<Mark>) -> Option<Mark> {
+    if !data.is_empty() {
+        return Some(crc32fast::hash(data.get(..BEGINNING_BYTES).unwrap_or(data)));
+    }
+    let mut hasher = crc32fast::Hasher::new_with_initial(before?);
+    hasher.update(&term.0.to_le_bytes());
+    Some(hasher.finalize())
+}
+
+/// Returns the mark of an entry in the log of this member, if it is known.
+pub(super) type OwnMark<'a> = &'a dyn Fn(LogPosition) -> Option<Mark>;
+
+/// Returns whether this member has the entry at `message.index`, or cannot know it.
+pub(super) fn matches_at_index(message: &Message, own: OwnMark<'_>) -> bool {
+    matches(message.index, message.log_term, stated_mark(message), own)
+}
+
+/// Checks the entries of the leader that are already known here, and the one before them. `large`
+/// is the data of the large entries.
+pub(super) fn check_matching(
+    message: &Message,
+    large: &[EntryPayload],
+    own: OwnMark<'_>,
+) -> Result<(), StepError> {
+    if !matches_at_index(message, own) {
+        return Err(StepError::TwoLeaders { index: LogIndex(message.index) });
+    }
+    let mut before = stated_mark(message);
+    let mut large = large.iter();
+    for entry in &message.entries {
+        let payload = large::length(entry).and_then(|_| large.next());
+        let data = payload.map_or(entry.data.as_slice(), |payload| payload);
+        before = mark(Term(entry.term), data, before);
+        if !matches(entry.index, entry.term, before, own) {
+            return Err(StepError::TwoLeaders { index: LogIndex(entry.index) });
+        }
+    }
+    Ok(())
+}
+
+fn matches(index: u64, term: u64, stated: Option<Mark>, own: OwnMark<'_>) -> bool {
+    let known = stated.and_then(|_| own(LogPosition { index: LogIndex(index), term: Term(term) }));
+    known.is_none() || known == stated
+}
+
+/// Returns the mark in a message. Members with an earlier program send none.
+fn stated_mark(message: &Message) -> Option<Mark> {
+    message.context.as_slice().try_into().ok().map(Mark::from_le_bytes)
+}
+
+impl RaftNode {
+    /// Returns the mark of an entry as messages state it. It is empty if the mark is not known.
+    pub(super) fn mark_to_state(&self, index: u64, term: u64) -> Vec<u8> {
+        let mark = self.raw.store().mark(LogPosition { index: LogIndex(index), term: Term(term) });
+        mark.map(|mark| mark.to_le_bytes().to_vec()).unwrap_or_default()
+    }
+
+    /// States the last committed entry in the votes among the new messages, which begin at `from`.
+    /// This must happen when the vote is given: the candidate need not have later entries.
+    pub(super) fn add_committed_to_votes(&mut self, from: usize) {
+        let is_vote = |message: &Message| {
+            let kind = message.get_msg_type();
+            !message.reject
+                && (kind == MessageType::MsgRequestVoteResponse
+                    || kind == MessageType::MsgRequestPreVoteResponse)
+        };
+        if !self.raw.raft.msgs.iter().skip(from).any(is_vote) {
+            return;
+        }
+        let (index, term) = self.raw.raft.raft_log.commit_info();
+        let mark = self.mark_to_state(index, term);
+        for vote in self.raw.raft.msgs.iter_mut().skip(from).filter(|message| is_vote(message)) {
+            (vote.index, vote.log_term, vote.context) = (index, term, mark.clone());
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Elections with witnesses, which win only if no other voter has their newest entries (PROTOCOL W5).
+//!
+//! The option `priority` of the `raft` crate compares only the lengths of logs. With it, a voter with
+//! a long log from an old term and a witness with a short one from a new term reject each other for ever.
+
+use crate::limits::IGNORED_PRE_VOTES_MAX;
+use crate::raft::RaftNode;
+use quorate_model::base::ids::Incarnation;
+use raft::eraftpb::{Message, MessageType};
+
+/// The part that witnesses take in the elections of this node.
+#[derive(Debug, Default)]
+pub(super) struct Witnesses {
+    /// The voters that this node would rather be elected than.
+    others: Vec<Incarnation>,
+    /// True if this node does not stand for election.
+    pub(super) abstains: bool,
+    /// The number of pre-votes that were ignored since this node has last known a leader.
+    ignored: u32,
+}
+
+impl RaftNode {
+    /// Sets the voters that should not lead, and whether this node stays out of elections.
+    pub(crate) fn set_witnesses(&mut self, mut witnesses: Vec<Incarnation>, abstains: bool) {
+        if witnesses.contains(&self.id()) {
+            witnesses.clear();
+        }
+        (self.witnesses.others, self.witnesses.abstains) = (witnesses, abstains);
+        if self.leader().is_some() {
+            self.witnesses.ignored = 0;
+        }
+    }
+
+    /// Returns whether the message is the pre-vote of a witness whose entries this node has, too.
+    pub(super) fn outranks(&mut self, message: &Message) -> bool {
+        let log = &self.raw.raft.raft_log;
+        let outranks = message.get_msg_type() == MessageType::MsgRequestPreVote
+            && self.witnesses.others.contains(&Incarnation(message.from))
+            && self.witnesses.ignored < IGNORED_PRE_VOTES_MAX
+            && self.leader().is_none()
+            && (log.last_term(), log.last_index()) >= (message.log_term, message.index);
+        self.witnesses.ignored += u32::from(outranks);
+        outranks
+    }
+}

@@ -1,0 +1,242 @@
+//! Applies log entries that change the cluster itself: its identity, join tokens, policy, feature
+//! level and members (PROTOCOL A6).
+
+use super::apply::{
+    Applied, Effect, first_rules, forget_applied_requests, is_closed, member_mut, note, note_from,
+    origin_of,
+};
+use super::apply_sessions::release;
+use super::entry::{RequestHead, Seat, Switch};
+use super::state::{ClusterIdentity, Member, State, Token};
+use super::web_logins::withdraw_cookie_key;
+use crate::level::{FeatureLevel, HOLDERS, WEB_LOGINS};
+use crate::replication::limits::TOKENS_MAX;
+use crate::rules::{Rule, Rules};
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::ids::{Incarnation, SessionKey, TxId};
+use quorate_model::base::policy::Policy;
+use quorate_model::yang::schema::Schema;
+use std::sync::Arc;
+
+/// Turns a single member into a cluster that other nodes can join.
+pub(super) fn init(
+    state: &mut State,
+    request: &RequestHead,
+    cluster_identity: &ClusterIdentity,
+    address: &str,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let [member] = state.members.as_mut_slice() else { return Applied::Void };
+    if state.cluster_identity.is_some() {
+        return Applied::Void;
+    }
+    member.address = address.into();
+    state.cluster_identity = Some(Arc::new(cluster_identity.clone()));
+    state.applied_requests.insert(request.txid);
+    note(state, request, format!("cluster {} was founded", cluster_identity.name));
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn add_token(
+    state: &mut State,
+    request: &RequestHead,
+    token: &Token,
+    is_learner: bool,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    if state.cluster_identity.is_none() {
+        return Applied::Void;
+    }
+    if state.tokens.len() >= TOKENS_MAX {
+        state.tokens.remove(0);
+    }
+    state.tokens.push(Token { is_learner, ..token.clone() });
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn set_policy(state: &mut State, request: &RequestHead, policy: Policy) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    state.policy = policy;
+    state.applied_requests.insert(request.txid);
+    note(state, request, format!("policy {}", policy.name()));
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn set_host_keys(
+    state: &mut State,
+    request: &RequestHead,
+    keys: &Arc<HostKeys>,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    state.host_keys = Some(Arc::clone(keys));
+    state.applied_requests.insert(request.txid);
+    // The first keys are a part of the founding.
+    if state.cluster_identity.is_some() {
+        note(state, request, "the members have new host keys".to_owned());
+    }
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn set_switch(state: &mut State, request: &RequestHead, switch: Switch) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let comment = match switch {
+        Switch::ReadOnly(is_on) => {
+            state.is_read_only = is_on;
+            format!("read-only {}", if is_on { "on" } else { "off" })
+        }
+        Switch::Leads(leads) => {
+            let Some(member) = member_mut(state, request.txid.incarnation) else {
+                return Applied::Void;
+            };
+            member.role.is_witness = !leads;
+            format!("member {} has the setting leads = {leads}", member.name)
+        }
+    };
+    state.applied_requests.insert(request.txid);
+    note(state, request, comment);
+    Applied::Done(Effect::default())
+}
+
+/// Raises the feature level of the cluster.
+pub(super) fn raise_level(
+    state: &mut State,
+    request: &RequestHead,
+    level: FeatureLevel,
+    schema: &Schema,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    if level <= state.level {
+        return Applied::Void;
+    }
+    let mut effect = Effect::default();
+    if let Some(tree) = first_rules(state, level, schema) {
+        effect.revision = Some(state.next_revision(tree.into(), 0));
+    }
+    // Members that were removed at an earlier level know the seed, and so the key for cookies.
+    if std::mem::replace(&mut state.level, level) < WEB_LOGINS {
+        withdraw_cookie_key(state);
+    }
+    state.applied_requests.insert(request.txid);
+    note(state, request, format!("feature level {level}"));
+    Applied::Done(effect)
+}
+
+/// Applies a change of members to their records (A6).
+pub(super) fn seat(
+    state: &mut State,
+    request: &RequestHead,
+    change: &Seat,
+    rules: Rules,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    // A member can remove itself. Afterwards, its name is not known any more.
+    let origin = origin_of(state, request);
+    let mut effect = Effect::default();
+    let comment = match change {
+        Seat::Joined { incarnation, name, address, token, key } => {
+            let is_free = state.member_named(name).is_none()
+                && incarnation.0 == state.next_incarnation
+                && state.tokens.iter().any(|known| known.digest == *token);
+            if !is_free {
+                return Applied::Void;
+            }
+            let mut joining = Member::joining(*incarnation, name, address);
+            // The node may be interrupted before it has stored its identity, so its token stays
+            // valid until the node has started.
+            if let Some(known) = state.tokens.iter_mut().find(|known| known.digest == *token) {
+                known.replaces = Some(*incarnation);
+                joining.role.stays_learner = known.is_learner && rules.hold(Rule::TokenGivesRole);
+            }
+
+            state.members.push(Member { key: *key, ..joining });
+            state.next_incarnation = state.incarnation_after(*incarnation);
+            format!("member {name} joined")
+        }
+        Seat::Promoted { members } => {
+            let name = |id: &Incarnation| state.member(*id).map(|member| member.name.as_str());
+            match members.iter().map(name).collect::<Option<Vec<&str>>>().as_deref() {
+                None | Some([]) => return Applied::Void,
+                Some([name]) => format!("member {name} became a voter"),
+                Some(names) => format!("members {} became voters", names.join(", ")),
+            }
+        }
+        // The history already has a line about the members that became voters.
+        Seat::Settled | Seat::Paired { .. } => {
+            state.applied_requests.insert(request.txid);
+            return Applied::Done(effect);
+        }
+        Seat::Removed { incarnation } => {
+            let Some(member) = state.member(*incarnation).cloned() else { return Applied::Void };
+            remove_member(state, request, *incarnation, &mut effect);
+            if !rules.hold(Rule::LocalByName) {
+                state.running.forget(&member.name);
+            }
+            format!("member {} was removed", member.name)
+        }
+        Seat::Yielded { incarnation } => {
+            format!("member {} gave up its vote", state.name_of(*incarnation))
+        }
+        Seat::Fenced { incarnation } => match state.member(*incarnation) {
+            Some(member) => format!("member {} was fenced", member.name),
+            None => return Applied::Void,
+        },
+        Seat::Role { incarnation, stays_learner } => {
+            let Some(member) = member_mut(state, *incarnation) else { return Applied::Void };
+            member.role.stays_learner = *stays_learner;
+            let role = if *stays_learner { "learner" } else { "voter" };
+            format!("member {} has the role {role}", member.name)
+        }
+    };
+    state.applied_requests.insert(request.txid);
+    let origin = if state.level >= HOLDERS { origin } else { origin_of(state, request) };
+    note_from(state, request, origin, comment);
+    Applied::Done(effect)
+}
+
+/// Removes the record of a member, and releases what its sessions hold.
+fn remove_member(
+    state: &mut State,
+    request: &RequestHead,
+    incarnation: Incarnation,
+    effect: &mut Effect,
+) {
+    let of_it = |session: &SessionKey| session.incarnation == incarnation;
+    let lost: Vec<SessionKey> = state.holders().filter(of_it).collect();
+    for session in lost {
+        release(state, session, &request.user, request.at, effect);
+    }
+    state.members.retain(|other| other.incarnation != incarnation);
+    // The removed member has the digests of the join tokens on its disk. With a digest, it
+    // could pose as a member, read the token of a node that joins, and join with it. So the
+    // tokens become invalid, except those that quarantined members need to join again. If
+    // the leader itself removes a member, all tokens stay, because the same node joins
+    // again.
+    if request.session().is_some() {
+        let tokens = std::mem::take(&mut state.tokens);
+        let waits = |member| state.member(member).is_some_and(Member::has_not_started);
+        let is_needed =
+            |token: &Token| token.replaces.is_some_and(|it| it != incarnation && !waits(it));
+        state.tokens = tokens.into_iter().filter(is_needed).collect();
+        withdraw_cookie_key(state);
+    }
+    if let Some(pending) = &mut state.confirmed {
+        pending.alive.retain(|(alive, _)| *alive != incarnation);
+    }
+    let end = TxId { incarnation, boot: u64::MAX, seq: u64::MAX };
+    forget_applied_requests(state, end);
+}

@@ -1,0 +1,161 @@
+//! Applies locks, unlocks and ends of sessions (PROTOCOL A4, A5).
+
+use super::apply::{Applied, Effect, Position, is_closed};
+use super::entry::RequestHead;
+use super::state::{Committed, Lock, LockTarget, State};
+use quorate_model::base::ids::{SessionKey, TxId};
+use quorate_model::base::time::WallTime;
+use quorate_model::datastore::named_footprint::NamedPath;
+use quorate_model::datastore::partial_locks::{LockGrant, PartialLock, PartialStep};
+use quorate_model::datastore::running::Running;
+use quorate_model::yang::schema::Schema;
+use smol_str::SmolStr;
+
+/// Applies a lock (A4). It is granted if the datastore is not locked and the session is alive.
+/// Running cannot be locked while another session has a confirmed commit pending (RFC 6241, 7.5).
+pub(super) fn lock(
+    state: &mut State,
+    position: Position,
+    request: &RequestHead,
+    target: LockTarget,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
+        return Applied::Void;
+    };
+    let foreign = state.confirmed.as_ref().is_some_and(|pending| pending.owner != session);
+    let is_in_use = foreign || state.partial_locks.iter().next().is_some();
+    if state.lock(target).is_some() || (is_in_use && target == LockTarget::Running) {
+        return Applied::Void;
+    }
+    let (fence, at, user) = (position.index, request.at, state.holder(request));
+    state.locks.push(Lock { target, session, fence, at, user });
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn unlock(state: &mut State, request: &RequestHead, target: LockTarget) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let held = state.lock(target).is_some_and(|lock| Some(lock.session) == request.session());
+    if !held {
+        return Applied::Void;
+    }
+    state.release_locks(|lock| lock.target == target);
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+/// Applies a partial lock or its end (A4). The leader has checked that nothing is in its way (L16).
+pub(super) fn partial_step(
+    state: &mut State,
+    request: &RequestHead,
+    step: &PartialStep<NamedPath>,
+    own: &Schema,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
+        return Applied::Void;
+    };
+    match step {
+        PartialStep::Lock(paths) => {
+            let grant = LockGrant {
+                session,
+                txid: request.txid,
+                user: request.user.clone(),
+                at: request.at,
+            };
+            let nodes = paths.iter().filter_map(|it| it.resolve(state.models(own))).collect();
+            state.partial_locks.grant(PartialLock { grant, nodes });
+        }
+        PartialStep::Unlock(id) => state.partial_locks.release(*id),
+    }
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+/// Takes the nodes that a request has deleted out of the partial locks of its session (RFC 5717, 2.4.1).
+pub(super) fn forget_deleted(
+    state: &mut State,
+    schema: &Schema,
+    request: &RequestHead,
+    before: &Running,
+) {
+    if let Some(session) =
+        request.session().filter(|it| state.partial_locks.of(*it).next().is_some())
+    {
+        let [before, after] =
+            [before, &state.running].map(|it| it.view(state.name_of(session.incarnation)));
+        state.partial_locks.forget_deleted(schema, session, [&before, &after]);
+    }
+}
+
+/// Applies the end of a session (A5): rolls back its confirmed commit if that has no persist-id,
+/// then releases its locks.
+pub(super) fn session_end(
+    state: &mut State,
+    request: &RequestHead,
+    session: SessionKey,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    if !end(state, request.txid, session) {
+        return Applied::Void;
+    }
+    let mut effect = Effect::default();
+    release(state, session, &request.user, request.at, &mut effect);
+    state.applied_requests.insert(request.txid);
+    Applied::Done(effect)
+}
+
+/// Rolls back the confirmed commit that ends with the session, if there is one, and releases the
+/// locks of the session.
+pub(super) fn release(
+    state: &mut State,
+    session: SessionKey,
+    user: &str,
+    at: WallTime,
+    effect: &mut Effect,
+) {
+    if state.confirmed.as_ref().is_some_and(|pending| pending.ends_with(session))
+        && let Some(pending) = state.take_back()
+    {
+        effect.revision = Some(state.next_revision(pending.base, 0));
+        state.record(Committed {
+            number: 0,
+            revision: state.revision,
+            txid: None,
+            session: Some(session.id),
+            user: user.into(),
+            at,
+            origin: SmolStr::default(),
+            comment: Some("rollback: the session of the confirmed commit ended".to_owned()),
+            message_id: None,
+        });
+    }
+    state.release_sessions(|holder| holder == session);
+}
+
+/// Marks the session as ended. If its own member requested the end, also notes the number of the
+/// request. Returns false if this changes nothing.
+fn end(state: &mut State, by: TxId, session: SessionKey) -> bool {
+    let Some(member) = state.members.iter_mut().find(|member| {
+        member.incarnation == session.incarnation && member.boot.counter == session.boot
+    }) else {
+        return false;
+    };
+    let closed_by = (by.incarnation == session.incarnation).then_some(by.seq);
+    match member.ended.get(&session.id) {
+        Some(known) if known.is_some() || closed_by.is_none() => false,
+        Some(_) | None => {
+            member.ended.insert(session.id, closed_by);
+            true
+        }
+    }
+}

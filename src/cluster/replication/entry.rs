@@ -1,0 +1,476 @@
+//! Log entries. Everything that must last longer than a request is in one of them.
+
+use super::candidate::CandidateStep;
+use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use super::web_logins::WebLoginChange;
+use crate::level::{self, FeatureLevel};
+use crate::replication::confirmed::ConfirmedStep;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::ids::{
+    Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
+};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::time::{LogTime, WallTime};
+use quorate_model::datastore::layout::LayoutPaths;
+use quorate_model::datastore::named_footprint::NamedPath;
+use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::datastore::running::LocalDifference;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Diff, Seed, decode_diff};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+/// A log entry that the leader of `term` has proposed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The feature level in whose formats the entry is written.
+    pub level: FeatureLevel,
+    /// The term of the proposer. The entry is void if Raft appended it under another term (PROTOCOL
+    /// F7).
+    pub term: Term,
+    pub body: Body,
+}
+
+/// The kinds of entries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Body {
+    /// A boot has started. The first such entry of a boot ends the sessions and locks of the
+    /// member's earlier boots, and assigns session-ids to the new boot. Later entries of the same
+    /// boot report that the member is back after a `NodeDown`, or that its participants have
+    /// started.
+    NodeUp {
+        incarnation: Incarnation,
+        boot: Boot,
+        /// Rises with each `NodeUp` of the boot. An entry has no effect if its number is not higher
+        /// than the last one.
+        number: u64,
+        name: String,
+        address: String,
+        participants: Vec<RegisteredParticipant>,
+        /// The digest of the member's public key. Ignored if there are other members: the member
+        /// then keeps the key that the log already has for it.
+        key: Digest,
+        /// The newest feature level that the member's program supports.
+        newest_level: FeatureLevel,
+    },
+    /// The member sent nothing for the duration of the session lease. This ends its sessions that
+    /// hold a lock or a confirmed commit (PROTOCOL F26).
+    NodeDown {
+        incarnation: Incarnation,
+        boot: u64,
+        at: WallTime,
+    },
+    /// Another block of session-ids for a boot. No session below `lowest` is open, so the blocks
+    /// before it are forgotten.
+    SessionIds {
+        incarnation: Incarnation,
+        boot: u64,
+        lowest: SessionId,
+    },
+    /// From this entry on, the data are valid under these YANG modules. A new leader proposes this
+    /// entry if its own modules differ from those in the log. Before that, it has checked or
+    /// converted the data.
+    Schema {
+        schema_id: Digest,
+        /// The converted running, or `None` if running is valid under the new modules as it is.
+        data: Option<Box<NewData>>,
+    },
+    Decision(Box<Decision>),
+    Lock {
+        request: RequestHead,
+        target: LockTarget,
+    },
+    Unlock {
+        request: RequestHead,
+        target: LockTarget,
+    },
+    /// The end of a session. First, its pending confirmed commit is rolled back, unless it has a
+    /// persist-id. Then its locks are released. The origin of `request` sends nothing more for the
+    /// session (PROTOCOL O3).
+    SessionEnd {
+        request: RequestHead,
+        session: SessionKey,
+    },
+    /// The cluster gets a name and a certificate authority, so that other nodes can join.
+    Init {
+        request: RequestHead,
+        cluster_identity: ClusterIdentity,
+        /// The address at which the only member listens for others.
+        address: String,
+    },
+    /// A new join token.
+    Token {
+        request: RequestHead,
+        token: Token,
+    },
+    Policy {
+        request: RequestHead,
+        policy: Policy,
+    },
+    /// From this entry on, the cluster uses the formats of this feature level.
+    Level {
+        request: RequestHead,
+        level: FeatureLevel,
+    },
+    /// A change of the members' records. This entry is the context of a Raft configuration change.
+    Seat {
+        request: RequestHead,
+        change: Seat,
+    },
+    /// From the feature level `LOCAL_DATA` on.
+    Layout {
+        request: RequestHead,
+        change: LayoutChange,
+    },
+    /// From the feature level `ROLES` on.
+    Switch {
+        request: RequestHead,
+        switch: Switch,
+    },
+    /// A new join token for a learner. From the feature level `SEEDS` on.
+    LearnerToken {
+        request: RequestHead,
+        token: Token,
+    },
+    /// An edit of the candidate of the cluster, or the end of its changes. From the feature level `ONE_DEVICE` on.
+    Candidate {
+        request: RequestHead,
+        step: Option<Box<CandidateStep>>,
+    },
+    /// The SSH host keys of all members. From the feature level `ONE_DEVICE` on.
+    HostKeys {
+        request: RequestHead,
+        keys: Arc<HostKeys>,
+    },
+    /// A partial lock, or its end. From the feature level `PARTIAL_LOCKS` on.
+    Partial {
+        request: RequestHead,
+        step: PartialStep<NamedPath>,
+    },
+    /// The end of logins, or a new key for cookies. From the feature level `WEB_LOGINS` on.
+    Logins {
+        request: RequestHead,
+        change: WebLoginChange,
+    },
+}
+
+/// Something that is switched on or off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Switch {
+    /// The cluster refuses the changes of clients.
+    ReadOnly(bool),
+    /// The origin of the request may lead.
+    Leads(bool),
+}
+
+/// A change of what is node-local.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LayoutChange {
+    /// In the log, this is the whole new layout. In a request, these paths get a class, and the others
+    /// keep theirs.
+    Paths(LayoutPaths),
+    /// The node-local data of this former member are deleted.
+    Forget(SmolStr),
+}
+
+/// Running in the form that fits new YANG modules.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewData {
+    pub(crate) at: WallTime,
+    /// The line for the history: how the data were converted.
+    pub(crate) comment: String,
+    /// The tree, encoded by `yang::tree`.
+    #[serde(with = "serde_bytes")]
+    pub(crate) tree: Vec<u8>,
+    /// The node-local data. They follow the head of the entry, if there are any.
+    #[serde(skip)]
+    pub(crate) local: LocalDifference,
+}
+
+/// A change of members.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Seat {
+    /// A node joined as a learner. Its token stays valid until the node has started.
+    Joined {
+        incarnation: Incarnation,
+        name: String,
+        address: String,
+        token: Digest,
+        /// The digest of its public key.
+        key: Digest,
+    },
+    /// These learners became voters: one by a simple change, several by a joint one.
+    Promoted { members: Vec<Incarnation> },
+    /// The joint configuration ended. The earlier set of voters does not count any more.
+    Settled,
+    /// A member was removed.
+    Removed { incarnation: Incarnation },
+    /// A member became a learner for good, or may get a vote again. From the feature level `ROLES` on.
+    Role { incarnation: Incarnation, stays_learner: bool },
+    /// A card of a pair gave up its vote (PROTOCOL P1). From the feature level `PAIRS` on.
+    Yielded { incarnation: Incarnation },
+    /// These boots of both cards are armed (P2). This alone changes nothing in Raft.
+    Paired { boots: [(Incarnation, Boot); 2] },
+    /// The origin has fenced this card, and goes on as the only voter (P4).
+    Fenced { incarnation: Incarnation },
+}
+
+impl Body {
+    /// Returns the head of the request that led to the entry, if the entry contains one.
+    pub(crate) fn request(&self) -> Option<&RequestHead> {
+        match self {
+            Self::Decision(decision) => Some(&decision.request),
+            Self::Lock { request, .. }
+            | Self::Unlock { request, .. }
+            | Self::SessionEnd { request, .. }
+            | Self::Init { request, .. }
+            | Self::Token { request, .. }
+            | Self::LearnerToken { request, .. }
+            | Self::Candidate { request, .. }
+            | Self::HostKeys { request, .. }
+            | Self::Logins { request, .. }
+            | Self::Partial { request, .. }
+            | Self::Policy { request, .. }
+            | Self::Level { request, .. }
+            | Self::Layout { request, .. }
+            | Self::Switch { request, .. }
+            | Self::Seat { request, .. } => Some(request),
+            Self::NodeUp { .. }
+            | Self::NodeDown { .. }
+            | Self::SessionIds { .. }
+            | Self::Schema { .. } => None,
+        }
+    }
+}
+
+/// The origin and identity of a request that led to an entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestHead {
+    pub txid: TxId,
+    /// The number of the origin's lowest open request. The outcomes of requests with lower numbers
+    /// may be forgotten.
+    pub low: u64,
+    pub author: Author,
+    /// Empty if the author is an agent that acts for nobody.
+    pub user: SmolStr,
+    pub at: WallTime,
+    /// The `message-id` of the request. An outcome can be found by it, or by the `transaction-id`
+    /// of the client.
+    pub message_id: Option<SmolStr>,
+    pub transaction: Option<NamedRequest>,
+}
+
+/// The author of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Author {
+    /// The client of a session.
+    Session(SessionKey),
+    /// The agent of the origin.
+    Agent(Task),
+}
+
+/// The reason why an agent makes a request itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Task {
+    /// The members of the cluster, their boots and their session-ids.
+    Membership,
+    /// The end of a session.
+    SessionEnd,
+    /// The first configuration of an empty datastore.
+    InitialConfiguration,
+    /// The rollback of a confirmed commit that was not confirmed in time.
+    Rollback,
+    /// A change that the member has made provisionally, while it had no leader (PROTOCOL D8).
+    Provisional,
+}
+
+impl Author {
+    pub(crate) fn session(self) -> Option<SessionKey> {
+        match self {
+            Self::Session(session) => Some(session),
+            Self::Agent(_) => None,
+        }
+    }
+
+    /// Returns whether the author proposes a provisional change.
+    pub(crate) fn is_provisional(self) -> bool {
+        self == Self::Agent(Task::Provisional)
+    }
+
+    /// Returns whether the author may change running despite the locks of sessions and a pending
+    /// confirmed commit. A rollback ends a confirmed commit (RFC 6241, 8.4.1). The initial
+    /// configuration is only written to an empty datastore.
+    pub(crate) fn passes_locks(self) -> bool {
+        matches!(self, Self::Agent(Task::Rollback | Task::InitialConfiguration))
+    }
+}
+
+impl RequestHead {
+    /// Returns the session of the client that made the request, if a client made it.
+    pub(crate) fn session(&self) -> Option<SessionKey> {
+        self.author.session()
+    }
+}
+
+/// The name that a client gives to a change, and the digest of the request that it makes under this
+/// name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedRequest {
+    pub name: SmolStr,
+    pub request: RequestDigest,
+}
+
+/// One transaction on running.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    pub request: RequestHead,
+    /// The revision on which the change was evaluated.
+    pub base: Revision,
+    /// The digest of the data on which the change was evaluated (H0).
+    pub base_digest: Digest,
+    /// The digest of the data after the change (H1).
+    pub result_digest: Digest,
+    pub schema_id: Digest,
+    /// The locks that the session holds according to its origin, with their fences.
+    pub held: Vec<(LockTarget, LogIndex)>,
+    pub confirmed: Option<ConfirmedStep>,
+    /// The log time at which the leader proposed this entry.
+    pub time: LogTime,
+    /// The name of the member that received the request.
+    pub origin: SmolStr,
+    pub comment: Option<String>,
+    /// The canonical difference, encoded by `yang::tree`. Empty for a rollback, because apply
+    /// restores the tree that the state holds.
+    #[serde(skip)]
+    pub diff: Vec<u8>,
+    /// The member whose view the diff changes, if that is not the origin. It follows the head of the entry.
+    #[serde(skip)]
+    pub view: Option<SmolStr>,
+    /// True if it commits the candidate of the cluster. This follows `view`, which is an empty text then if there is none.
+    #[serde(skip)]
+    pub empties_candidate: bool,
+}
+
+impl Decision {
+    /// Returns the name of the member whose view the diff changes.
+    pub(crate) fn member(&self) -> &str {
+        self.view.as_ref().unwrap_or(&self.origin)
+    }
+}
+
+/// Bytes for the length of the head.
+const LENGTH_BYTES: usize = 4;
+/// Bytes that are allocated for a head. Most heads are not longer.
+const HEAD_BYTES_USUAL: usize = 256;
+/// The longest diff that `take_encoded` leaves in its entry.
+const COPIED_BYTES_MAX: usize = 64 << 10;
+
+/// The reason why bytes are not a valid log entry.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a log entry cannot be read: {0}")]
+pub struct EntryError(String);
+
+impl Entry {
+    /// Returns the entry in the format of the log: the length of the head, the head, the diff.
+    pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
+        let diff =
+            if let Body::Decision(decision) = &self.body { decision.diff.as_slice() } else { &[] };
+        let mut bytes = self.encode_head(diff.len())?;
+        bytes.extend_from_slice(diff);
+        Ok(bytes)
+    }
+
+    /// Returns what `encode` returns. A long diff is not copied, but taken out of the entry.
+    pub(crate) fn take_encoded(&mut self) -> Result<Vec<u8>, EntryError> {
+        let Body::Decision(decision) = &mut self.body else { return self.encode() };
+        if decision.diff.len() <= COPIED_BYTES_MAX {
+            return self.encode();
+        }
+        let mut bytes = std::mem::take(&mut decision.diff);
+        bytes.splice(..0, self.encode_head(0)?);
+        Ok(bytes)
+    }
+
+    /// Returns the bytes before the diff, with room for `more`.
+    fn encode_head(&self, more: usize) -> Result<Vec<u8>, EntryError> {
+        let failed = |error: &dyn std::fmt::Display| EntryError(error.to_string());
+        let mut start = Vec::with_capacity(LENGTH_BYTES + HEAD_BYTES_USUAL + more);
+        start.extend_from_slice(&[0; LENGTH_BYTES]);
+        let mut bytes = postcard::to_extend(self, start).map_err(|error| failed(&error))?;
+        if let Body::Decision(decision) = &self.body
+            && decision.empties_candidate
+        {
+            let more = (decision.view.as_deref().unwrap_or_default(), true);
+            bytes = postcard::to_extend(&more, bytes).map_err(|error| failed(&error))?;
+        } else if let Body::Decision(decision) = &self.body
+            && let Some(view) = &decision.view
+        {
+            bytes = postcard::to_extend(view, bytes).map_err(|error| failed(&error))?;
+        } else if let Body::Schema { data: Some(data), .. } = &self.body
+            && !data.local.is_empty()
+        {
+            bytes = postcard::to_extend(&data.local, bytes).map_err(|error| failed(&error))?;
+        }
+        let head = bytes.len().saturating_sub(LENGTH_BYTES);
+        let length = u32::try_from(head).map_err(|error| failed(&error))?;
+        if let Some(start) = bytes.first_chunk_mut::<LENGTH_BYTES>() {
+            *start = length.to_le_bytes();
+        }
+        Ok(bytes)
+    }
+
+    /// Returns the entry in `bytes`, and its diff. An entry that was made under other YANG modules
+    /// is returned without a diff, because it has no effect on data under `schema`.
+    ///
+    /// # Errors
+    /// If the entry is not valid, so that `apply` would fail to read it. The error is the reason.
+    pub(crate) fn read(
+        bytes: &[u8],
+        schema: &Schema,
+        seed: Seed,
+    ) -> Result<(Entry, Option<Diff>), String> {
+        let entry = Self::decode(bytes).map_err(|error| error.to_string())?;
+        let Body::Decision(decision) = &entry.body else { return Ok((entry, None)) };
+        let restores = matches!(
+            decision.confirmed,
+            Some(ConfirmedStep::Cancel { .. } | ConfirmedStep::Rollback { .. })
+        );
+        if restores || decision.schema_id != schema.schema_id {
+            return Ok((entry, None));
+        }
+        let diff = decode_diff(&decision.diff, schema, seed).map_err(|error| error.to_string())?;
+        Ok((entry, Some(diff)))
+    }
+
+    /// Decodes an entry.
+    pub fn decode(bytes: &[u8]) -> Result<Entry, EntryError> {
+        let short = || EntryError("it ends too early".to_owned());
+        let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>().ok_or_else(short)?;
+        let length = usize::try_from(u32::from_le_bytes(*length))
+            .map_err(|error| EntryError(error.to_string()))?;
+        let (head, diff) = rest.split_at_checked(length).ok_or_else(short)?;
+        let (level, _) = postcard::take_from_bytes::<FeatureLevel>(head)
+            .map_err(|error| EntryError(error.to_string()))?;
+        if let Some(why) = level.too_new_for(level::NEWEST) {
+            return Err(EntryError(why));
+        }
+        let failed = |error: postcard::Error| EntryError(error.to_string());
+        let (mut entry, rest) = postcard::take_from_bytes::<Entry>(head).map_err(failed)?;
+        let rest = Some(rest).filter(|rest| !rest.is_empty());
+        if let Body::Decision(decision) = &mut entry.body {
+            decision.diff = diff.to_vec();
+            if let Some((view, rest)) =
+                rest.map(postcard::take_from_bytes::<SmolStr>).transpose().map_err(failed)?
+            {
+                decision.empties_candidate = postcard::from_bytes(rest).unwrap_or(false);
+                decision.view =
+                    Some(view).filter(|it| !decision.empties_candidate || !it.is_empty());
+            }
+        } else if let (Body::Schema { data: Some(data), .. }, Some(rest)) = (&mut entry.body, rest)
+        {
+            data.local = postcard::from_bytes(rest).map_err(failed)?;
+        }
+        Ok(entry)
+    }
+}

@@ -1,0 +1,584 @@
+//! The messages between members (PROTOCOL, MESSAGES). The connection identifies the sender.
+
+pub use super::room::Room;
+
+use crate::level::FeatureLevel;
+use crate::raft::{EntryPayload, LogPosition};
+use crate::replication::candidate::SharedRequest;
+use crate::replication::confirmed::CommitParameters;
+use crate::replication::entry::Switch;
+use crate::replication::entry::{LayoutChange, RequestHead};
+use crate::replication::pair::PairReport;
+use crate::replication::shared::SharedMessage;
+use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use crate::replication::web_logins::WebLoginChange;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::{
+    Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
+};
+use quorate_model::base::models::{DryRunOrder, ModelOffer, OnLoss, ServedModels, SwitchProspect};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::conditions::ChangeConditions;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::footprint::Footprint;
+use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::tree::KeyPath;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// One message to another member.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum PeerMessage {
+    /// A Raft frame, on the connection that `lane` names.
+    Consensus {
+        #[serde(with = "serde_bytes")]
+        frame: Vec<u8>,
+        lane: Lane,
+        /// The bytes of its long entries. They travel beside the message (PROTOCOL F12).
+        #[serde(skip)]
+        large: Vec<EntryPayload>,
+    },
+    /// The first message on a new connection: the boot of the sender, the end of its log, and the
+    /// last position that the receiver has acknowledged to the sender (PROTOCOL M3).
+    Hello { boot: Boot, last: LogPosition, you_acked: LogPosition },
+    /// To the leader, every `KEEPALIVE_MS` (PROTOCOL M2).
+    Keepalive(Keepalive),
+    /// The answer of the leader to a `Keepalive`.
+    KeepaliveOk(KeepaliveOk),
+    /// To the leader: readers on this member see everything up to `index`.
+    Applied { index: LogIndex },
+    /// To the leader: a request that only the leader can evaluate.
+    Request(Box<TxRequest>),
+    /// To the origin: the request failed with these errors. This leader will not write it to the
+    /// log.
+    Abort {
+        txid: TxId,
+        term: Term,
+        #[serde(with = "serde_bytes")]
+        errors: Vec<u8>,
+    },
+    /// To the origin: the request changes nothing. The origin replies when it has applied
+    /// `read_index`.
+    Unchanged { txid: TxId, term: Term, read_index: LogIndex },
+    /// To the origin: the wait for the acknowledgement is over. `missing` are the members that have
+    /// not applied the change in time.
+    AckDone { txid: TxId, missing: Vec<Incarnation> },
+    /// To the leader: report when the members have applied the commit at `index`, at the latest
+    /// after `within_ms`. If the leader changes, the new one gets this message too (PROTOCOL F21).
+    AwaitAck { txid: TxId, index: LogIndex, within_ms: u64 },
+    /// To a node that was removed from the cluster: it gets no further messages.
+    Removed,
+    /// To a member with participants: let them vote on a change.
+    Prepare(Box<Prepare>),
+    /// To the leader: the answer of the participants.
+    Vote { term: Term, slot: u64, ask: PrepareAsk, verdict: Verdict },
+    /// To a member whose participants were asked to vote on a change: the vote has ended, and the
+    /// change was not committed. The participants release what they have prepared.
+    SlotAbort { term: Term, slot: u64 },
+    /// To the member that serves the session: a question whether it is open.
+    SessionQuery { session: SessionKey },
+    /// The answer to `SessionQuery`.
+    SessionIs { session: SessionKey, open: bool },
+    /// The agent of the sender is busy with a long computation. The transport sends this message in
+    /// its place, for a limited time. This delays elections, but extends no read lease (PROTOCOL
+    /// F12).
+    Working,
+    /// To all members: the sender has diverged. Its data have the digest `found`, but the log entry
+    /// at `index` states another one (PROTOCOL A7).
+    Diverged { index: LogIndex, found: Digest },
+    /// From the leader: a majority has the data that the entry states, so the receiver must request
+    /// a snapshot.
+    Rebuild { index: LogIndex },
+    /// To a member that has just sent its `Hello`: the log contains a later boot of the member, so
+    /// its disk is an older copy.
+    Restored,
+    /// To the leader: a request to remove this member. It will join again as a new incarnation,
+    /// with the token of this digest (PROTOCOL M3).
+    Quarantined { token: Digest },
+    /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
+    Reaches(BTreeSet<Incarnation>),
+    /// Replaces `Prepare` from the feature level `SEPARATE_VOTES` on (PROTOCOL L13).
+    ScopedPrepare(Box<Prepare>, Box<VoteScope>),
+    /// A `Request` for the view of the member with this name. From the feature level `LOCAL_DATA` on.
+    RequestFor(SmolStr, Box<TxRequest>),
+    /// Replaces `ScopedPrepare` while data are node-local: the diff changes the view of this member.
+    PrepareFor(SmolStr, Box<Prepare>, Box<VoteScope>),
+    /// To all members: the virtual addresses of this term and all earlier ones are gone for good
+    /// (PROTOCOL VA3). From the feature level `ADDRESSES` on.
+    Vacated { term: Term },
+    /// To all members: the settings of the sender (PROTOCOL G5). From the feature level `SEEDS` on.
+    Settings(CommonSettings),
+    /// To all members whose programs support the feature level `ONE_DEVICE`: this boot of the sender has other
+    /// models in its files than it serves (PROTOCOL K1).
+    Offer { boot: u64, offer: ModelOffer },
+    /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
+    SwitchModels(SwitchOrder),
+    /// To the leader: the setting `leader-preference` of a member that is fit to lead (PROTOCOL L15). From the feature
+    /// level `ONE_DEVICE` on.
+    Prefers(u8),
+    /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9). From the feature
+    /// level `ONE_DEVICE` on.
+    Follow([u8; 16]),
+    /// Something that members share outside the log. From the feature level `ONE_DEVICE` on.
+    Shared(Box<SharedMessage>),
+    /// A `Request` or `RequestFor` with conditions. From the feature level `PARTIAL_LOCKS` on.
+    RequestIf(ChangeConditions, Option<SmolStr>, Box<TxRequest>),
+    /// Replaces `Offer` between programs that support the feature level `SAFE_UPDATES` (PROTOCOL K5).
+    TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
+    /// From the leader to the senders of `TriedOffer`.
+    DryRun(DryRunOrder),
+    /// To the other card of a pair. From the feature level `PAIRS` on.
+    Pair(PairReport),
+    /// A `KeepaliveOk` that supports only virtual addresses behind a gate (PROTOCOL VA9).
+    /// `is_cleared` says that those of earlier terms are gone. From the feature level `PAIRS` on.
+    GatedKeepaliveOk { ok: KeepaliveOk, is_cleared: bool },
+    /// From the leader of `term`: a question when the virtual addresses of earlier terms expire
+    /// (PROTOCOL VA9). From the feature level `PAIRS` on.
+    ExpiryQuery { term: Term },
+    /// The answer to `ExpiryQuery`.
+    ExpiryIs { term: Term, within_ms: u64 },
+    /// To the leader of this term: the sender has received this entry, and answers no read before it
+    /// has applied it (PROTOCOL ACK). From the feature level `PAIRS` on.
+    Received(LogPosition),
+}
+
+/// The last message of a leader before the members start again with other models.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SwitchOrder {
+    pub(crate) models: ServedModels,
+    /// The last entry of the leader. It is committed, and every reader sees it.
+    pub(crate) last: LogPosition,
+    /// The latest term whose virtual addresses are gone for good (PROTOCOL VA3).
+    pub(crate) vacated: Option<Term>,
+}
+
+/// The settings that should be equal on all members, by name, as texts for people.
+pub type CommonSettings = BTreeMap<String, String>;
+
+/// The connection for a message. Bulk data have a connection of their own, so that they never delay
+/// a heartbeat (PROTOCOL F12).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Lane {
+    /// Heartbeats, elections and read leases, which are small and urgent.
+    Prompt,
+    /// Log entries, requests and votes of participants.
+    Bulk,
+}
+
+/// The regular sign of life of a member, with which it asks for a read lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Keepalive {
+    /// The time of the sender's clock. The answer contains it again.
+    pub(crate) sent: Timestamp,
+    pub(crate) applied: LogIndex,
+    /// The pending confirmed commit (its `generation`), and the milliseconds since the sender
+    /// applied it.
+    pub(crate) confirmed: Option<(LogIndex, u64)>,
+    /// True if the sender is too slow to lead (PROTOCOL L10).
+    pub(crate) overloaded: bool,
+    /// The free space on the disk of the sender.
+    pub(crate) room: Room,
+    /// The latest time of the leader's clock that the sender has received in its current term.
+    pub(crate) heard: Option<(Term, Timestamp)>,
+}
+
+/// The answer to a `Keepalive`, which grants a read lease.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeepaliveOk {
+    /// The time `sent` of the `Keepalive`.
+    pub(crate) sent: Timestamp,
+    pub(crate) term: Term,
+    pub(crate) commit: LogIndex,
+    pub(crate) valid_for_ms: u64,
+    /// The time of the leader's clock.
+    pub(crate) at: Timestamp,
+    /// The members whose disks are too full for changes.
+    pub(crate) disks_full: Vec<Incarnation>,
+}
+
+/// A request of an origin to the leader of `to_term`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TxRequest {
+    pub(crate) to_term: Term,
+    /// Contains the number of the origin's lowest open request.
+    pub(crate) head: RequestHead,
+    /// The client that made the request, or nobody for a request of an agent.
+    pub(crate) identity: Identity,
+    /// The locks that the session holds according to its origin, with their fences (PROTOCOL F24).
+    pub(crate) held: Vec<(LockTarget, LogIndex)>,
+    pub(crate) age: Age,
+    /// True if the request is only to be tested and not to be committed.
+    pub(crate) test_only: bool,
+    pub(crate) comment: Option<String>,
+    pub(crate) body: RequestBody,
+    /// A message has them in `RequestIf`.
+    #[serde(skip)]
+    pub(crate) conditions: ChangeConditions,
+}
+
+/// The age of a request at the time `at`. In a message, `at` is a time of the leader's clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Age {
+    /// The age as far as the client and the origin know it.
+    pub(crate) ms: u64,
+    /// Additional milliseconds that the request may have been on its way.
+    pub(crate) on_way_ms: u64,
+    pub(crate) at: Timestamp,
+}
+
+/// The content of a request.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum RequestBody {
+    /// Operations on running. The leader evaluates them on its head.
+    Edit(Edit),
+    /// The same, but only if running is still empty.
+    Initial(Edit),
+    /// The whole new running, encoded by `yang::tree`.
+    Replace(#[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
+    /// A configuration to validate, encoded by `yang::tree`.
+    Validate(#[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
+    Candidate(Box<CandidateChange>),
+    Cancel {
+        persist_id: Option<String>,
+    },
+    /// Restores running as it was at this revision.
+    Restore(Revision),
+    Lock(LockTarget),
+    Unlock(LockTarget),
+    SessionEnd(SessionKey),
+    Control(Box<Control>),
+    /// From the feature level `ONE_DEVICE` on.
+    Shared(SharedRequest),
+}
+
+impl RequestBody {
+    /// Returns the commit of a candidate, if this is one.
+    pub(crate) fn candidate(&self) -> Option<&CandidateChange> {
+        if let Self::Candidate(change) = self { Some(change) } else { None }
+    }
+
+    /// Returns the size of the encoded data, which must be decoded to use the request.
+    pub(crate) fn encoded_bytes(&self) -> usize {
+        let of = |stated: &StatedNodes| match stated {
+            StatedNodes::Everything => 0,
+            StatedNodes::Nodes(bytes) => bytes.len(),
+        };
+        match self {
+            Self::Replace(bytes, stated) | Self::Validate(bytes, stated) => {
+                bytes.len().saturating_add(of(stated))
+            }
+            Self::Candidate(change) => change.diff.len().saturating_add(of(&change.stated)),
+            Self::Edit(_)
+            | Self::Initial(_)
+            | Self::Cancel { .. }
+            | Self::Restore(_)
+            | Self::Lock(_)
+            | Self::Unlock(_)
+            | Self::SessionEnd(_)
+            | Self::Shared(_)
+            | Self::Control(_) => 0,
+        }
+    }
+}
+
+/// The bytes that a message may still have. Nothing is written.
+struct BytesLeft(usize);
+
+impl postcard::ser_flavors::Flavor for BytesLeft {
+    type Output = ();
+
+    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
+        let left = self.0.checked_sub(data.len());
+        self.0 = left.ok_or(postcard::Error::SerializeBufferFull)?;
+        Ok(())
+    }
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+/// A request that does not depend on the configuration data.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Control {
+    /// The first request of a boot.
+    NodeUp {
+        boot: Boot,
+        name: String,
+        address: String,
+        participants: Vec<RegisteredParticipant>,
+        schema_id: Digest,
+        key: Digest,
+        newest_level: FeatureLevel,
+    },
+    /// A request for another block of session-ids. No session below `lowest` is open.
+    SessionIds {
+        lowest: SessionId,
+    },
+    Init {
+        cluster_identity: ClusterIdentity,
+        address: String,
+    },
+    Token(Token),
+    Policy(Policy),
+    Join(Applicant),
+    Remove(Incarnation),
+    /// A request to transfer leadership to this voter.
+    Transfer(Incarnation),
+    /// A request to raise the feature level, if all members support the next one.
+    FinishUpgrade,
+    Layout(LayoutChange),
+    Switch(Switch),
+    Role {
+        member: Incarnation,
+        stays_learner: bool,
+    },
+    /// From the feature level `SEEDS` on.
+    LearnerToken(Token),
+    /// A token for a node that knows the secret (PROTOCOL G2). From the feature level `SEEDS` on.
+    Invite(Token, Invitee),
+    /// From the feature level `ONE_DEVICE` on.
+    HostKeys(Arc<HostKeys>),
+    /// From the feature level `PARTIAL_LOCKS` on.
+    Partial(PartialStep<KeyPath>),
+    /// Only for programs that support the feature level `SAFE_UPDATES`.
+    SwitchModels(OnLoss),
+    /// From the feature level `WEB_LOGINS` on.
+    Logins(WebLoginChange),
+}
+
+impl Control {
+    /// Returns the request for a token with this role.
+    pub(crate) fn token(token: Token, is_learner: bool) -> Self {
+        if is_learner { Self::LearnerToken(token) } else { Self::Token(token) }
+    }
+}
+
+/// A node that knows the secret of the cluster, and asks for a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitee {
+    pub name: String,
+    pub address: String,
+    pub is_seed: bool,
+}
+
+/// A node that asks to join.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applicant {
+    /// The digest of its join token.
+    pub(crate) token: Digest,
+    pub(crate) name: String,
+    pub(crate) address: String,
+    pub(crate) schema_id: Digest,
+    /// The digest of its public key.
+    pub(crate) key: Digest,
+    pub(crate) newest_level: FeatureLevel,
+}
+
+/// A commit of the candidate.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CandidateChange {
+    pub(crate) base: Revision,
+    /// True if the change conflicts with a newer revision that the sender has.
+    pub(crate) conflicts: bool,
+    /// The difference from the base, encoded by `yang::tree`.
+    #[serde(with = "serde_bytes")]
+    pub(crate) diff: Vec<u8>,
+    pub(crate) footprint: Footprint,
+    pub(crate) stated: StatedNodes,
+    pub(crate) parameters: CommitParameters,
+    /// True if a confirmed commit was pending when the client sent this commit, and this commit may
+    /// confirm it.
+    pub(crate) confirms: bool,
+}
+
+/// The nodes that a request contains: `datastore::stated::Stated` in the form for messages.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum StatedNodes {
+    Everything,
+    /// Encoded by `yang::tree`.
+    Nodes(#[serde(with = "serde_bytes")] Vec<u8>),
+}
+
+/// A change on which participants vote.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Prepare {
+    pub(crate) term: Term,
+    pub(crate) slot: u64,
+    pub(crate) base: Revision,
+    pub(crate) base_digest: Digest,
+    pub(crate) result_digest: Digest,
+    /// Encoded by `yang::tree`.
+    #[serde(with = "serde_bytes")]
+    pub(crate) diff: Vec<u8>,
+    pub(crate) user: String,
+    pub(crate) session: Option<SessionId>,
+    pub(crate) ask: PrepareAsk,
+}
+
+/// The place of a vote among the other open votes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VoteScope {
+    /// Identifies the log entry of the change, whose result can contain other changes too.
+    pub(crate) txid: TxId,
+    /// The numbers of the receiver's participants that must be asked.
+    pub(crate) voters: Vec<u32>,
+    /// The open slot on whose result the change is made. `Prepare::base` is then the revision that
+    /// this slot is expected to become.
+    pub(crate) below: Option<u64>,
+    /// The milliseconds that the participants may take together. The leader waits longer than this.
+    pub(crate) within_ms: u64,
+    /// The policy on the leader. A member with a full disk may know only an earlier one.
+    pub(crate) policy: Policy,
+}
+
+/// The question to the participants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PrepareAsk {
+    /// To one participant: which amendments does the change need?
+    Rewrite { participant: u32 },
+    /// To all participants of the member: is the change valid?
+    Validate,
+    /// To all participants of the member: is the change valid, and are the resources for it
+    /// reserved?
+    Prepare,
+}
+
+/// The answer of the participants of a member.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Verdict {
+    Yes,
+    /// Amendments to the change. Only a `Rewrite` has this answer.
+    Amend(Edit),
+    /// The member knows a newer term or has applied a newer revision. The leader must ask again.
+    Stale,
+    No {
+        participant: String,
+        reason: String,
+    },
+    /// A refusal with details for the client. Only from the feature level `SEPARATE_VOTES` on.
+    Refuses(Box<DetailedRefusal>),
+    /// The same with an `error-tag`. Only from the feature level `AMENDMENTS` on.
+    RefusesWithTag(Box<DetailedRefusal>, String),
+    /// A yes of a member with required applications. Only from the feature level `SAFE_UPDATES` on.
+    YesWith(super::turnout::Turnout),
+}
+
+/// The refusal of a participant, with the `error-app-tag` and the `error-path` for the client.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct DetailedRefusal {
+    pub(crate) participant: String,
+    pub(crate) reason: String,
+    pub(crate) app_tag: Option<String>,
+    pub(crate) path: Option<InstancePath>,
+}
+
+impl From<&str> for DetailedRefusal {
+    /// Returns a refusal in the name of a member as a whole.
+    fn from(reason: &str) -> Self {
+        Self { participant: String::new(), reason: reason.to_owned(), app_tag: None, path: None }
+    }
+}
+
+/// The reason why bytes are not a valid message.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a message from a member cannot be read: {0}")]
+pub struct MessageError(String);
+
+/// Bytes that are allocated for a message, in addition to a Raft frame. Most messages are not
+/// longer.
+const OTHER_BYTES_USUAL: usize = 128;
+
+impl PeerMessage {
+    /// Encodes the message without its long entries, which are sent separately.
+    pub fn encode(&self) -> Result<Vec<u8>, MessageError> {
+        let frame_bytes = if let Self::Consensus { frame, .. } = self { frame.len() } else { 0 };
+        let bytes = Vec::with_capacity(OTHER_BYTES_USUAL.saturating_add(frame_bytes));
+        postcard::to_extend(self, bytes).map_err(|error| MessageError(error.to_string()))
+    }
+
+    /// Returns whether it is one of the reports that members repeat.
+    pub fn is_report(&self) -> bool {
+        let Self::Shared(shared) = self else { return false };
+        matches!(**shared, SharedMessage::Report(..) | SharedMessage::Holds(_))
+    }
+
+    /// Returns whether this is a request whose encoded form is longer than `bytes`.
+    pub fn is_long_request(&self, bytes: usize) -> bool {
+        matches!(self, Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..))
+            && postcard::serialize_with_flavor(self, BytesLeft(bytes)).is_err()
+    }
+
+    /// Decodes a message. `beside` contains its long entries, which are sent separately from
+    /// `bytes`.
+    pub fn decode(bytes: &[u8], beside: Vec<EntryPayload>) -> Result<Self, MessageError> {
+        let mut message =
+            postcard::from_bytes(bytes).map_err(|error| MessageError(error.to_string()))?;
+        if let Self::Consensus { large, .. } = &mut message {
+            *large = beside;
+        } else if !beside.is_empty() {
+            return Err(MessageError("this kind of message has no long entries".to_owned()));
+        }
+        Ok(message)
+    }
+
+    /// Returns the long entries of the message, which are sent separately.
+    pub fn beside(&self) -> &[EntryPayload] {
+        if let Self::Consensus { large, .. } = self { large } else { &[] }
+    }
+
+    /// Returns the connection on which the message is sent.
+    pub fn lane(&self) -> Lane {
+        match self {
+            Self::Consensus { lane, .. } => *lane,
+            Self::Hello { .. }
+            | Self::Keepalive(_)
+            | Self::KeepaliveOk(_)
+            | Self::Applied { .. }
+            | Self::Received(_)
+            | Self::Working
+            | Self::Diverged { .. }
+            | Self::Rebuild { .. }
+            | Self::Restored
+            | Self::Reaches(_)
+            | Self::Vacated { .. }
+            | Self::Settings(_)
+            | Self::Offer { .. }
+            | Self::TriedOffer { .. }
+            | Self::DryRun(_)
+            | Self::Pair(_)
+            | Self::GatedKeepaliveOk { .. }
+            | Self::ExpiryQuery { .. }
+            | Self::ExpiryIs { .. }
+            | Self::Prefers(_)
+            | Self::Follow(_)
+            | Self::Quarantined { .. } => Lane::Prompt,
+            Self::Request(_)
+            | Self::Abort { .. }
+            | Self::Unchanged { .. }
+            | Self::AckDone { .. }
+            | Self::AwaitAck { .. }
+            | Self::Removed
+            | Self::Prepare(_)
+            | Self::ScopedPrepare(..)
+            | Self::RequestFor(..)
+            | Self::RequestIf(..)
+            | Self::PrepareFor(..)
+            | Self::Vote { .. }
+            | Self::SlotAbort { .. }
+            | Self::SwitchModels(_)
+            | Self::Shared(_)
+            | Self::SessionQuery { .. }
+            | Self::SessionIs { .. } => Lane::Bulk,
+        }
+    }
+}

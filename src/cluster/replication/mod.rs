@@ -1,0 +1,28 @@
+//! The replicated state and the log entries that change it (`PROTOCOL.md`).
+
+pub mod apply;
+mod apply_cluster;
+mod apply_layout;
+mod apply_sessions;
+pub(crate) mod candidate;
+pub mod confirmed;
+pub mod entry;
+pub mod fork;
+pub mod founding;
+pub mod limits;
+pub mod message;
+pub mod models;
+pub(crate) mod names;
+pub(crate) mod pair;
+pub mod revisions;
+mod room;
+pub mod shared;
+pub mod snapshot;
+pub mod state;
+pub mod takeover;
+pub(crate) mod turnout;
+pub mod web_logins;
+pub(crate) mod window;
+
+#[cfg(test)]
+mod tests;

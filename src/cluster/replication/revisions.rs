@@ -1,0 +1,437 @@
+//! The earlier revisions of running. `apply` does not need them, so members may keep different ones.
+//!
+//! The recent ones are trees. If those take too much memory, the oldest becomes the difference from
+//! the next newer one, and goes to a shelf.
+
+use super::limits::{HISTORY_MAX, KEPT_BYTES_MAX};
+use super::window::Window;
+use crate::shelf::{ShelvedBytes, Shelving};
+use quorate_model::base::ids::{Digest, Revision};
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::datastore::running::{LocalDifference, Running};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{decode_diff, diff, encode_diff};
+use std::sync::Arc;
+
+/// Bytes of memory that all earlier revisions would take as trees. The newest one is kept even if
+/// it takes more, so that the deletion of a large configuration can be undone.
+const KEPT_MEMORY_MAX: usize = 64 << 20;
+
+/// The earlier revisions: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX` bytes of changes and
+/// `KEPT_MEMORY_MAX` bytes of memory together.
+///
+/// Invariant: `shelved` directly precedes `recent`, and is empty if that is. Both have the oldest
+/// revision first.
+#[derive(Debug, Clone, Default)]
+pub struct EarlierRevisions {
+    recent: Window<PastRevision>,
+    shelved: Window<ShelvedRevision>,
+    sums: RevisionSums,
+    shelving: Option<Arc<Shelving>>,
+    /// The node-local differences of a snapshot stay, even if they exceed the limit for memory.
+    loaded_local_bytes: usize,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct RevisionSums {
+    cost: u64,
+    memory: usize,
+    recent_memory: usize,
+    shelved_bytes: u64,
+    local_bytes: usize,
+}
+
+/// The facts about a revision that hold wherever it is kept.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RevisionFacts {
+    pub(crate) revision: Revision,
+    /// The size in bytes of the change that replaced this revision.
+    pub(crate) cost: u64,
+    /// The bytes that its tree does not share with the next revision on this member.
+    pub(crate) memory: usize,
+}
+
+/// Running as it was before a commit. Candidates that were made on it can be rebased.
+#[derive(Debug, Clone)]
+struct PastRevision {
+    facts: RevisionFacts,
+    running: Running,
+}
+
+#[derive(Debug, Clone)]
+struct ShelvedRevision {
+    facts: RevisionFacts,
+    way_back: WayBack,
+    /// The digests of the parts that the next revision has replaced.
+    replaced: Arc<[Digest]>,
+}
+
+/// The difference from a revision to the one before it.
+#[derive(Debug, Clone)]
+pub struct WayBack {
+    shared: Arc<dyn ShelvedBytes>,
+    shared_bytes: u64,
+    /// It stays in memory, because the head of a snapshot needs all of them at once.
+    pub(crate) local: Arc<LocalDifference>,
+}
+
+/// An earlier revision that may have to be computed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Recall {
+    newer: Running,
+    /// The newest difference comes first.
+    ways_back: Vec<WayBack>,
+}
+
+/// Collects earlier revisions, beginning with the newest.
+pub struct RevisionsBuilder {
+    /// The revision that was added last.
+    newer: Running,
+    recent: Vec<PastRevision>,
+    recent_memory: usize,
+    shelved: Vec<ShelvedRevision>,
+    shelving: Option<Arc<Shelving>>,
+    /// True if a revision has found no room, so that the older ones are of no use.
+    has_gap: bool,
+}
+
+impl RevisionFacts {
+    fn new(revision: Revision, cost: u64, running: &Running, newer: &Running) -> Self {
+        Self { revision, cost, memory: running.bytes_beside(newer, KEPT_MEMORY_MAX) }
+    }
+
+    /// Returns whether its change is too large to stay in memory longer than necessary.
+    fn is_large(self) -> bool {
+        self.memory > 64 << 10 || self.cost > 16 << 10
+    }
+
+    /// Returns about how many bytes a queue keeps in memory if it holds the change.
+    pub(crate) fn weight(self) -> u64 {
+        self.cost.max(u64::try_from(self.memory).unwrap_or(u64::MAX))
+    }
+}
+
+impl EarlierRevisions {
+    /// Sets the shelf for the revisions that do not fit into memory from now on.
+    pub fn set_shelving(&mut self, shelving: Option<Arc<Shelving>>) {
+        self.shelving = shelving;
+    }
+
+    /// Returns the facts of all revisions, oldest first.
+    pub(crate) fn facts(&self) -> impl DoubleEndedIterator<Item = RevisionFacts> {
+        let shelved = self.shelved.iter().map(|shelved| shelved.facts);
+        shelved.chain(self.recent.iter().map(|past| past.facts))
+    }
+
+    /// Returns the facts of the revision before running.
+    pub(crate) fn newest(&self) -> Option<RevisionFacts> {
+        self.recent.back().map(|past| past.facts)
+    }
+
+    /// Returns a revision, if it is in memory.
+    pub(crate) fn in_memory(&self, revision: Revision) -> Option<&Running> {
+        let past = self.recent.iter().rev().find(|past| past.facts.revision <= revision)?;
+        (past.facts.revision == revision).then_some(&past.running)
+    }
+
+    /// Returns the way to a revision, if it is kept.
+    pub(crate) fn recall(&self, revision: Revision) -> Option<Recall> {
+        if let Some(running) = self.in_memory(revision) {
+            return Some(Recall::of(running.clone()));
+        }
+
+        let place = self.shelved.iter().position(|shelved| shelved.facts.revision == revision)?;
+        let between = self.shelved.iter().rev().take(self.shelved.len() - place);
+        Some(Recall {
+            newer: self.recent.front()?.running.clone(),
+            ways_back: between.map(|shelved| shelved.way_back.clone()).collect(),
+        })
+    }
+
+    /// Returns whether the change from `running` to `changed` only brings back data of these revisions.
+    /// It compares each part alone, because a rollback leaves the data of other members as they are.
+    pub(crate) fn is_restored_by(
+        &self,
+        running: &Running,
+        changed: &Running,
+        schema: &Schema,
+    ) -> bool {
+        let is_kept = |part: &Digest| {
+            let mut recent = self.recent_pairs(running);
+            self.shelved.iter().any(|shelved| shelved.replaced.contains(part))
+                || recent
+                    .any(|(newer, past)| past.running.digests_beside(newer, schema).contains(part))
+        };
+        changed.digests_beside(running, schema).iter().all(is_kept)
+    }
+
+    /// Returns the differences that lead from `running` to each revision in turn, newest first.
+    pub(crate) fn ways_back<'a>(
+        &'a self,
+        running: &'a Running,
+        schema: &'a Schema,
+    ) -> impl Iterator<Item = (RevisionFacts, WayBack)> + 'a {
+        let recent = self
+            .recent_pairs(running)
+            .map(move |(newer, past)| (past.facts, WayBack::between(newer, &past.running, schema)));
+        let shelved = self.shelved.iter().rev();
+        recent.chain(shelved.map(|shelved| (shelved.facts, shelved.way_back.clone())))
+    }
+
+    /// Returns only the node-local part of these differences.
+    pub(crate) fn local_ways_back<'a>(
+        &'a self,
+        running: &'a Running,
+        schema: &'a Schema,
+    ) -> impl Iterator<Item = (Revision, Arc<LocalDifference>)> + 'a {
+        let recent = self.recent_pairs(running).map(move |(newer, past)| {
+            (past.facts.revision, Arc::new(newer.local_difference(&past.running, schema)))
+        });
+        let shelved = self.shelved.iter().rev();
+        recent.chain(shelved.map(|one| (one.facts.revision, Arc::clone(&one.way_back.local))))
+    }
+
+    /// Returns each recent revision with the next newer one, newest first.
+    fn recent_pairs<'a>(
+        &'a self,
+        running: &'a Running,
+    ) -> impl Iterator<Item = (&'a Running, &'a PastRevision)> {
+        let older = self.recent.iter().rev();
+        let newer = std::iter::once(running).chain(older.clone().map(|past| &past.running));
+        newer.zip(older)
+    }
+
+    /// Adds the revision that `newer` has replaced.
+    pub(crate) fn push(&mut self, revision: Revision, cost: u64, past: Running, newer: &Running) {
+        let facts = RevisionFacts::new(revision, cost, &past, newer);
+        if facts.is_large() {
+            self.recent.detach();
+        }
+        self.push_recent(PastRevision { facts, running: past });
+
+        while self.len() > HISTORY_MAX
+            || self.sums.cost > KEPT_BYTES_MAX
+            || self.sums.memory > KEPT_MEMORY_MAX && self.len() > 1
+        {
+            self.forget_oldest();
+        }
+    }
+
+    /// Moves revisions to the shelf until the others fit into memory. The newest one stays.
+    pub(crate) fn shelve(&mut self, schema: &Schema) {
+        let is_due = |shelving: &&Arc<Shelving>| self.sums.recent_memory > shelving.memory_max;
+        let Some(shelving) = self.shelving.as_ref().filter(is_due).cloned() else { return };
+
+        while self.sums.recent_memory > shelving.memory_max
+            && let Some((oldest, newer)) = self.recent.front().zip(self.recent.get(1))
+        {
+            let facts = oldest.facts;
+            let replaced = oldest.running.digests_beside(&newer.running, schema).into();
+            let way_back = WayBack::between(&newer.running, &oldest.running, schema);
+            match way_back.moved_to(&shelving) {
+                Some(way_back) => {
+                    self.pop_recent();
+                    self.push_shelved(ShelvedRevision { facts, way_back, replaced });
+                }
+                None => self.keep_newest(self.recent.len() - 1),
+            }
+        }
+
+        let local_bytes_max = (shelving.memory_max / 2).max(self.loaded_local_bytes);
+        while self.sums.shelved_bytes > shelving.bytes_max
+            || self.sums.local_bytes > local_bytes_max
+        {
+            self.forget_oldest();
+        }
+    }
+
+    /// Forgets all revisions except this many.
+    pub fn keep_newest(&mut self, count: usize) {
+        while self.len() > count {
+            self.forget_oldest();
+        }
+        self.recent.detach();
+        self.shelved.detach();
+    }
+
+    /// Begins the revisions before `running` anew, with the same shelf.
+    pub fn rebuild(&self, running: Running) -> RevisionsBuilder {
+        RevisionsBuilder::new(running, self.shelving.clone())
+    }
+
+    fn len(&self) -> usize {
+        self.shelved.len() + self.recent.len()
+    }
+
+    fn forget_oldest(&mut self) {
+        let Some(ShelvedRevision { facts, way_back, .. }) = self.shelved.pop_front() else {
+            return self.pop_recent();
+        };
+
+        if facts.is_large() {
+            self.shelved.detach();
+        }
+        self.sums.cost -= facts.cost;
+        self.sums.memory -= facts.memory;
+        self.sums.shelved_bytes -= way_back.shared_bytes;
+        self.sums.local_bytes -= way_back.local.bytes();
+    }
+
+    fn pop_recent(&mut self) {
+        let Some(PastRevision { facts, .. }) = self.recent.pop_front() else { return };
+
+        if facts.is_large() {
+            self.recent.detach();
+        }
+        self.sums.cost -= facts.cost;
+        self.sums.memory -= facts.memory;
+        self.sums.recent_memory -= facts.memory;
+    }
+
+    fn push_recent(&mut self, past: PastRevision) {
+        self.sums.cost = self.sums.cost.saturating_add(past.facts.cost);
+        self.sums.memory += past.facts.memory;
+        self.sums.recent_memory += past.facts.memory;
+        self.recent.push_back(past);
+    }
+
+    fn push_shelved(&mut self, shelved: ShelvedRevision) {
+        self.sums.cost = self.sums.cost.saturating_add(shelved.facts.cost);
+        self.sums.memory += shelved.facts.memory;
+        self.sums.shelved_bytes += shelved.way_back.shared_bytes;
+        self.sums.local_bytes += shelved.way_back.local.bytes();
+        self.shelved.push_back(shelved);
+    }
+}
+
+impl WayBack {
+    /// Takes the encoded difference of the shared data, and that of the node-local data.
+    pub fn new(shared: Vec<u8>, local: Arc<LocalDifference>) -> Self {
+        let shared_bytes = u64::try_from(shared.len()).unwrap_or(u64::MAX);
+        Self { shared: Arc::new(shared), shared_bytes, local }
+    }
+
+    fn between(newer: &Running, older: &Running, schema: &Schema) -> Self {
+        let shared = encode_diff(&diff(&newer.shared, &older.shared), schema);
+        Self::new(shared, Arc::new(newer.local_difference(older, schema)))
+    }
+
+    /// Returns the encoded difference of the shared data.
+    pub(crate) fn shared(&self) -> Result<Vec<u8>, String> {
+        self.shared.read()
+    }
+
+    /// Returns its size in a snapshot.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.shared_bytes.saturating_add(u64::try_from(self.local.bytes()).unwrap_or(u64::MAX))
+    }
+
+    fn moved_to(self, shelving: &Shelving) -> Option<Self> {
+        let shared = shelving.shelf.put(self.shared().ok()?)?;
+        Some(Self { shared, ..self })
+    }
+
+    fn apply(&self, newer: &Running, schema: &Schema) -> Result<Running, String> {
+        let change = decode_diff(&self.shared()?, schema, newer.shared.seed);
+        let change = change.map_err(|error| error.to_string())?;
+        let shared = change.apply(&newer.shared).map_err(|error| error.to_string())?;
+        newer.with_difference(shared, &self.local, schema)
+    }
+}
+
+/// Compares the places, because the bytes may be on a disk.
+impl PartialEq for WayBack {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared) && Arc::ptr_eq(&self.local, &other.local)
+    }
+}
+
+impl Recall {
+    /// Wraps a revision that is in memory.
+    pub(crate) fn of(running: Running) -> Self {
+        Self { newer: running, ways_back: Vec::new() }
+    }
+
+    /// Returns the revision, unless it must be computed.
+    pub fn in_memory(&self) -> Option<&Running> {
+        self.ways_back.is_empty().then_some(&self.newer)
+    }
+
+    /// Returns the revision, or the reason why the shelf cannot be read.
+    ///
+    /// # Errors
+    /// If the steps are used up.
+    pub fn compute(
+        &self,
+        schema: &Schema,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Running, String>, Stopped> {
+        let mut running = self.newer.clone();
+        for way_back in &self.ways_back {
+            steps.take(way_back.bytes())?;
+            running = match way_back.apply(&running, schema) {
+                Ok(older) => older,
+                Err(why) => return Ok(Err(format!("an earlier revision cannot be read: {why}"))),
+            };
+        }
+        Ok(Ok(running))
+    }
+}
+
+impl RevisionsBuilder {
+    /// Begins with the revision before `running`.
+    pub(crate) fn new(running: Running, shelving: Option<Arc<Shelving>>) -> Self {
+        Self {
+            newer: running,
+            recent: Vec::new(),
+            recent_memory: 0,
+            shelved: Vec::new(),
+            shelving,
+            has_gap: false,
+        }
+    }
+
+    /// Adds the next older revision.
+    ///
+    /// # Errors
+    /// If the difference does not fit the schema or the newer revision.
+    pub fn add(
+        &mut self,
+        (revision, cost): (Revision, u64),
+        way_back: WayBack,
+        schema: &Schema,
+    ) -> Result<(), String> {
+        let running = way_back.apply(&self.newer, schema)?;
+        let facts = RevisionFacts::new(revision, cost, &running, &self.newer);
+        let newer = std::mem::replace(&mut self.newer, running.clone());
+        self.recent_memory = self.recent_memory.saturating_add(facts.memory);
+
+        let is_full = |shelving: &&Shelving| self.recent_memory > shelving.memory_max;
+        match self.shelving.as_deref().filter(is_full) {
+            _ if self.has_gap => {}
+            Some(shelving) if !self.recent.is_empty() => match way_back.moved_to(shelving) {
+                Some(way_back) => {
+                    let replaced = running.digests_beside(&newer, schema).into();
+                    self.shelved.push(ShelvedRevision { facts, way_back, replaced });
+                }
+                None => self.has_gap = true,
+            },
+            Some(_) | None => self.recent.push(PastRevision { facts, running }),
+        }
+        Ok(())
+    }
+
+    /// Returns the revisions that were added.
+    pub fn finish(self) -> EarlierRevisions {
+        let mut all = EarlierRevisions { shelving: self.shelving, ..EarlierRevisions::default() };
+        for shelved in self.shelved.into_iter().rev() {
+            all.push_shelved(shelved);
+        }
+        for past in self.recent.into_iter().rev() {
+            all.push_recent(past);
+        }
+
+        all.loaded_local_bytes = all.sums.local_bytes;
+        all
+    }
+}

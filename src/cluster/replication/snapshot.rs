@@ -1,0 +1,568 @@
+//! The format of the replicated state in a snapshot.
+//!
+//! The parts are: `"QRS1"`, the length of the head, the head (everything except trees), running,
+//! the difference from running to the tree that a pending confirmed commit restores, and the
+//! earlier revisions, newest first, each as the difference from the next newer one. In the trees,
+//! data nodes have names instead of schema numbers, so that a snapshot can be read when the numbers
+//! have changed. These trees are the shared data. The head has the node-local data for each of them.
+
+use super::candidate::CandidateStep;
+use super::names::{Named, Names};
+use super::revisions::{RevisionsBuilder, WayBack};
+use super::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
+use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
+use crate::replication::confirmed::ConfirmedCommit;
+use crate::shelf::Shelving;
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::time::{EventTime, LogTime, WallTime};
+use quorate_model::base::web_logins::WebLogins;
+use quorate_model::datastore::ages::{Ages, NamedAges};
+use quorate_model::datastore::partial_locks::NamedLocks;
+use quorate_model::datastore::running::{LocalDifference, Running};
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{
+    Seed, Tree, TreeDecoder, decode_diff, diff, encode_diff, encode_tree,
+};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const MAGIC: &[u8; 4] = b"QRS1";
+/// The largest size of a piece of a tree.
+const PIECE_BYTES_MAX: usize = 1 << 20;
+/// Bytes of the magic number and of the length of the head.
+const START_BYTES: usize = 12;
+/// Bytes for the length of a piece.
+const LENGTH_BYTES: usize = 4;
+
+#[derive(Serialize, Deserialize)]
+struct StateHeader {
+    /// The feature level in whose formats the snapshot is written.
+    level: FeatureLevel,
+    schema_id: Digest,
+    seed: Seed,
+    revision: Revision,
+    members: Vec<Member>,
+    locks: Vec<Lock>,
+    confirmed: Option<ConfirmedHead>,
+    outcomes: Vec<(TxId, Revision)>,
+    applied_requests: Vec<TxId>,
+    /// The numbers and costs of the earlier revisions, oldest first.
+    kept: Vec<(Revision, u64)>,
+    history: Vec<Arc<Committed>>,
+    names: (Vec<Named>, Option<LogTime>),
+    time: LogTime,
+    next_session_id: u32,
+    next_incarnation: u64,
+    cluster_identity: Option<Arc<ClusterIdentity>>,
+    tokens: Vec<Token>,
+    policy: Policy,
+}
+
+/// The part of the head that the feature level `HOLDERS` has added.
+#[derive(Serialize, Deserialize, Default)]
+struct HoldersHead {
+    /// The users who hold `StateHeader::locks`.
+    locks: Vec<SmolStr>,
+    confirmed: Option<(SmolStr, WallTime)>,
+}
+
+/// The part of the head that the feature level `LOCAL_DATA` has added.
+#[derive(Serialize, Deserialize, Default)]
+struct LocalHead {
+    running: LocalDifference,
+    /// The difference from running.
+    confirmed: LocalDifference,
+    /// For each earlier revision, the difference from the next newer one. Those without one are left out.
+    kept: BTreeMap<Revision, Arc<LocalDifference>>,
+}
+
+/// The part of the head that the feature level `ROLES` has added.
+#[derive(Serialize, Deserialize)]
+struct RolesHead {
+    /// The roles of `StateHeader::members`.
+    members: Vec<SeatRole>,
+    is_read_only: bool,
+}
+
+/// The part of the head that the feature level `ONE_DEVICE` has added.
+#[derive(Serialize, Deserialize, Default)]
+struct DeviceHead {
+    host_keys: Option<Arc<HostKeys>>,
+    candidate: Option<CandidateStep>,
+}
+
+impl DeviceHead {
+    fn of(state: &State, schema: &Schema) -> Self {
+        let step = |it| CandidateStep::between(schema, &state.running, None, it);
+        Self { host_keys: state.host_keys.clone(), candidate: state.candidate.as_deref().map(step) }
+    }
+}
+
+impl LocalHead {
+    fn of(state: &State, schema: &Schema) -> Self {
+        let confirmed =
+            state.confirmed.as_ref().map(|it| state.running.local_difference(&it.base, schema));
+        let kept = state.kept.local_ways_back(&state.running, schema);
+        Self {
+            running: LocalDifference::of(&state.running, schema),
+            confirmed: confirmed.unwrap_or_default(),
+            kept: kept.filter(|(_, difference)| !difference.is_empty()).collect(),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct ConfirmedHead {
+    generation: LogIndex,
+    persist_id: Option<String>,
+    owner: SessionKey,
+    base_revision: Revision,
+    timeout_s: u32,
+    alive: Vec<(Incarnation, u64)>,
+}
+
+/// The reason why bytes are not a valid snapshot.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SnapshotError {
+    #[error("a snapshot cannot be read: {0}")]
+    Unreadable(String),
+    /// Only a newer program can read it.
+    #[error("{0}")]
+    TooNew(String),
+}
+
+fn error(reason: impl ToString) -> SnapshotError {
+    SnapshotError::Unreadable(reason.to_string())
+}
+
+/// Writes the snapshot of `state` in pieces of limited length.
+pub fn encode(
+    state: &State,
+    schema: &Schema,
+    write: &mut dyn FnMut(&[u8]),
+) -> Result<(), SnapshotError> {
+    let schema = state.models(schema);
+    let confirmed = state.confirmed.as_ref().map(|pending| ConfirmedHead {
+        generation: pending.generation,
+        persist_id: pending.persist_id.clone(),
+        owner: pending.owner,
+        base_revision: pending.base_revision,
+        timeout_s: pending.timeout_s,
+        alive: pending.alive.clone(),
+    });
+    let head = StateHeader {
+        level: state.level,
+        schema_id: state.schema_id,
+        seed: state.running.shared.seed,
+        revision: state.revision,
+        members: state.members.clone(),
+        locks: state.locks.clone(),
+        confirmed,
+        outcomes: state.outcomes.iter().map(|(txid, revision)| (*txid, *revision)).collect(),
+        applied_requests: state.applied_requests.iter().copied().collect(),
+        kept: state.kept.facts().map(|kept| (kept.revision, kept.cost)).collect(),
+        history: state.history.iter().cloned().collect(),
+        names: state.names.parts(),
+        time: state.time,
+        next_session_id: state.next_session_id,
+        next_incarnation: state.next_incarnation,
+        cluster_identity: state.cluster_identity.clone(),
+        tokens: state.tokens.clone(),
+        policy: state.policy,
+    };
+    let head = with_later_parts(postcard::to_stdvec(&head).map_err(error)?, state, schema)?;
+    write(MAGIC);
+    write(&u64::try_from(head.len()).map_err(error)?.to_le_bytes());
+    write(&head);
+    write_tree(&state.running.shared, schema, write);
+    if let Some(pending) = &state.confirmed {
+        let difference = diff(&state.running.shared, &pending.base.shared);
+        write_diff(&encode_diff(&difference, schema), write);
+    }
+    for (_, way_back) in state.kept.ways_back(&state.running, schema) {
+        write_diff(&way_back.shared().map_err(error)?, write);
+    }
+    Ok(())
+}
+
+/// Appends the parts that the feature levels have added to the head.
+fn with_later_parts(
+    mut head: Vec<u8>,
+    state: &State,
+    schema: &Schema,
+) -> Result<Vec<u8>, SnapshotError> {
+    if state.level >= HOLDERS {
+        let holders = HoldersHead {
+            locks: state.locks.iter().map(|lock| lock.user.clone()).collect(),
+            confirmed: state.confirmed.as_ref().and_then(|pending| pending.holder.clone()),
+        };
+        head = postcard::to_extend(&holders, head).map_err(error)?;
+    }
+    if state.level >= LOCAL_DATA {
+        head = postcard::to_extend(&LocalHead::of(state, schema), head).map_err(error)?;
+    }
+    if state.level >= ROLES {
+        let members = state.members.iter().map(|member| member.role).collect();
+        let roles = RolesHead { members, is_read_only: state.is_read_only };
+        head = postcard::to_extend(&roles, head).map_err(error)?;
+    }
+    if state.level >= level::SEEDS {
+        let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
+        head = postcard::to_extend(&Vec::from_iter(of_learners), head).map_err(error)?;
+    }
+    if state.level >= level::ONE_DEVICE {
+        head = postcard::to_extend(&DeviceHead::of(state, schema), head).map_err(error)?;
+    }
+    if state.level >= level::PARTIAL_LOCKS {
+        let parts = (state.partial_locks.named(schema), state.ages.named(schema));
+        head = postcard::to_extend(&parts, head).map_err(error)?;
+    }
+    if state.level >= level::WEB_LOGINS {
+        head = postcard::to_extend(&state.web_logins, head).map_err(error)?;
+    }
+    // Earlier programs ignore the end of the head, so this needs no feature level.
+    postcard::to_extend(&state.event_time, head).map_err(error)
+}
+
+/// Forgets the oldest revisions, so that the others take at most `bytes_max` bytes in a snapshot.
+/// Revisions can take much space there, because the difference to an earlier revision contains all
+/// data that were deleted after it.
+pub fn forget_revisions_beyond(state: &mut State, schema: &Schema, bytes_max: u64) {
+    let schema = state.former.as_deref().unwrap_or(schema);
+    let mut bytes = 0_u64;
+    let fitting = state.kept.ways_back(&state.running, schema).take_while(|(_, way_back)| {
+        bytes = bytes.saturating_add(way_back.bytes());
+        bytes <= bytes_max
+    });
+
+    let count = fitting.count();
+    state.kept.keep_newest(count);
+}
+
+fn write_diff(encoded: &[u8], write: &mut dyn FnMut(&[u8])) {
+    write_pieces(encoded, write);
+    write(&0_u32.to_le_bytes());
+}
+
+fn write_pieces(bytes: &[u8], write: &mut dyn FnMut(&[u8])) {
+    for piece in bytes.chunks(PIECE_BYTES_MAX) {
+        let length = u32::try_from(piece.len()).unwrap_or(u32::MAX);
+        write(&length.to_le_bytes());
+        write(piece);
+    }
+}
+
+/// Writes a tree in pieces with their lengths. An empty piece marks its end.
+fn write_tree(tree: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
+    encode_tree(tree, schema, &mut |piece| write_pieces(piece, write));
+    write(&0_u32.to_le_bytes());
+}
+
+/// Returns the models of a snapshot that begins with these bytes, or `None` if more bytes are needed.
+pub fn schema_id_of(beginning: &[u8]) -> Option<Digest> {
+    let head = beginning.get(START_BYTES..)?;
+    postcard::from_bytes::<(FeatureLevel, Digest)>(head).ok().map(|(_, schema_id)| schema_id)
+}
+
+/// Decodes a complete snapshot.
+#[cfg(test)]
+pub(crate) fn decode(bytes: &[u8], schema: &Schema) -> Result<State, SnapshotError> {
+    let mut decoder = SnapshotDecoder::new(schema);
+    decoder.push(bytes)?;
+    decoder.finish()
+}
+
+/// Decodes a snapshot from portions of any length. Apart from the result, at most one piece of a
+/// tree or one difference is in memory.
+pub struct SnapshotDecoder<'a> {
+    schema: &'a Schema,
+    /// The earlier YANG modules that the snapshot was written under, if it was not written under
+    /// `schema`.
+    former: Option<Arc<Schema>>,
+    /// The received bytes of a part that is not complete.
+    buffer: Vec<u8>,
+    expected: Expected,
+    head: Option<StateHeader>,
+    holders: HoldersHead,
+    local: LocalHead,
+    device: DeviceHead,
+    /// The part of the head that the feature level `PARTIAL_LOCKS` has added.
+    partial: Option<(NamedLocks, NamedAges)>,
+    web_logins: WebLogins,
+    event_time: EventTime,
+    is_read_only: bool,
+    part: Part<'a>,
+    running: Option<Running>,
+    /// The shared data that a pending confirmed commit restores.
+    restored: Option<Tree>,
+    shelving: Option<Arc<Shelving>>,
+    /// Exists together with `running`. It takes the revisions out of `head`.
+    kept: Option<RevisionsBuilder>,
+}
+
+/// The part to which the next pieces belong.
+enum Part<'a> {
+    Nothing,
+    Tree(TreeDecoder<'a>),
+    /// The difference from running to the tree that a pending confirmed commit restores, or from a
+    /// revision to the one before it.
+    Diff(Vec<u8>),
+}
+
+/// The kind of the next bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    /// The magic number and the length of the head.
+    Start,
+    Head(usize),
+    /// The length of a piece of a tree.
+    Length,
+    Piece(usize),
+    End,
+}
+
+impl<'a> SnapshotDecoder<'a> {
+    /// Creates a decoder. The trees get the numbers of `schema`, or those of its earlier modules if
+    /// the snapshot was written under them.
+    pub fn new(schema: &'a Schema) -> Self {
+        let (expected, part) = (Expected::Start, Part::Nothing);
+        let (holders, local, device, event_time) = Default::default();
+        Self {
+            schema,
+            former: None,
+            buffer: Vec::new(),
+            expected,
+            head: None,
+            holders,
+            local,
+            device,
+            partial: None,
+            web_logins: WebLogins::default(),
+            event_time,
+            is_read_only: false,
+            part,
+            running: None,
+            restored: None,
+            shelving: None,
+            kept: None,
+        }
+    }
+
+    /// Lets the state keep earlier revisions on this shelf.
+    pub fn with_shelving(self, shelving: Option<Arc<Shelving>>) -> Self {
+        Self { shelving, ..self }
+    }
+
+    /// Decodes the next bytes.
+    pub fn push(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+        self.buffer.extend_from_slice(bytes);
+        let buffer = std::mem::take(&mut self.buffer);
+        let mut rest = buffer.as_slice();
+        while let Some((part, after)) = rest.split_at_checked(self.wanted()) {
+            if self.expected == Expected::End {
+                break;
+            }
+            self.take(part)?;
+            rest = after;
+        }
+        if self.expected == Expected::End && !rest.is_empty() {
+            return Err(error("there are bytes after its end"));
+        }
+        self.buffer = rest.to_vec();
+        Ok(())
+    }
+
+    /// Returns the decoded state. Call this after the last bytes.
+    pub fn finish(self) -> Result<State, SnapshotError> {
+        let short = || error("it ends too early");
+        let head = self.head.filter(|_| self.expected == Expected::End).ok_or_else(short)?;
+        let running = self.running.ok_or_else(short)?;
+        let confirmed = match head.confirmed {
+            Some(pending) => Some(ConfirmedCommit {
+                generation: pending.generation,
+                persist_id: pending.persist_id,
+                owner: pending.owner,
+                holder: self.holders.confirmed,
+                base: running
+                    .with_difference(
+                        self.restored.ok_or_else(short)?,
+                        &self.local.confirmed,
+                        self.schema,
+                    )
+                    .map_err(error)?,
+                base_revision: pending.base_revision,
+                timeout_s: pending.timeout_s,
+                alive: pending.alive,
+            }),
+            None => None,
+        };
+        let candidate = self.device.candidate.map(|it| it.applied(self.schema, &running, None));
+        let (partial_locks, ages) = self.partial.unzip();
+        Ok(State {
+            partial_locks: partial_locks.unwrap_or_default().resolve(self.schema),
+            ages: ages.map_or(Ages::since(head.revision), |it| it.resolve(self.schema)),
+            candidate: candidate.transpose().map_err(error)?.map(Arc::new),
+            host_keys: self.device.host_keys,
+            web_logins: self.web_logins,
+            level: head.level,
+            schema_id: head.schema_id,
+            former: self.former,
+            revision: head.revision,
+            memory_bound: running.bytes_beside(&Running::default(), usize::MAX),
+            running,
+            members: head.members,
+            locks: head.locks,
+            confirmed,
+            outcomes: head.outcomes.into_iter().collect(),
+            applied_requests: head.applied_requests.into_iter().collect(),
+            kept: self.kept.ok_or_else(short)?.finish(),
+            history: head.history.into_iter().collect(),
+            names: Names::restore(head.names.0, head.names.1),
+            time: head.time,
+            event_time: self.event_time,
+            next_session_id: head.next_session_id,
+            next_incarnation: head.next_incarnation,
+            cluster_identity: head.cluster_identity,
+            tokens: head.tokens,
+            policy: head.policy,
+            is_read_only: self.is_read_only,
+        })
+    }
+
+    /// Returns the number of bytes of the next part.
+    fn wanted(&self) -> usize {
+        match self.expected {
+            Expected::Start => START_BYTES,
+            Expected::Length => LENGTH_BYTES,
+            Expected::Head(length) | Expected::Piece(length) => length,
+            Expected::End => 0,
+        }
+    }
+
+    fn take(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
+        self.expected = match self.expected {
+            Expected::Start => {
+                let length = part
+                    .strip_prefix(MAGIC)
+                    .and_then(|length| length.first_chunk::<8>())
+                    .ok_or_else(|| error("it does not begin with the magic number"))?;
+                Expected::Head(usize::try_from(u64::from_le_bytes(*length)).map_err(error)?)
+            }
+            Expected::Head(_) => {
+                self.take_head(part)?;
+                Expected::Length
+            }
+            Expected::Length => {
+                let length = part.first_chunk::<LENGTH_BYTES>().copied().unwrap_or_default();
+                match usize::try_from(u32::from_le_bytes(length)).map_err(error)? {
+                    0 => self.end_part()?,
+                    length if length > PIECE_BYTES_MAX => return Err(error("a piece is too long")),
+                    length => Expected::Piece(length),
+                }
+            }
+            Expected::Piece(_) => {
+                match &mut self.part {
+                    Part::Nothing => {}
+                    Part::Tree(tree) => tree.push(part).map_err(error)?,
+                    Part::Diff(bytes) => bytes.extend_from_slice(part),
+                }
+                Expected::Length
+            }
+            Expected::End => Expected::End,
+        };
+        Ok(())
+    }
+
+    fn take_head(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
+        let (level, _) = postcard::take_from_bytes::<FeatureLevel>(part).map_err(error)?;
+        if let Some(why) = level.too_new_for(level::NEWEST) {
+            return Err(SnapshotError::TooNew(why));
+        }
+        let (mut head, mut rest) = postcard::take_from_bytes::<StateHeader>(part).map_err(error)?;
+        if level >= HOLDERS {
+            (self.holders, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            let users = std::mem::take(&mut self.holders.locks);
+            head.locks.iter_mut().zip(users).for_each(|(lock, user)| lock.user = user);
+        }
+        if level >= LOCAL_DATA {
+            (self.local, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        if level >= ROLES {
+            let roles: RolesHead;
+            (roles, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            head.members.iter_mut().zip(roles.members).for_each(|(it, role)| it.role = role);
+            self.is_read_only = roles.is_read_only;
+        }
+        if level >= level::SEEDS {
+            let of_learners: Vec<Digest>;
+            (of_learners, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            head.tokens.iter_mut().for_each(|it| it.is_learner = of_learners.contains(&it.digest));
+        }
+        if level >= level::ONE_DEVICE {
+            (self.device, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        if level >= level::PARTIAL_LOCKS {
+            let parts;
+            (parts, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+            self.partial = Some(parts);
+        }
+        if level >= level::WEB_LOGINS {
+            (self.web_logins, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        let times = head.history.iter().map(|line| line.at);
+        self.event_time = postcard::from_bytes(rest)
+            .unwrap_or_else(|_| times.fold(EventTime(0), EventTime::followed_by));
+        let mut earlier = self.schema.earlier_models().iter();
+        if let Some(former) = earlier.find(|former| former.schema_id == head.schema_id) {
+            self.former = Some(Arc::clone(former));
+            self.schema = former;
+        }
+        self.part = Part::Tree(TreeDecoder::new(self.schema, head.seed));
+        self.head = Some(head);
+        Ok(())
+    }
+
+    /// Stores a complete tree or difference, and returns what is expected next.
+    fn end_part(&mut self) -> Result<Expected, SnapshotError> {
+        match std::mem::replace(&mut self.part, Part::Nothing) {
+            Part::Nothing => {}
+            Part::Tree(tree) => {
+                let shared = tree.finish().map_err(error)?;
+                let running = self.local.running.beside(shared, self.schema).map_err(error)?;
+                self.kept = Some(RevisionsBuilder::new(running.clone(), self.shelving.take()));
+                self.running = Some(running);
+            }
+            Part::Diff(bytes) => self.take_difference(bytes)?,
+        }
+
+        let has_revisions = self.head.as_ref().is_some_and(|head| !head.kept.is_empty());
+        if !self.is_restored_next() && !has_revisions {
+            return Ok(Expected::End);
+        }
+        self.part = Part::Diff(Vec::new());
+        Ok(Expected::Length)
+    }
+
+    fn is_restored_next(&self) -> bool {
+        self.restored.is_none() && self.head.as_ref().is_some_and(|head| head.confirmed.is_some())
+    }
+
+    fn take_difference(&mut self, bytes: Vec<u8>) -> Result<(), SnapshotError> {
+        let misplaced = || error("a difference belongs to no revision");
+        if self.is_restored_next() {
+            let newer = &self.running.as_ref().ok_or_else(misplaced)?.shared;
+            let change = decode_diff(&bytes, self.schema, newer.seed).map_err(error)?;
+            self.restored = Some(change.apply(newer).map_err(error)?);
+            return Ok(());
+        }
+
+        let revision = self.head.as_mut().and_then(|head| head.kept.pop()).ok_or_else(misplaced)?;
+        let local = self.local.kept.remove(&revision.0).unwrap_or_default();
+        let kept = self.kept.as_mut().ok_or_else(misplaced)?;
+        kept.add(revision, WayBack::new(bytes, local), self.schema).map_err(error)
+    }
+}

@@ -1,0 +1,82 @@
+//! Decides whether a required application votes in place of that of a starting member (PROTOCOL M8).
+
+use super::state::{Member, State};
+use quorate_model::base::ids::Incarnation;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The names of the required applications of one member that a change concerns.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Turnout {
+    /// These have taken part in the vote.
+    pub(crate) present: BTreeSet<String>,
+    /// These have not attached since the start of the member. Each needs a stand-in.
+    pub(crate) starting: BTreeSet<String>,
+}
+
+/// Returns a starting application, with its member, in whose place nobody has voted.
+pub(crate) fn without_stand_in<'a>(
+    turnouts: &'a BTreeMap<Incarnation, Turnout>,
+    state: &State,
+) -> Option<(Incarnation, &'a str)> {
+    for (member, turnout) in turnouts {
+        for name in &turnout.starting {
+            let has_voted = stand_ins(state, *member, name)
+                .filter_map(|other| turnouts.get(&other.incarnation))
+                .any(|other| other.present.contains(name));
+            if !has_voted {
+                return Some((*member, name));
+            }
+        }
+    }
+    None
+}
+
+/// Returns the other members that require an application for all paths for which `member` does.
+pub(crate) fn stand_ins<'a>(
+    state: &'a State,
+    member: Incarnation,
+    application: &'a str,
+) -> impl Iterator<Item = &'a Member> {
+    let needed = state.member(member).and_then(|member| required_paths(member, application));
+    state.members.iter().filter(move |other| {
+        let paths = required_paths(other, application).zip(needed);
+        other.incarnation != member
+            && other.up
+            && paths.is_some_and(|(theirs, needed)| covers(theirs, needed))
+    })
+}
+
+fn required_paths<'a>(member: &'a Member, application: &str) -> Option<&'a [String]> {
+    let mut records = member.participants.iter();
+    let record = records.find(|record| record.is_requirement() && record.name == application)?;
+    Some(&record.paths)
+}
+
+/// An empty list stands for all data.
+fn covers(paths: &[String], needed: &[String]) -> bool {
+    let is_covered = |needed: &String| {
+        let mut rests = paths.iter().filter_map(|path| needed.strip_prefix(path));
+        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    paths.is_empty() || !needed.is_empty() && needed.iter().all(is_covered)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_stand_in_needs_all_paths_of_the_starting_member() {
+        let list = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
+        for (paths, needed, expected) in [
+            ("", "", true),
+            ("", "/m:a", true),
+            ("/m:a /m:b", "/m:a/c /m:b", true),
+            ("/m:a", "", false),
+            ("/m:a", "/m:ab", false),
+            ("/m:a", "/m:a /m:b", false),
+            ("/m:a/c", "/m:a", false),
+        ] {
+            assert_eq!(super::covers(&list(paths), &list(needed)), expected, "{paths}, {needed}");
+        }
+    }
+}

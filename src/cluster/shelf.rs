@@ -1,0 +1,49 @@
+//! The place for earlier revisions that do not fit into memory.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+/// Stores bytes outside of memory.
+pub trait Shelf: Debug + Send + Sync {
+    /// Returns `None` if there is no room. The bytes are freed when the result is dropped.
+    fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn ShelvedBytes>>;
+}
+
+/// Bytes on a shelf.
+pub trait ShelvedBytes: Debug + Send + Sync {
+    /// Returns the bytes, or the reason why they cannot be read.
+    fn read(&self) -> Result<Vec<u8>, String>;
+}
+
+/// A shelf, and the limits of this member. Members need not agree on them.
+#[derive(Debug)]
+pub struct Shelving {
+    pub shelf: Box<dyn Shelf>,
+    /// Bytes of memory for earlier revisions.
+    pub memory_max: usize,
+    /// Bytes on the shelf.
+    pub bytes_max: u64,
+}
+
+impl ShelvedBytes for Vec<u8> {
+    fn read(&self) -> Result<Vec<u8>, String> {
+        Ok(self.clone())
+    }
+}
+
+#[cfg(any(test, feature = "sim"))]
+impl Shelving {
+    /// Returns a shelf in memory, for revisions beyond `memory_max`.
+    pub(crate) fn simulated(memory_max: usize) -> Arc<Self> {
+        #[derive(Debug)]
+        struct SimulatedShelf;
+
+        impl Shelf for SimulatedShelf {
+            fn put(&self, bytes: Vec<u8>) -> Option<Arc<dyn ShelvedBytes>> {
+                Some(Arc::new(bytes))
+            }
+        }
+
+        Arc::new(Self { shelf: Box::new(SimulatedShelf), memory_max, bytes_max: u64::MAX })
+    }
+}

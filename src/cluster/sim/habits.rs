@@ -1,0 +1,109 @@
+//! The kind of load and faults that a seed chooses for a run.
+
+use super::applications::Cast;
+use super::faults::Faults;
+use super::model::SPOTS;
+use super::participants::have_pipelines;
+use super::roles::has_roles;
+use super::views::has_views;
+use crate::level::{self, FeatureLevel};
+use crate::raft::SplitMix64;
+use quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE;
+
+/// The kind of load and faults in a run, drawn once from the seed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Habits {
+    /// True if clients only edit and read, so that there are more edits and reads.
+    pub(super) is_simple: bool,
+    /// True if nodes join and members are removed.
+    pub(super) is_growing: bool,
+    /// True if nodes join in pairs.
+    pub(super) by_twos: bool,
+    /// True if removed members send false messages.
+    pub(super) have_liars: bool,
+    /// The factor by which clients are slower than usual.
+    pub(super) pace: u64,
+    /// The number of places for values. With fewer places, more requests conflict.
+    pub(super) spots: usize,
+    /// The percentage of plans that are requests of an operator: changes of leader, policy and
+    /// membership.
+    pub(super) operations: u64,
+    /// The percentage of plans that remove a value, which may be absent.
+    pub(super) removals: u64,
+    /// The percentage of calls that participants reject. If it is 0, none is late either, and
+    /// applications reject nothing.
+    pub(super) refusals: u64,
+    /// The number of steps that an evaluation may take on the agent's thread. If it is low, more
+    /// evaluations run outside this thread.
+    pub(super) steps_at_once: u64,
+    /// True if several sessions send the same confirmation with a persist-id at the same time.
+    pub(super) echoes: bool,
+    /// True if clients name their edits, and repeat them later, whatever the outcome was.
+    pub(super) repeats: bool,
+    /// True if the links between the nodes depend on their participants (see `alone.rs`).
+    pub(super) is_wired: bool,
+    /// The newest feature level of the first programs.
+    pub(super) first_level: FeatureLevel,
+    pub(super) cast: Cast,
+    /// True if the applications also edit running (see `own_edits.rs`).
+    pub(super) applications_edit: bool,
+    /// True if there are node-local data (see `views.rs`).
+    pub(super) has_views: bool,
+    /// True if there are a witness, learners and maintenance (see `roles.rs`).
+    pub(super) has_roles: bool,
+}
+
+/// In some runs, makes the links between the nodes depend on their participants, and excludes the
+/// faults that would disturb this.
+pub(super) fn wire(
+    seed: u64,
+    may_be_wired: bool,
+    habits: Habits,
+    faults: Faults,
+) -> (Habits, Faults) {
+    if !may_be_wired || SplitMix64::new(seed ^ 0xA10E).below(6) != 0 {
+        return (habits, faults);
+    }
+    let faults = Faults {
+        partitions: true,
+        pauses: false,
+        slow_disks: false,
+        sync_errors: false,
+        full_disks: false,
+        ..faults
+    };
+    (Habits { is_wired: true, is_simple: false, ..habits }, faults)
+}
+
+/// Returns the habits and the number of linked participants. Most runs with applications have none,
+/// because they vote on every change, one at a time.
+pub(super) fn with_applications(seed: u64, habits: Habits, participants: u32) -> (Habits, u32) {
+    let least = u32::from(habits.is_wired || have_pipelines(seed));
+    if habits.cast == Cast::Nobody {
+        return (habits, participants.max(least));
+    }
+    let participants = if seed.is_multiple_of(3) { participants } else { 0 };
+    (Habits { spots: SPOTS, ..habits }, participants.max(least))
+}
+
+/// Returns the number of steps that an evaluation may take on the agent's thread. In some runs,
+/// this is zero, or only enough for rebasing or for small changes.
+pub(super) fn steps_at_once(seed: u64) -> u64 {
+    match (seed % 16, seed / 16 % 3) {
+        (3 | 4 | 10 | 15, 0) => 0,
+        (3 | 4 | 10 | 15, 1) => 24,
+        (3 | 4 | 10 | 15, _) => 48,
+        _ => EVALUATION_STEPS_AT_ONCE,
+    }
+}
+
+/// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
+pub(super) fn first_level(seed: u64) -> FeatureLevel {
+    let may_stack = Cast::of(seed) != Cast::Nobody || have_pipelines(seed);
+    let is_chosen = seed % 17 == 9 || seed % 6 == 1;
+    if is_chosen || may_stack && !seed.is_multiple_of(7) || has_views(seed) || has_roles(seed) {
+        level::NEWEST
+    } else {
+        level::OLDEST
+    }
+}

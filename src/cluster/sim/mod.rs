@@ -1,0 +1,382 @@
+//! The simulator. It runs a whole cluster in virtual time: nodes, network, disks, clocks and
+//! clients. Everything random depends on one seed.
+//!
+//! In the first phase, faults happen. In the second phase there are none, and the cluster must
+//! recover. After every step, the simulator checks the properties of `PROTOCOL.md`, as far as
+//! they are visible to clients or in the states of the agents. See
+//! `src/docs/design/simulator.md`.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "the simulator stops at the first error, and is never shipped"
+)]
+
+mod address;
+mod alone;
+mod applications;
+mod clients;
+mod confirmed;
+mod disaster;
+mod effects;
+mod electorate;
+mod engine;
+mod faults;
+mod feed;
+mod flushes;
+mod founding;
+mod habits;
+mod history;
+mod journal;
+mod members;
+mod model;
+mod network;
+mod node;
+mod one_device;
+mod oracle;
+mod overtaking;
+mod own_edits;
+mod pair;
+mod partial_locks;
+mod participants;
+mod plans;
+mod reads;
+mod roles;
+mod scenarios;
+mod seeds;
+mod separation;
+mod sharing;
+mod stand_ins;
+mod trace;
+mod upgrade;
+mod views;
+mod watch;
+mod web_logins;
+mod world;
+
+#[cfg(test)]
+mod tests;
+
+pub use model::Model;
+pub use oracle::{Counts, Violation};
+pub use trace::Sink;
+
+use crate::rules::{Rule, Rules};
+use node::Node;
+use oracle::ensure;
+use scenarios::{SCENARIOS, Scenario};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use world::{MS, World, WorldEvent, WorldPhase};
+
+/// The time at which the faults begin.
+const CALM_US: u64 = 1_500 * MS;
+/// The length of the fault phase if a node is unreachable until the others declare it lost.
+const LONG_US: u64 = 38_000 * MS;
+/// The time without faults in which clients continue, which is ten election timeouts. Afterwards,
+/// there must be a leader (V1).
+const HEALED_US: u64 = 5_000 * MS;
+/// The time without faults after which every request must have an outcome (V2, V7).
+const QUIET_US: u64 = 20_000 * MS;
+/// The time after which a write and a read must have succeeded on a node (V4). It is longer than
+/// `PREPARE_TIMEOUT_MS`, because a change can wait that long for a lost answer of a member.
+const PROBE_US: u64 = 15_000 * MS;
+
+/// The options of a run.
+#[derive(Debug, Clone, Copy)]
+pub struct Options {
+    /// The number of nodes.
+    pub nodes: usize,
+    /// True if a virtual address moves again and again, instead of clients that work.
+    pub is_attended: bool,
+    is_pair: bool,
+    scenario: Option<Scenario>,
+    rules: Rules,
+}
+
+impl Options {
+    /// Returns the options for this number of nodes, with all rules enabled.
+    pub fn new(nodes: usize) -> Self {
+        Self { nodes, is_attended: false, is_pair: false, scenario: None, rules: Rules::default() }
+    }
+
+    /// Returns the options for a pair of control cards, with all rules enabled.
+    pub fn pair() -> Self {
+        Self { is_pair: true, ..Self::new(2) }
+    }
+
+    /// Returns the options for the scenario that needs the rule with this name, with all rules
+    /// enabled. Returns `None` if there is no such scenario.
+    pub fn scenario(name: &str) -> Option<Self> {
+        let rule = rule_named(name)?;
+        let scenario = *SCENARIOS.iter().find(|scenario| scenario.rule == rule)?;
+        Some(Self { scenario: Some(scenario), ..Self::new(scenario.nodes) })
+    }
+
+    /// Disables the rule with this name, or several rules as `ONE+OTHER`. Returns `None` if there
+    /// is no such rule.
+    pub fn planted(self, names: &str) -> Option<Self> {
+        let mut without = names.split('+').map(rule_named);
+        let rules = without.try_fold(self.rules, |rules, rule| Some(rules.without(rule?)))?;
+        Some(Self { rules, ..self })
+    }
+}
+
+fn rule_named(name: &str) -> Option<Rule> {
+    Rule::ALL.iter().find(|(_, known)| *known == name).map(|(rule, _)| *rule)
+}
+
+/// Returns the names of the rules that can be disabled.
+pub fn planted_names() -> impl Iterator<Item = &'static str> {
+    Rule::ALL.iter().map(|(_, name)| *name)
+}
+
+/// Returns the names of the rules that have a scenario.
+pub fn scenario_names() -> impl Iterator<Item = &'static str> {
+    planted_names().filter(|name| Options::scenario(name).is_some())
+}
+
+/// The result of a run.
+#[derive(Debug, Clone)]
+pub struct Report {
+    /// The digest of the trace. It is the same for the same seed and options.
+    pub trace: String,
+    /// The end of the run, in milliseconds of virtual time.
+    pub time_ms: u64,
+    /// Counts what has happened.
+    pub counts: Counts,
+    /// The violation that ended the run, if there was one.
+    pub violation: Option<Violation>,
+}
+
+/// Runs the simulation with this seed. A panic of a node is also a violation.
+pub fn simulate(seed: u64, options: Options, model: &Model, sink: Option<Sink>) -> Report {
+    // Such seeds begin with the newest feature level. A few runs keep the oldest one.
+    let needs_newest = options.scenario.is_some() || options.is_pair;
+    let seed = if needs_newest || options.is_attended && seed % 50 != 49 {
+        seed.wrapping_mul(17).wrapping_add(9)
+    } else {
+        seed
+    };
+    let mut world = World::new(seed, options.nodes, model, options.rules, sink);
+    let outcome = catch_unwind(AssertUnwindSafe(|| match options.scenario {
+        Some(scenario) => world.live_scenario(scenario),
+        None if options.is_pair => world.live_pair(),
+        None if options.is_attended => world.live_attended(),
+        None => world.live(),
+    }));
+    let violation = match outcome {
+        Ok(Ok(())) => None,
+        Ok(Err(violation)) => Some(violation),
+        Err(payload) => {
+            let text = payload.downcast_ref::<String>().cloned();
+            let text = text.or_else(|| payload.downcast_ref::<&str>().map(|&text| text.to_owned()));
+            Some(Violation::new("panic", text.unwrap_or_default()))
+        }
+    };
+    if let Some(violation) = &violation {
+        world.say(format_args!("{}: {}", violation.property, violation.what));
+    }
+    Report {
+        trace: world.digest().to_string(),
+        time_ms: world.time / MS,
+        counts: world.oracle.counts,
+        violation,
+    }
+}
+
+impl World {
+    /// Runs all phases.
+    fn live(&mut self) -> Result<(), Violation> {
+        for n in 0..self.nodes.len() {
+            let wait = self.chance.below(100 * MS);
+            self.after(wait, WorldEvent::Start(n));
+        }
+        for c in 0..self.clients.len() {
+            let wait = self.chance.below(CALM_US);
+            self.act_soon(c, wait);
+        }
+        self.after(CALM_US, WorldEvent::Fault);
+        if self.habits.is_growing {
+            self.after(CALM_US, WorldEvent::Join);
+        }
+        let mut trouble = 4_000 * MS + self.chance.below(6_000 * MS);
+        if self.faults.outage {
+            self.after(CALM_US + 500 * MS, WorldEvent::Outage);
+            trouble = LONG_US;
+        }
+        self.run_until(CALM_US + trouble)?;
+        self.phase = WorldPhase::Healed;
+        if self.habits.is_wired {
+            self.power_cut()?;
+        }
+        self.heal()?;
+        self.run_until(self.time + HEALED_US + self.alone_us())?;
+        if !self.nodes.iter().any(Node::decides) {
+            self.trace_nodes();
+            return Err(Violation::new("V1", "there is no leader"));
+        }
+        self.come_to_rest()?;
+        if self.habits.has_views {
+            self.settle_views()?;
+        }
+        if self.habits.applications_edit {
+            self.overtake_vote()?;
+            self.probe_own_edits()?;
+        }
+        if self.habits.has_roles {
+            self.lose_leader_for_good()?;
+        } else if self.is_separated_later() {
+            self.separate_by_change()?;
+        } else if !self.has_disaster() {
+            self.break_link_of_leader()?;
+        }
+        self.probe_all()?;
+        self.converge()?;
+        if self.has_stand_ins() {
+            self.restart_without_application()?;
+        }
+        self.wait_for_applications()?;
+        self.oracle.conclude()?;
+        if self.has_seeds() {
+            founding::check(&mut self.chance, self.founders, self.rules)?;
+            self.scale()?;
+        }
+        if self.is_one_device() {
+            self.work_as_one_device()?;
+            self.lock_parts()?;
+        }
+        if self.has_upgrade() {
+            self.upgrade()?;
+        }
+        // This comes last, because a member stays dead.
+        if self.has_seeds() {
+            self.share()?;
+        } else if self.is_one_device() {
+            self.end_web_logins()?;
+        }
+        if self.has_disaster() { self.disaster() } else { Ok(()) }
+    }
+
+    /// Waits until all requests have an outcome (V2), and neither a joint configuration (V5) nor a
+    /// confirmed commit (V7) is left.
+    fn come_to_rest(&mut self) -> Result<(), Violation> {
+        self.phase = WorldPhase::Quiet;
+        let end = self.time + QUIET_US;
+        while let Some(what) = self.unfinished() {
+            if self.time >= end {
+                self.trace_nodes();
+                let is_joint = !self.oracle.history.last_seats().before.is_empty();
+                return Err(Violation::new(if is_joint { "V5" } else { "V2" }, what));
+            }
+            self.remove_members_without_node();
+            self.end_maintenance();
+            self.run_until(self.time + 50 * MS)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all clients have carried out their plans (V2). Their changes may be voted on one
+    /// after the other.
+    fn wait_for_clients(&mut self) -> Result<(), Violation> {
+        let end = self.time + QUIET_US * u64::try_from(self.nodes.len()).unwrap();
+        while let Some(c) = self.clients.iter().position(|client| !client.is_idle()) {
+            ensure("V2", self.time < end, || format!("client {c} waits for a reply"))?;
+            self.run_until(self.time + 20 * MS)?;
+        }
+        Ok(())
+    }
+
+    /// Lets a client carry out a plan at a node, and waits until all clients are done.
+    fn run_plan(&mut self, n: usize, plan: Vec<plans::Action>) -> Result<(), Violation> {
+        self.wait_for_clients()?;
+        self.send_client(0, n, plan);
+        self.wait_for_clients()
+    }
+
+    fn trace_nodes(&mut self) {
+        for n in self.members() {
+            if let Some(life) = &self.nodes[n].life {
+                let standing = life.agent.standing();
+                self.say(format_args!("{n}: {standing}"));
+            }
+        }
+    }
+
+    fn unfinished(&self) -> Option<String> {
+        let client = self.clients.iter().position(|client| !client.is_idle());
+        if let Some(c) = client {
+            return Some(format!("client {c} waits for a reply: {:?}", self.clients[c].waits()));
+        }
+        if self.oracle.history.is_pending() {
+            return Some("a confirmed commit is still pending".to_owned());
+        }
+        if self.oracle.history.last_state().is_read_only {
+            return Some("the cluster is still read-only".to_owned());
+        }
+        let electorate = self.oracle.history.last_seats();
+        let (seats, votes) =
+            (self.oracle.history.last_state().members.len(), electorate.voters.len());
+        if seats != votes {
+            return Some(format!("there are {seats} members, but {votes} voters"));
+        }
+        if !electorate.before.is_empty() {
+            return Some(format!("the joint configuration {electorate:?} has not ended"));
+        }
+        self.nodes.iter().enumerate().filter(|(_, node)| !node.is_gone).find_map(|(n, node)| {
+            if !self.is_member(n) {
+                return Some(format!("{n} does not know that it was removed"));
+            }
+            let Some(life) = &node.life else { return Some(format!("{n} is down")) };
+            let pending = life.agent.inspect().pending;
+            (pending > 0 || !life.ready)
+                .then(|| format!("{n} has {pending} open requests, ready: {}", life.ready))
+        })
+    }
+
+    /// Checks that a new write and a new read succeed on each node (V1, V4).
+    fn probe_all(&mut self) -> Result<(), Violation> {
+        (self.phase, self.habits.refusals) = (WorldPhase::Probe, 0);
+        for n in self.members() {
+            let (before, end) = (self.oracle.counts, self.time + PROBE_US);
+            let revision = self.oracle.acknowledged;
+            let done = |oracle::Oracle { counts, acknowledged, .. }: &oracle::Oracle| {
+                // The edit, and closing the session.
+                counts.acknowledged >= before.acknowledged + 2
+                    && *acknowledged > revision
+                    && counts.reads > before.reads
+            };
+            while !done(&self.oracle) {
+                ensure("V4", self.time < end, || {
+                    format!("no write and read have succeeded at {n}")
+                })?;
+                if self.clients[0].is_idle() {
+                    self.probe(0, n);
+                }
+                self.run_until(self.time + 20 * MS)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn members(&self) -> Vec<usize> {
+        (0..self.nodes.len()).filter(|n| !self.nodes[*n].is_gone).collect()
+    }
+
+    /// Waits until all nodes have applied the whole log (V3). The content was already compared
+    /// entry by entry.
+    fn converge(&mut self) -> Result<(), Violation> {
+        let end = self.time + PROBE_US;
+        loop {
+            let last = self.oracle.history.len();
+            let applied = |n: usize| {
+                let life = self.nodes[n].life.as_ref();
+                life.map_or(0, |life| life.agent.inspect().applied.index.0)
+            };
+            let behind = self.members().into_iter().find(|n| applied(*n) != last);
+            let Some(n) = behind else { return Ok(()) };
+            ensure("V3", self.time < end, || format!("{n} has applied {} of {last}", applied(n)))?;
+            self.run_until(self.time + 50 * MS)?;
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! A simulated node. Its disk and its clock stay, while its processes crash and start again.
+
+use super::alone::Unconfirmed;
+use super::applications::SimApplications;
+use super::flushes::SimFlushes;
+use super::journal::Journal;
+use super::participants::Scripted;
+use crate::agent::Agent;
+use crate::agent::effects::{Course, Lease, NextStart};
+use crate::agent::evaluation::Outcome;
+use crate::agent::evaluation::queue::EvaluationId;
+use crate::agent::event::{ReplyTo, SessionEvent};
+use crate::agent::input::{Input, SnapshotContent};
+use crate::raft::{Delivery, ReadyNumber, SnapshotMeta};
+use crate::replication::fork::Fork;
+use crate::replication::message::PeerMessage;
+use crate::replication::state::State;
+use crate::storage::simulated_disk::{SimulatedDisk, Unsynced};
+use crate::storage::{Log, LongRecord};
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
+use quorate_model::base::models::{DryRunResult, ServedModels};
+use quorate_model::base::steps::Stopped;
+use quorate_model::base::time::{Now, Timestamp, WallTime};
+use quorate_model::management::view::View;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// A point at which a node can crash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Boundary {
+    /// Before an effect, when this many kinds of effects are left to carry out.
+    Effects(usize),
+    /// During a write to the log, at the disk operation with this number.
+    Writing(u64),
+    /// While a snapshot is written, at the disk operation with this number.
+    Snapshot(u64),
+}
+
+/// The kind of a crash.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Death {
+    pub(super) unsynced: Unsynced,
+    /// True if the power fails: the other nodes do not notice such a crash at once. Otherwise, only
+    /// the process ends.
+    pub(super) power: bool,
+    /// The time until the next start, in microseconds.
+    pub(super) down_us: u64,
+}
+
+/// A crash that will happen at a certain point.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Doom {
+    pub(super) at: Boundary,
+    pub(super) death: Death,
+}
+
+/// The clocks of a node.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Clock {
+    /// The value of its monotonic clock at the beginning of the run.
+    pub(super) offset_us: u64,
+    /// The number of microseconds that this clock counts in one million real microseconds.
+    pub(super) rate: u64,
+    pub(super) wall_ms: u64,
+}
+
+impl Clock {
+    /// Returns what the clocks show at a time of the simulation.
+    pub(super) fn now(&self, time: u64) -> Now {
+        let local = self.offset_us + time * self.rate / 1_000_000;
+        let wall = WallTime(self.wall_ms + local / 1000);
+        Now { monotonic: Timestamp(local / 1000), wall }
+    }
+
+    /// Returns the first time of the simulation at which the monotonic clock shows `at`.
+    pub(super) fn when(&self, at: Timestamp) -> u64 {
+        let local = (at.0.saturating_mul(1000)).saturating_sub(self.offset_us);
+        (local.saturating_mul(1_000_000) / self.rate).saturating_add(1)
+    }
+}
+
+/// An input for the thread of a node.
+pub(super) enum NodeInput {
+    Question(ReplyTo, SessionEvent),
+    Peer(Incarnation, PeerMessage),
+    Connected(Incarnation),
+    Lost(Incarnation),
+    Hook(CallId, HookAnswer),
+    Voter(ParticipantId, VoterEvent),
+    Evaluated(EvaluationId, Result<Outcome, Stopped>),
+    SnapshotArrived {
+        from: Incarnation,
+        meta: SnapshotMeta,
+        state: Box<State>,
+        frame: Vec<u8>,
+    },
+    SnapshotSent(Incarnation, Delivery),
+    SnapshotWritten(SnapshotMeta),
+    Persisted(ReadyNumber),
+    /// An entry that a former leader has proposed.
+    Forwarded(Vec<u8>),
+    OtherModels(ServedModels),
+    DryRun(DryRunResult),
+    PrepareToEnd,
+    TakenOver(Fork),
+}
+
+/// The view that readers of a node see.
+#[derive(Clone)]
+pub(super) struct Shown {
+    pub(super) node: usize,
+    pub(super) view: Arc<View>,
+    pub(super) revision: Revision,
+}
+
+/// A simulated node.
+pub(super) struct Node {
+    pub(super) incarnation: Incarnation,
+    pub(super) name: String,
+    /// True if the node was removed from the cluster, and has learned of it.
+    pub(super) is_gone: bool,
+    /// The content of the file with its provisional change.
+    pub(super) provisional: Vec<u8>,
+    /// The task that its agent has left for the next start.
+    pub(super) next_start: Option<NextStart>,
+    pub(super) models: super::upgrade::SimModels,
+    pub(super) card: super::pair::SimCard,
+    pub(super) disk: SimulatedDisk,
+    pub(super) clock: Clock,
+    pub(super) journal: Journal,
+    pub(super) life: Option<Life>,
+    /// The number of its starts.
+    pub(super) lives: u64,
+    /// The highest index that it has ever applied.
+    pub(super) applied: LogIndex,
+    /// All snapshots that were ever on its disk.
+    pub(super) snapshots: BTreeMap<LogIndex, SnapshotMeta>,
+    /// The indexes that it applied during the last second, with their times.
+    pub(super) applied_at: VecDeque<(u64, LogIndex)>,
+    /// The lowest commit index that its disk may have after a power failure.
+    pub(super) known: LogIndex,
+    /// The time until which the node is paused.
+    pub(super) paused_until: u64,
+    /// The longest duration of a flush, in microseconds.
+    pub(super) flush_us: u64,
+}
+
+impl Node {
+    /// Returns whether this node is a leader that can evaluate changes.
+    pub(super) fn decides(&self) -> bool {
+        self.life.as_ref().is_some_and(|life| life.agent.inspect().decides)
+    }
+}
+
+/// One process of a node, from its start to its crash.
+pub(super) struct Life {
+    pub(super) number: u64,
+    pub(super) agent: Agent,
+    pub(super) log: Log,
+    /// The members to which it wants to be connected.
+    pub(super) peers: BTreeSet<Incarnation>,
+    pub(super) inbox: Vec<NodeInput>,
+    /// True if the thread is already scheduled to process the inbox.
+    pub(super) turn_due: bool,
+    /// The remaining effects, if the thread has to wait before it can carry them out.
+    pub(super) course: Option<Course>,
+    /// True if the thread waits for the disk.
+    pub(super) is_flushing: bool,
+    pub(super) flushes: SimFlushes,
+    /// The long write that another thread carries out.
+    pub(super) long_write: Option<(ReadyNumber, LongRecord)>,
+    /// The earliest scheduled time at which the thread wakes up.
+    pub(super) wake_at: Option<u64>,
+    pub(super) shown: Option<Shown>,
+    pub(super) lease: Lease,
+    pub(super) ready: bool,
+    /// The size of the log at which the next snapshot is taken.
+    pub(super) snapshot_at: u64,
+    /// The snapshot that is being written.
+    pub(super) snapshot: Option<(SnapshotMeta, Box<State>)>,
+    pub(super) doom: Option<Doom>,
+    pub(super) participants: Vec<Scripted>,
+    pub(super) applications: SimApplications,
+    /// The running evaluations that have not been stopped.
+    pub(super) evaluations: BTreeSet<EvaluationId>,
+    /// The number of times in a row that the thread wanted to wake up at once.
+    pub(super) restless: u32,
+    /// The last applied index that was compared with the reference.
+    pub(super) compared: LogIndex,
+    /// The members that have connected since the last check.
+    pub(super) new_peers: BTreeSet<Incarnation>,
+    pub(super) unconfirmed: Option<Unconfirmed>,
+    /// The last term in which it has decided requests.
+    pub(super) decided_in: Term,
+}
+
+impl Life {
+    /// Gives one input to the agent.
+    pub(super) fn take_in(&mut self, now: Now, input: NodeInput) {
+        let agent = &mut self.agent;
+        match input {
+            NodeInput::Question(reply, event) => agent.step(now, reply, event),
+            NodeInput::Peer(from, message) => agent.peer(now, from, message),
+            NodeInput::Connected(peer) => {
+                self.new_peers.insert(peer);
+                agent.peer_connected(now, peer);
+            }
+            NodeInput::Lost(peer) => agent.peer_lost(now, peer),
+            NodeInput::Hook(call, answer) => agent.hook_answered(now, call, answer),
+            NodeInput::Voter(connection, event) => agent.voter_event(now, connection, event),
+            NodeInput::Evaluated(id, outcome) => agent.evaluated(now, id, outcome),
+            NodeInput::SnapshotArrived { from, meta, state, frame } => {
+                agent.snapshot_arrived(now, from, SnapshotContent { meta, state: *state }, &frame);
+            }
+            NodeInput::SnapshotSent(to, delivery) => agent.snapshot_sent(now, to, delivery),
+            NodeInput::SnapshotWritten(meta) => agent.snapshot_written(meta),
+            NodeInput::Persisted(number) => agent.persisted(number),
+            NodeInput::Forwarded(entry) => agent.forwarded(entry),
+            NodeInput::PrepareToEnd => agent.take_in(now, Input::PrepareToEnd),
+            NodeInput::TakenOver(fork) => {
+                let input = Input::TakenOver { by: fork.survivor, fork: Some(fork), side: None };
+                agent.take_in(now, input);
+            }
+            NodeInput::DryRun(result) => agent.take_in(now, Input::DryRun(result)),
+            NodeInput::OtherModels(models) => agent.take_in(now, Input::OtherModels(models)),
+        }
+    }
+
+    /// Returns whether the node may show its view to a reader now.
+    pub(super) fn may_read(&self, now: Now) -> bool {
+        match self.lease {
+            Lease::Unlimited => true,
+            Lease::Behind { .. } => false,
+            Lease::Until(end) => now.monotonic < end,
+        }
+    }
+}

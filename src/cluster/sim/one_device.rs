@@ -1,0 +1,180 @@
+//! The candidate of the cluster, and a preferred leader (PROTOCOL Q1 to Q3, L15). In the end of some runs, a manager
+//! reaches another member with each connection, while members crash.
+
+use super::PROBE_US;
+use super::applications::Cast;
+use super::model::{SPOTS, Spot};
+use super::node::{Death, NodeInput};
+use super::oracle::{Fate, Violation, ensure};
+use super::world::{MS, World};
+use crate::agent::event::{Answer, Client, ReplyTo, SessionEvent};
+use crate::level::ONE_DEVICE;
+use crate::limits::PREFERENCE_FIT_MS;
+use crate::storage::simulated_disk::Unsynced;
+use quorate_model::base::identity::Identity;
+use quorate_model::base::ids::SessionKey;
+use quorate_model::base::time::WallTime;
+use quorate_model::datastore::conditions::ChangeConditions;
+use quorate_model::datastore::store::Datastore;
+use quorate_model::management::request::{Commit, Request, TestOption, ViewScope};
+use quorate_model::management::view::Transport;
+use std::collections::BTreeMap;
+
+const ROUNDS: usize = 8;
+
+/// The settings of these runs, and the question of their manager.
+#[derive(Default)]
+pub(super) struct OneDevice {
+    pub(super) has_begun: bool,
+    pub(super) preferred: Option<usize>,
+    asked: Option<(ReplyTo, Option<Answer>)>,
+}
+
+impl OneDevice {
+    /// Keeps an answer. Returns false if it belongs to another request.
+    pub(super) fn answered(&mut self, reply: ReplyTo, answer: &Answer) -> bool {
+        let asked = self.asked.as_mut().filter(|it| it.0 == reply);
+        asked.map(|it| it.1 = Some(answer.clone())).is_some()
+    }
+}
+
+impl World {
+    pub(super) fn is_one_device(&self) -> bool {
+        let habits = &self.habits;
+        self.seed % 11 == 4
+            && self.oracle.history.last_state().level >= ONE_DEVICE
+            && self.members().len() > 2
+            && !(habits.has_roles
+                || habits.has_views
+                || habits.is_wired
+                || habits.cast != Cast::Nobody)
+            && !self.has_disaster()
+            && !self.has_upgrade()
+    }
+
+    pub(super) fn work_as_one_device(&mut self) -> Result<(), Violation> {
+        self.heal()?;
+        let preferred = self.any_node();
+        (self.device.has_begun, self.device.preferred) = (true, Some(preferred));
+        self.members().into_iter().try_for_each(|n| self.crash_and_return(n))?;
+        let mut staged = BTreeMap::new();
+        for round in 0..ROUNDS {
+            let is_locked = staged.is_empty() && self.chance.below(3) == 0;
+            let (n, session) = self.connect_anywhere()?;
+            if is_locked {
+                self.demand(n, session, Request::Lock { target: Datastore::Candidate })?;
+            }
+            let (spot, value) =
+                (self.model.spot(self.chance.place(SPOTS)), format!("shared-{round}"));
+            self.oracle
+                .fates
+                .insert(value.clone(), if is_locked { Fate::Never } else { Fate::Maybe });
+            let edit = self.model.set(spot, &value);
+            self.demand(
+                n,
+                session,
+                Request::EditConfig {
+                    target: Datastore::Candidate,
+                    test_option: TestOption::Unstated,
+                    edit,
+                },
+            )?;
+            staged.extend((!is_locked).then_some((spot, value)));
+            match self.chance.below(3) {
+                0 => self.crash_and_return(n)?,
+                _ => drop(self.question(n, SessionEvent::Ended(session))?),
+            }
+            if self.chance.below(2) == 0 {
+                self.commit_anywhere(&std::mem::take(&mut staged))?;
+            }
+            let has_changes = self.oracle.history.last_state().candidate.is_some();
+            ensure("S34", has_changes != staged.is_empty(), || {
+                format!("the candidate should have {staged:?}")
+            })?;
+        }
+        self.run_until(self.time + (PREFERENCE_FIT_MS + 6_000) * MS)?;
+        ensure("V15", self.nodes[preferred].decides(), || {
+            format!("the preferred voter {preferred} does not lead")
+        })?;
+        self.converge()
+    }
+
+    fn commit_anywhere(&mut self, staged: &BTreeMap<Spot, String>) -> Result<(), Violation> {
+        let (n, session) = self.connect_anywhere()?;
+        self.demand(n, session, Request::Commit(Commit { confirmed: None, persist_id: None }))?;
+        self.question(n, SessionEvent::Ended(session))?;
+        let values = self.model.values(&self.oracle.history.last_state().running.shared);
+        let lost = staged.iter().find(|(spot, value)| values.get(spot) != Some(value));
+        ensure("S34", lost.is_none(), || format!("the commit at {n} lacks {lost:?}"))
+    }
+
+    pub(super) fn any_node(&mut self) -> usize {
+        let members = self.members();
+        members[self.chance.place(members.len())]
+    }
+
+    pub(super) fn crash_and_return(&mut self, n: usize) -> Result<(), Violation> {
+        self.kill(n, Death { unsynced: Unsynced::Lost, power: false, down_us: 100 * MS })?;
+        self.run_until(self.time + 1_500 * MS)?;
+        self.come_to_rest()
+    }
+
+    pub(super) fn connect_anywhere(&mut self) -> Result<(usize, SessionKey), Violation> {
+        let (n, identity) =
+            (self.any_node(), Identity { recovery: true, ..Identity::of_user("manager") });
+        let (source_host, counters) = Default::default();
+        let client = Client {
+            identity,
+            transport: Transport::Unix,
+            source_host,
+            login_time: WallTime(0),
+            admin: true,
+            counters,
+        };
+        match self.question(n, SessionEvent::Open(client))? {
+            Answer::Opened(session) => Ok((n, session)),
+            other => Err(Violation::new("V4", format!("{n} opens no session: {other:?}"))),
+        }
+    }
+
+    /// Sends a request that must succeed.
+    fn demand(&mut self, n: usize, session: SessionKey, request: Request) -> Result<(), Violation> {
+        let name = request.name();
+        let answer = self.request_at((n, session), request, ChangeConditions::default())?;
+        ensure("S34", answer == Answer::Ok, || format!("{name} at {n}: {answer:?}"))
+    }
+
+    pub(super) fn request_at(
+        &mut self,
+        (n, session): (usize, SessionKey),
+        request: Request,
+        conditions: ChangeConditions,
+    ) -> Result<Answer, Violation> {
+        let (message_id, scope) = (self.next_reply.to_string(), ViewScope::default());
+        self.question(
+            n,
+            SessionEvent::Request {
+                session,
+                message_id,
+                request,
+                transaction: None,
+                scope,
+                conditions,
+            },
+        )
+    }
+
+    pub(super) fn question(&mut self, n: usize, event: SessionEvent) -> Result<Answer, Violation> {
+        self.next_reply += 1;
+        let (reply, end) = (ReplyTo(self.next_reply), self.time + PROBE_US);
+        self.device.asked = Some((reply, None));
+        self.give(n, NodeInput::Question(reply, event));
+        loop {
+            if let Some(answer) = self.device.asked.as_mut().and_then(|it| it.1.take()) {
+                return Ok(answer);
+            }
+            ensure("V2", self.time < end, || format!("{n} does not answer the manager"))?;
+            self.run_until(self.time + MS)?;
+        }
+    }
+}

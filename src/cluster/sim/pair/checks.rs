@@ -1,0 +1,143 @@
+//! The checks of a card after each step (PROTOCOL S45, S46).
+
+use crate::agent::effects::Effects;
+use crate::raft::{EntryKind, LogEntry, LogPosition, MembershipChange};
+use crate::replication::entry::{Body, Entry, Seat};
+use crate::sim::oracle::{Violation, ensure};
+use crate::sim::world::{MS, World, WorldPhase};
+use quorate_model::base::ids::Term;
+
+/// The part of a card in its pair, as it was last seen.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) struct CardStanding {
+    pub(super) voters: usize,
+    /// True if it is the only voter in its own log.
+    pub(super) is_alone: bool,
+    pub(super) is_armed: bool,
+    leads: bool,
+}
+
+impl World {
+    /// Checks a card whose journal has the writes of these effects.
+    pub(in crate::sim) fn check_card(
+        &mut self,
+        n: usize,
+        effects: &Effects,
+    ) -> Result<(), Violation> {
+        if !self.pair.is_on {
+            return Ok(());
+        }
+
+        let mut is_step = self.note_standing(n);
+        let mut goes_on_alone = false;
+        for entry in effects.persist.iter().flat_map(|persist| &persist.write.entries) {
+            is_step |= entry.kind == EntryKind::Membership;
+            if self.is_forced(n, entry) {
+                self.say(format_args!("{n} goes on alone at {}", entry.index));
+                self.nodes[n].card.forced =
+                    Some(LogPosition { index: entry.index, term: entry.term });
+                self.oracle.counts.failovers += 1;
+                goes_on_alone = true;
+            }
+        }
+        if is_step {
+            self.crash_at_step();
+        }
+        self.strike_at_commit(n);
+
+        // An armed card is checked like one that is alone, because one crash would make it so.
+        let standing = self.nodes[n].card.standing;
+        if self.has_lying_fence() {
+            Ok(())
+        } else if goes_on_alone || standing.is_alone {
+            self.may_be_alone(n, "is the only voter")
+        } else if standing.is_armed {
+            self.may_be_alone(n, "is armed")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether the standing of the card has changed.
+    fn note_standing(&mut self, n: usize) -> bool {
+        let node = &mut self.nodes[n];
+        let Some(life) = &node.life else { return false };
+
+        let seen = life.agent.inspect();
+        if !seen.connected.is_empty() {
+            node.card.met_in = life.number;
+        }
+
+        let standing = CardStanding {
+            voters: seen.seats.voters.len(),
+            is_alone: seen.seats.voters == [node.incarnation],
+            is_armed: seen.is_armed,
+            leads: seen.leads.is_some(),
+        };
+        let is_new = std::mem::replace(&mut node.card.standing, standing) != standing;
+        if is_new {
+            self.say(format_args!("{n} has {standing:?}"));
+        }
+        is_new
+    }
+
+    /// Checks that no other card is the only voter (S45), and that nothing is lost (S46).
+    fn may_be_alone(&self, n: usize, what: &str) -> Result<(), Violation> {
+        for (other, node) in self.nodes.iter().enumerate() {
+            let is_rival = other != n && !node.is_gone && node.card.standing.is_alone;
+            ensure("S45", !is_rival, || format!("{n} {what}, while {other} is the only voter"))?;
+        }
+
+        let Some(last) = self.oracle.history.last_before(Term(u64::MAX)) else { return Ok(()) };
+        ensure("S46", self.nodes[n].journal.has(last), || {
+            format!("{n} {what}, but lacks the committed entry {last:?}")
+        })
+    }
+
+    /// Returns whether this is the entry with which the card goes on after its fence (P4).
+    pub(in crate::sim) fn is_forced(&self, n: usize, entry: &LogEntry) -> bool {
+        if !self.pair.is_on || entry.kind != EntryKind::Membership {
+            return false;
+        }
+
+        let change = MembershipChange::decode(&entry.data).expect("a change of members");
+        match Entry::decode(change.context()).expect("an entry").body {
+            Body::Seat { request, change: Seat::Fenced { .. } } => {
+                request.txid.incarnation == self.nodes[n].incarnation
+            }
+            _ => false,
+        }
+    }
+
+    /// Sometimes causes a failover at a moment when only the leader knows of a commit.
+    fn strike_at_commit(&mut self, n: usize) {
+        let Some(life) = &self.nodes[n].life else { return };
+        let is_first = life.agent.applied().0 > self.oracle.history.len();
+        if !is_first || self.phase != WorldPhase::Faults {
+            return;
+        }
+
+        let partner = self.partner_of(n);
+        if !self.nodes[partner].card.standing.is_armed || self.chance.below(10) != 0 {
+            return;
+        }
+
+        let takes = 400 * MS + self.chance.below(2_000 * MS);
+        match self.chance.below(6) {
+            0 => self.cut(&[(n, partner)], takes, false),
+            1 => self.cut(&[(partner, n)], takes, false),
+            2 => self.cut(&[(n, partner), (partner, n)], takes, true),
+            3 => self.nodes[n].paused_until = self.time + takes,
+            _ => self.doom(n),
+        }
+    }
+
+    /// Sometimes crashes either card during its next effects, because a vote is moving.
+    pub(super) fn crash_at_step(&mut self) {
+        let may_crash = self.pair.crashes_at_steps && self.phase == WorldPhase::Faults;
+        if may_crash && self.chance.below(12) == 0 {
+            let n = self.any_card();
+            self.doom(n);
+        }
+    }
+}

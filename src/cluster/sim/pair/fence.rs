@@ -1,0 +1,136 @@
+//! The fence of each card, and the ways in which it misbehaves (PROTOCOL P3).
+
+use super::PairEvent;
+use crate::limits::FENCE_RESULT_MS;
+use crate::rules::Rule;
+use crate::sim::node::Death;
+use crate::sim::oracle::{Violation, ensure};
+use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
+use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, FenceResult};
+
+const TIMEOUT_MS: u64 = 3_000;
+/// The longest run of a fence that works.
+pub(super) const FENCE_US: u64 = 100 * MS;
+
+/// The fence of one card. A power failure clears it, but the end of the agent does not.
+#[derive(Default)]
+pub(in crate::sim) struct SimFence {
+    begun: Vec<FenceId>,
+    last: Option<FenceResult>,
+}
+
+/// A reset that a fence is about to cause.
+pub(in crate::sim) struct FenceReset {
+    by: usize,
+    order: FenceOrder,
+    /// True if the reset comes even after the card of the fence has lost its power.
+    is_sent: bool,
+}
+
+/// The course of one run, in microseconds from its beginning.
+#[derive(Debug)]
+struct FenceCourse {
+    reset_us: Option<u64>,
+    end_us: u64,
+    succeeds: bool,
+}
+
+impl World {
+    pub(in crate::sim) fn fence_report(&self, n: usize) -> Option<FenceReport> {
+        let last = self.nodes[n].card.fence.last.clone();
+        self.pair.is_on.then_some(FenceReport { timeout_ms: TIMEOUT_MS, last })
+    }
+
+    pub(in crate::sim) fn has_lying_fence(&self) -> bool {
+        self.pair.loser.is_some()
+    }
+
+    /// Runs the fence of a card, once for each order, and checks that it may (S47).
+    pub(in crate::sim) fn begin_fence(
+        &mut self,
+        n: usize,
+        order: &FenceOrder,
+    ) -> Result<(), Violation> {
+        let node = &mut self.nodes[n];
+        if node.card.fence.begun.contains(&order.id) {
+            return Ok(());
+        }
+        node.card.fence.begun.push(order.id);
+
+        ensure("S47", node.card.met_in == node.lives, || {
+            format!("{n} fences, but has not met its partner since its start")
+        })?;
+        ensure("S47", !self.pair.forbids_fence, || {
+            format!("{n} fences a partner that has not failed")
+        })?;
+
+        let course = self.fence_course(n);
+        self.say(format_args!("{n} fences {}: {course:?}", order.partner));
+        self.stay_busy(course.end_us.max(course.reset_us.unwrap_or_default()));
+        self.crash_at_step();
+
+        if let Some(reset_us) = course.reset_us {
+            let is_sent = self.chance.below(2) == 0;
+            let reset = FenceReset { by: n, order: order.clone(), is_sent };
+            self.after(reset_us, WorldEvent::Pair(PairEvent::Reset(reset)));
+        }
+
+        let outcome = if course.succeeds { Ok(()) } else { Err("status 1".to_owned()) };
+        let result = FenceResult { id: order.id, outcome };
+        self.after(course.end_us, WorldEvent::Pair(PairEvent::FenceEnded { node: n, result }));
+        Ok(())
+    }
+
+    fn fence_course(&mut self, n: usize) -> FenceCourse {
+        let soon = self.chance.below(FENCE_US);
+        let slow = FENCE_US + self.chance.below(TIMEOUT_MS * MS - FENCE_US);
+        let late = (TIMEOUT_MS + FENCE_RESULT_MS) * MS + 2 * slow;
+        let course = |reset_us, end_us, succeeds| FenceCourse { reset_us, end_us, succeeds };
+
+        if self.has_lying_fence() {
+            return course(None, soon, true);
+        }
+        if !self.rules.hold(Rule::FenceResets) {
+            // The signal passes on when its card is dead.
+            if self.nodes[self.pair.master].life.is_none() {
+                self.pair.master = n;
+            }
+            return course(None, soon, self.pair.master == n);
+        }
+        if !self.pair.has_bad_fences || self.phase != WorldPhase::Faults {
+            return course(Some(soon), soon, true);
+        }
+
+        match self.chance.below(16) {
+            // Meanwhile, the partner begins its own fence.
+            0..3 => course(Some(slow), slow, true),
+            // Meanwhile, the partner starts again.
+            3..6 => course(Some(soon), slow, true),
+            6 | 7 => course(None, soon, false),
+            8 => course(None, TIMEOUT_MS * MS, false),
+            9 => course(Some(soon), late, true),
+            10 => course(Some(soon), soon, false),
+            11 => course(Some(slow), soon, false),
+            _ => course(Some(soon), soon, true),
+        }
+    }
+
+    pub(super) fn reset_card(&mut self, reset: FenceReset) -> Result<(), Violation> {
+        let still_runs = self.nodes[reset.by].card.fence.begun.contains(&reset.order.id);
+        let target = self.nodes.iter().rposition(|node| node.name == reset.order.partner);
+        let Some(n) = target.filter(|_| still_runs || reset.is_sent) else { return Ok(()) };
+
+        self.say(format_args!("{} resets {n}", reset.by));
+        self.lose_power(n);
+        let death = self.draw_death();
+        self.kill(n, Death { power: true, ..death })
+    }
+
+    pub(super) fn end_fence(&mut self, n: usize, result: FenceResult) {
+        if self.nodes[n].card.fence.begun.contains(&result.id) {
+            self.say(format_args!("the fence of {n} ends: {:?}", result.outcome));
+            self.oracle.counts.failed_fences += u64::from(result.outcome.is_err());
+            self.nodes[n].card.fence.last = Some(result);
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! Single events in the life of an armed pair, each with the outcome that it must have.
+
+use super::fence::FENCE_US;
+use crate::agent::event::SessionEvent;
+use crate::limits::SWITCH_SILENCE_MS;
+use crate::replication::message::Invitee;
+use crate::sim::node::{Death, Node};
+use crate::sim::oracle::{Violation, ensure};
+use crate::sim::plans::Action;
+use crate::sim::world::{MS, World, WorldPhase};
+use crate::sim::{PROBE_US, QUIET_US};
+use crate::storage::simulated_disk::Unsynced;
+use quorate_model::base::policy::Policy;
+use quorate_model::management::request::ClusterRequest;
+
+/// The time from a crash until the survivor decides requests.
+const FAILOVER_US: u64 = 1_500 * MS + FENCE_US;
+/// The time in which a card that stops gives up its vote.
+const STOP_US: u64 = 300 * MS;
+/// The time that a new node gives each of its requests.
+const JOIN_STEP_US: u64 = 500 * MS;
+const JOIN_ATTEMPTS: usize = 6;
+
+impl World {
+    /// Lets a card crash, and then one other event happen.
+    pub(super) fn take_steps(&mut self) -> Result<(), Violation> {
+        // The policy `fully-synchronous` would wait for the absent card.
+        let n = self.any_card();
+        self.command(n, Action::Policy(Policy::default()))?;
+
+        self.resume_clients()?;
+        self.crash_card(n)?;
+        self.insert_card(n)?;
+        self.await_armed()?;
+
+        let n = self.any_card();
+        match self.chance.below(7) {
+            0 => self.replace_card(n),
+            1 => self.fill_disk(n),
+            2 => self.test_fence(n),
+            3 => self.grow_and_shrink(),
+            4 => self.crash_in_switch(n),
+            _ => self.update_in_turn(n),
+        }
+    }
+
+    /// Lets the clients finish, and sends the request of an operator. Returns whether it got ok.
+    pub(super) fn command(&mut self, n: usize, action: Action) -> Result<bool, Violation> {
+        self.phase = WorldPhase::Probe;
+        self.wait_for_clients()?;
+
+        // Closing the session counts, too.
+        let expected = self.oracle.counts.acknowledged + 2;
+        self.run_plan(n, vec![action])?;
+        Ok(self.oracle.counts.acknowledged >= expected)
+    }
+
+    fn resume_clients(&mut self) -> Result<(), Violation> {
+        self.phase = WorldPhase::Healed;
+        self.wake_clients();
+
+        let wait = self.chance.below(500 * MS);
+        self.run_until(self.time + wait)
+    }
+
+    /// Crashes a card, and keeps it off. Its partner must write, and have the address (V24).
+    fn crash_card(&mut self, n: usize) -> Result<(), Violation> {
+        let survivor = self.partner_of(n);
+        self.nodes[n].card.is_pulled = true;
+        self.doom(n);
+        self.await_that("V24", "the card ends", QUIET_US, |world| world.nodes[n].life.is_none())?;
+
+        self.await_that(
+            "V24",
+            "the survivor decides, and has the address",
+            FAILOVER_US,
+            |world| {
+                world.decides_alone(survivor) && world.attendants[survivor].gone_at > world.time
+            },
+        )?;
+        self.await_write()
+    }
+
+    fn await_write(&mut self) -> Result<(), Violation> {
+        let revision = self.oracle.history.last_state().revision;
+        self.await_that("V24", "a new change is acknowledged", PROBE_US, |world| {
+            world.oracle.acknowledged > revision
+        })
+    }
+
+    pub(super) fn insert_card(&mut self, n: usize) -> Result<(), Violation> {
+        self.nodes[n].card.is_pulled = false;
+        self.start(n)
+    }
+
+    /// Stops a card, and keeps it off.
+    pub(super) fn pull_card(&mut self, n: usize, within_us: u64) -> Result<(), Violation> {
+        self.nodes[n].card.is_pulled = true;
+        self.stop_card(n);
+        self.await_that("V24", "the card stops", within_us, |world| world.nodes[n].life.is_none())
+    }
+
+    /// Destroys a card with its disk. An empty one takes its place (P5).
+    fn replace_card(&mut self, n: usize) -> Result<(), Violation> {
+        self.crash_card(n)?;
+        self.nodes[n].is_gone = true;
+        self.insert_spare(n)
+    }
+
+    pub(super) fn insert_spare(&mut self, lost: usize) -> Result<(), Violation> {
+        let name = self.nodes[lost].name.clone();
+        let is_admitted = self.try_to_join(&name)?;
+        ensure("V25", is_admitted, || "the spare card is not admitted".to_owned())?;
+        self.await_armed()
+    }
+
+    /// Lets an empty seed ask the leader for a place (G2). Returns whether it gets one.
+    fn try_to_join(&mut self, name: &str) -> Result<bool, Violation> {
+        let n = self.nodes.len();
+        for _ in 0..JOIN_ATTEMPTS {
+            // The wall clocks differ by years, so a token of another member may have expired.
+            let member = self.nodes.iter().position(Node::decides).unwrap_or_default();
+            let secret = u128::from(self.chance.next()).to_le_bytes();
+            let address = format!("node-{n}:1");
+            let invitee = Invitee { name: name.to_owned(), address, is_seed: true };
+            self.ask_for_node(member, name.to_owned(), SessionEvent::Invite(secret, invitee));
+            self.run_until(self.time + JOIN_STEP_US)?;
+
+            self.join_with(member, name.to_owned(), secret);
+            self.run_until(self.time + JOIN_STEP_US)?;
+            if self.nodes.len() > n {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Fills the disk of a card. Once the card notices that, its partner must go on alone (P1).
+    fn fill_disk(&mut self, n: usize) -> Result<(), Violation> {
+        let partner = self.partner_of(n);
+        self.say(format_args!("{n} has a full disk"));
+        self.nodes[n].disk.limit(Some(self.nodes[n].disk.used()));
+
+        let has_room = |world: &Self| {
+            world.nodes[n].life.as_ref().is_some_and(|life| !life.agent.room().is_full())
+        };
+        let end = self.time + PROBE_US;
+        while has_room(self) && self.time < end {
+            self.run_until(self.time + 20 * MS)?;
+        }
+
+        if !has_room(self) {
+            self.await_that("V24", "the card with space decides alone", PROBE_US, |world| {
+                world.decides_alone(partner)
+            })?;
+            self.await_write()?;
+        }
+        self.nodes[n].disk.limit(None);
+        Ok(())
+    }
+
+    /// Tests the fence of a card, which must reset the partner without a failover (P9).
+    fn test_fence(&mut self, n: usize) -> Result<(), Violation> {
+        let partner = self.partner_of(n);
+        let life = self.nodes[partner].lives;
+        let failovers = self.oracle.counts.failovers;
+
+        let has_passed = self.command(n, Action::Operate(ClusterRequest::TestFence))?;
+        let is_reset = !self.lives(partner, life);
+        ensure("V25", has_passed && is_reset && self.oracle.counts.failovers == failovers, || {
+            format!("the test of the fence of {n}: passed {has_passed}, reset {is_reset}")
+        })
+    }
+
+    /// Gives both cards new models in turn. Neither the stops nor the switch need a fence (P1, P7).
+    fn update_in_turn(&mut self, first: usize) -> Result<(), Violation> {
+        self.pair.forbids_fence = true;
+        self.install_in_turn(first)?;
+        self.await_switch()
+    }
+
+    /// Crashes a card for good in the middle of a switch. Its partner must go on (P7).
+    fn crash_in_switch(&mut self, first: usize) -> Result<(), Violation> {
+        self.install_in_turn(first)?;
+
+        // Locks would delay the switch.
+        self.phase = WorldPhase::Quiet;
+        self.await_that("V14", "a card starts with the new models", 2 * QUIET_US, |world| {
+            world.members().iter().any(|n| world.has_switched(*n))
+        })?;
+        let wait = self.chance.below(100 * MS);
+        self.run_until(self.time + wait)?;
+
+        let n = self.any_card();
+        let survivor = self.partner_of(n);
+        self.nodes[n].card.is_pulled = true;
+        self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+
+        // The survivor waits twice as long as its own start has taken.
+        let within_us = SWITCH_SILENCE_MS * MS + FAILOVER_US + 10_000 * MS;
+        self.await_that("V24", "the survivor of a switch decides", within_us, |world| {
+            world.decides_alone(survivor)
+        })?;
+        self.insert_card(n)?;
+        self.await_switch()
+    }
+
+    fn install_in_turn(&mut self, first: usize) -> Result<(), Violation> {
+        for n in [first, self.partner_of(first)] {
+            self.await_armed()?;
+            self.pull_card(n, STOP_US)?;
+            ensure("V24", self.decides_alone(self.partner_of(n)), || {
+                format!("{n} has stopped, but its partner does not decide alone")
+            })?;
+
+            self.run_until(self.time + FAILOVER_US)?;
+            self.nodes[n].models.is_upgraded = true;
+            self.insert_card(n)?;
+        }
+        Ok(())
+    }
+
+    /// Restarts both cards, in case no fault has done so, and waits for the switch.
+    pub(super) fn install_models(&mut self) -> Result<(), Violation> {
+        for n in self.members() {
+            self.pull_card(n, QUIET_US)?;
+            self.insert_card(n)?;
+            self.await_armed()?;
+        }
+        self.await_switch()
+    }
+
+    fn await_switch(&mut self) -> Result<(), Violation> {
+        // Locks would delay the switch.
+        self.run_until(self.time + 500 * MS)?;
+        self.phase = WorldPhase::Quiet;
+
+        self.await_that("V14", "the new models are in force", 2 * QUIET_US, |world| {
+            world.oracle.history.last_state().schema_id == world.model.next_schema.schema_id
+        })
+    }
+
+    /// Makes the pair a cluster of three, and any two of these a pair again.
+    fn grow_and_shrink(&mut self) -> Result<(), Violation> {
+        self.pair.forbids_fence = true;
+        let is_admitted = self.try_to_join("third")?;
+        ensure("S18", !is_admitted, || "a pair admits a third member".to_owned())?;
+
+        self.restart_with_setting(false)?;
+        self.try_to_join("third")?;
+        self.await_that("V25", "three members vote", QUIET_US, |world| world.all_vote(3))?;
+
+        let leaver = self.any_card();
+        self.command(self.partner_of(leaver), Action::Expel(self.nodes[leaver].name.clone()))?;
+        self.come_to_rest()?;
+        self.resume_clients()?;
+        self.restart_with_setting(true)?;
+        self.await_armed()?;
+
+        self.pair.forbids_fence = false;
+        let n = self.any_card();
+        self.crash_card(n)?;
+        self.insert_card(n)
+    }
+
+    fn restart_with_setting(&mut self, has_setting: bool) -> Result<(), Violation> {
+        self.pair.has_setting = has_setting;
+        for n in self.members() {
+            self.pull_card(n, QUIET_US)?;
+            self.run_until(self.time + FAILOVER_US)?;
+            self.insert_card(n)?;
+            self.await_that("V25", "both members vote", QUIET_US, |world| world.all_vote(2))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,257 @@
+//! Runs that follow a script, for situations that random faults hardly ever cause.
+//!
+//! A script only sends requests and causes faults. It does not know which rules are in force. The
+//! seed still determines the first leader, the clocks and the short delays.
+
+use super::applications::Cast;
+use super::habits::Habits;
+use super::model::Spot;
+use super::network::Weather;
+use super::node::{Death, Node};
+use super::oracle::{Violation, ensure};
+use super::plans::Action;
+use super::views::{ViewAction, remove};
+use super::world::{MS, World, WorldPhase};
+use super::{CALM_US, QUIET_US};
+use crate::level;
+use crate::limits::{KEEPALIVE_MS, LEADER_STAYS_MS};
+use crate::rules::Rule;
+use crate::storage::simulated_disk::Unsynced;
+use quorate_model::datastore::layout::DataClass;
+use quorate_model::management::request::{ClusterRequest, ViewScope};
+
+/// The place that the clients write.
+const SPOT: Spot = Spot::Leaf(0);
+/// The client for which a script waits.
+const FOREGROUND_CLIENT: usize = 0;
+/// The client whose request stays open while a script continues.
+const BACKGROUND_CLIENT: usize = 1;
+/// The length of a delay or pause. It is enough for an election and a change, but too short for a
+/// silent connection to be closed.
+const DELAY_US: u64 = 1_200 * MS;
+/// The time in which a member gets a lease, or the answer of the leader to a new client's request.
+const EXCHANGE_US: u64 = 2 * KEEPALIVE_MS * MS;
+
+/// A script that leads to a situation in which a certain rule is needed.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Scenario {
+    pub(super) rule: Rule,
+    /// Two nodes are the cards of a pair.
+    pub(super) nodes: usize,
+    /// Runs the script. Its argument is the first leader.
+    script: fn(&mut World, usize) -> Result<(), Violation>,
+}
+
+/// All scenarios.
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario { rule: Rule::CatchUpFirst, nodes: 3, script: World::read_at_lagging_member },
+    Scenario { rule: Rule::ReceiptHoldsReads, nodes: 3, script: World::read_after_receipt },
+    Scenario { rule: Rule::TimerBeforeOk, nodes: 3, script: World::confirm_after_timeout },
+    Scenario { rule: Rule::LeaseIsProven, nodes: 5, script: World::read_beside_stale_leader },
+    Scenario { rule: Rule::ProvenConclusions, nodes: 3, script: World::remove_at_stale_leader },
+    Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
+    Scenario { rule: Rule::LastLeaderBelieved, nodes: 3, script: World::delay_abort },
+    Scenario { rule: Rule::DigestHasNames, nodes: 3, script: World::move_local_data },
+    Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
+    Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
+];
+
+impl World {
+    /// Runs a scenario in a cluster without random faults and requests. Afterwards, the cluster
+    /// must recover as in any other run.
+    pub(super) fn live_scenario(&mut self, scenario: Scenario) -> Result<(), Violation> {
+        self.network.weather = Weather::CALM;
+        self.participants = 0;
+        self.habits = Habits {
+            repeats: false,
+            is_wired: false,
+            cast: Cast::Nobody,
+            applications_edit: false,
+            has_roles: false,
+            first_level: level::NEWEST,
+            ..self.habits
+        };
+        if scenario.nodes == 2 {
+            self.make_pair();
+        }
+
+        for n in 0..self.nodes.len() {
+            self.start(n)?;
+        }
+        self.run_until(CALM_US)?;
+        self.come_to_rest()?;
+        let Some(leader) = self.nodes.iter().position(Node::decides) else {
+            return Err(Violation::new("V1", "there is no leader"));
+        };
+
+        // In this phase, clients have all rights, and make no plans of their own.
+        self.phase = WorldPhase::Probe;
+        (scenario.script)(self, leader)?;
+
+        self.come_to_rest()?;
+        self.probe_all()?;
+        self.converge()?;
+        self.oracle.history.check_digests(self.rules)?;
+        self.oracle.conclude()
+    }
+
+    /// Reads at a member whose new lease has overtaken an acknowledged change (M2).
+    fn read_at_lagging_member(&mut self, leader: usize) -> Result<(), Violation> {
+        let member = self.node_after(leader);
+        self.delay_bulk(leader, member, self.time + DELAY_US);
+
+        // The leader lets the lease of the member expire, answers ok, and grants leases again.
+        self.complete(leader, Action::Edit(SPOT))?;
+        self.run_until(self.time + EXCHANGE_US)?;
+        self.complete(member, Action::Read)
+    }
+
+    /// Reads at a member that has received an acknowledged change, and is still writing it (ACK).
+    fn read_after_receipt(&mut self, leader: usize) -> Result<(), Violation> {
+        let member = self.node_after(leader);
+        let usual_us = std::mem::replace(&mut self.nodes[member].flush_us, DELAY_US);
+
+        self.complete(leader, Action::Edit(SPOT))?;
+        self.nodes[member].flush_us = usual_us;
+        self.complete(member, Action::Read)
+    }
+
+    /// Loses the leader at the ok of a confirmed commit, and elects the next one after the timeout (U1).
+    fn confirm_after_timeout(&mut self, leader: usize) -> Result<(), Violation> {
+        let persist = Some("late".to_owned());
+        let commit = Action::CommitConfirmed { timeout_s: 1, persist: persist.clone() };
+        let end = self.time + QUIET_US;
+        let expected = self.oracle.counts.acknowledged + 2;
+        self.send_client(BACKGROUND_CLIENT, leader, vec![Action::Stage(SPOT), commit]);
+        while self.oracle.counts.acknowledged < expected {
+            ensure("V2", self.time < end, || "the confirmed commit gets no ok".to_owned())?;
+            self.run_until(self.time + MS / 20)?;
+        }
+
+        let origin = self.node_after(leader);
+        let other = self.node_after(origin);
+        self.cut(&[(origin, other), (other, origin)], DELAY_US, false);
+        self.kill(leader, Death { unsynced: Unsynced::Kept, power: true, down_us: 4 * DELAY_US })?;
+        self.run_until(self.time + DELAY_US)?;
+
+        let unconfirmed = self.oracle.history.last_state().running.clone();
+        self.complete(origin, Action::Confirm { persist_id: persist })?;
+        self.run_until(self.time + 4 * DELAY_US)?;
+        ensure("S11", self.oracle.history.last_state().running != unconfirmed, || {
+            "a confirmation counts, although it was sent after the timeout".to_owned()
+        })
+    }
+
+    /// Reads at a member that asks a replaced leader for its lease (M2).
+    fn read_beside_stale_leader(&mut self, leader: usize) -> Result<(), Violation> {
+        let member = self.node_after(leader);
+        self.edit_without(&[leader, member])?;
+        self.run_until(self.time + EXCHANGE_US)?;
+        self.complete(member, Action::Read)
+    }
+
+    /// Asks a replaced leader to remove a value that only the others have (F5).
+    fn remove_at_stale_leader(&mut self, leader: usize) -> Result<(), Violation> {
+        self.edit_without(&[leader])?;
+        self.complete(leader, Action::Remove(SPOT))
+    }
+
+    /// Delays a request until the next leader has refused its copy, and the first one leads again
+    /// (F2 d).
+    fn delay_request(&mut self, leader: usize) -> Result<(), Violation> {
+        let origin = self.node_after(leader);
+        let successor = self.node_after(origin);
+        self.set_read_only(leader)?;
+
+        let arrival = self.time + DELAY_US;
+        self.delay_bulk(origin, leader, arrival);
+        self.edit_in_background(origin)?;
+        self.complete(leader, Action::Transfer(Some(successor)))?;
+        self.wait_for_clients()?;
+
+        // The origin must commit nothing now, or its floor would close the request (A2).
+        self.set_writable(successor)?;
+        self.run_until(self.time + LEADER_STAYS_MS * MS)?;
+        self.complete(successor, Action::Transfer(Some(leader)))?;
+        self.run_until(self.time.max(arrival) + EXCHANGE_US)
+    }
+
+    /// Delays an `Abort` until the next leader has committed the request (F2 b).
+    fn delay_abort(&mut self, leader: usize) -> Result<(), Violation> {
+        let origin = self.node_after(leader);
+        let successor = self.node_after(origin);
+        self.set_read_only(leader)?;
+
+        // The `Abort` must reach the origin before the decision does.
+        let arrival = self.time + DELAY_US;
+        self.delay_bulk(leader, origin, arrival);
+        self.delay_bulk(successor, origin, arrival + EXCHANGE_US);
+        self.edit_in_background(origin)?;
+
+        self.set_writable(leader)?;
+        self.complete(leader, Action::Transfer(Some(successor)))
+    }
+
+    /// Gives the same node-local data to one member after the other (D7).
+    fn move_local_data(&mut self, leader: usize) -> Result<(), Violation> {
+        let edit = |xml| Action::View(ViewAction::Edit(ViewScope::default(), xml, None));
+        self.complete(leader, Action::View(ViewAction::Layout(DataClass::Shared)))?;
+        for n in self.members() {
+            self.complete(n, edit("<hostname>a</hostname>".to_owned()))?;
+            self.complete(n, edit(remove("hostname", "")))?;
+        }
+        Ok(())
+    }
+
+    /// Cuts off a minority with the leader, and lets the others commit an edit. The minority is
+    /// paused meanwhile, so the leader has not stepped down yet when this returns.
+    fn edit_without(&mut self, minority: &[usize]) -> Result<(), Violation> {
+        let mut majority = self.members();
+        majority.retain(|n| !minority.contains(n));
+
+        let pause_end = self.time + DELAY_US;
+        self.say(format_args!("{minority:?} are cut off and paused"));
+        for &near in minority {
+            self.nodes[near].paused_until = pause_end;
+            for &far in &majority {
+                self.cut(&[(near, far), (far, near)], 2 * DELAY_US, false);
+            }
+        }
+
+        self.complete(majority[0], Action::Edit(SPOT))?;
+        self.run_until(self.time.max(pause_end))
+    }
+
+    /// Gives leaders a reason to refuse edits that a script can take away again.
+    fn set_read_only(&mut self, n: usize) -> Result<(), Violation> {
+        self.complete(n, Action::Operate(ClusterRequest::SetReadOnly { is_on: true }))
+    }
+
+    fn set_writable(&mut self, n: usize) -> Result<(), Violation> {
+        self.complete(n, Action::Operate(ClusterRequest::SetReadOnly { is_on: false }))
+    }
+
+    /// Sends an edit to a node, but does not wait for the reply.
+    fn edit_in_background(&mut self, n: usize) -> Result<(), Violation> {
+        self.send_client(BACKGROUND_CLIENT, n, vec![Action::Edit(SPOT)]);
+        self.run_until(self.time + EXCHANGE_US)
+    }
+
+    /// Sends a request to a node, and waits for its reply only (V2).
+    fn complete(&mut self, n: usize, action: Action) -> Result<(), Violation> {
+        let end = self.time + QUIET_US;
+        self.send_client(FOREGROUND_CLIENT, n, vec![action]);
+        while !self.clients[FOREGROUND_CLIENT].is_idle() {
+            ensure("V2", self.time < end, || format!("a client waits for a reply of {n}"))?;
+            self.run_until(self.time + MS)?;
+        }
+
+        // The last reply has scheduled another step of the client. In its next session, that step
+        // could close the session during a read.
+        self.run_until(self.time + 20 * MS)
+    }
+
+    fn node_after(&self, n: usize) -> usize {
+        (n + 1) % self.nodes.len()
+    }
+}

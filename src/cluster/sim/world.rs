@@ -1,0 +1,511 @@
+//! The state of a run: virtual time, scheduled events, nodes, network and clients.
+
+use super::address::SimAttendant;
+use super::applications::{ApplicationEvent, Cast};
+use super::clients::SimClient;
+use super::faults::Faults;
+use super::habits::{Habits, first_level, steps_at_once, wire, with_applications};
+use super::members::{JoiningNode, first_state};
+use super::model::{Model, SPOTS, Spot};
+use super::network::{Network, Packet, Stray, Weather};
+use super::node::{Clock, Node, NodeInput, Shown};
+use super::oracle::{Oracle, Violation};
+use super::pair::{PairEvent, SimCard, SimPair};
+use super::roles::has_roles;
+use super::separation::LinkValue;
+use super::trace::{Sink, Trace};
+use super::views::has_views;
+use crate::agent::effects::StartedEvaluation;
+use crate::agent::event::ReplyTo;
+use crate::raft::{LogEntry, LogPosition, ReadyNumber, SplitMix64};
+use crate::rules::Rules;
+use crate::storage::simulated_disk::SimulatedDisk;
+use crate::storage::write_commit_index;
+use quorate_model::api::hook::{CallId, HookAnswer};
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey};
+use quorate_model::base::steps::Steps;
+use quorate_model::yang::tree::Seed;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+
+/// Microseconds in a millisecond. The virtual time is in microseconds.
+pub(super) const MS: u64 = 1000;
+
+/// The phase of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum WorldPhase {
+    /// Faults happen.
+    Faults,
+    /// There are no faults any more, and the clients continue.
+    Healed,
+    /// The clients finish their plans.
+    Quiet,
+    /// A client writes and reads on each node.
+    Probe,
+}
+
+/// A scheduled event.
+pub(super) enum WorldEvent {
+    /// The thread of a node processes its inputs, or does the work that is due.
+    Turn {
+        node: usize,
+        life: u64,
+    },
+    /// The thread of a node continues the effects that it had interrupted.
+    GoOn {
+        node: usize,
+        life: u64,
+    },
+    /// The disk has completed a write.
+    Flushed {
+        node: usize,
+        life: u64,
+    },
+    /// Another thread has completed the flush of the writes up to `last`.
+    Synced {
+        node: usize,
+        life: u64,
+        last: ReadyNumber,
+    },
+    /// Another thread has completed a long write to the log.
+    LongWritten {
+        node: usize,
+        life: u64,
+    },
+    SnapshotTaken {
+        node: usize,
+        life: u64,
+    },
+    /// The commit index is written to its own file. In a real node, another thread does this.
+    Committed {
+        node: usize,
+        life: u64,
+        committed: LogPosition,
+    },
+    Hook {
+        node: usize,
+        life: u64,
+        call: CallId,
+        answer: HookAnswer,
+    },
+    Application {
+        node: usize,
+        life: u64,
+        event: ApplicationEvent,
+    },
+    /// An evaluation outside the agent's thread ends.
+    Evaluated {
+        node: usize,
+        life: u64,
+        started: Box<StartedEvaluation>,
+    },
+    /// A node crashes now if it has not reached the point of its planned crash.
+    Doom {
+        node: usize,
+        life: u64,
+    },
+    Start(usize),
+    FastDisk(usize),
+    LargeDisk(usize),
+    /// The connections of an agent that has ended by itself are closed.
+    Resume {
+        node: usize,
+        life: u64,
+    },
+    DryRun(super::upgrade::SimDryRun),
+    Deliver(Packet),
+    Stray(Stray),
+    Connect(usize, usize),
+    Broken(usize, usize, u64),
+    Silent(usize, usize, u64),
+    Free(usize, usize),
+    Client(usize),
+    Read {
+        client: usize,
+        required: Revision,
+    },
+    Show {
+        client: usize,
+        shown: Shown,
+        required: Revision,
+    },
+    Fault,
+    Outage,
+    /// The process `quorate attend` of a node acts.
+    Attend(usize),
+    /// A new node wants to join.
+    Join,
+    Pair(PairEvent),
+}
+
+/// A named edit that may be repeated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Sent {
+    pub(super) client: usize,
+    pub(super) spot: Spot,
+    /// The value that it writes, which is also its name.
+    pub(super) value: String,
+    pub(super) at: u64,
+}
+
+/// The state of the run with one seed.
+pub(super) struct World {
+    pub(super) time: u64,
+    sequence: u64,
+    queue: BTreeMap<(u64, u64), WorldEvent>,
+    pub(super) chance: SplitMix64,
+    trace: Trace,
+    pub(super) model: Model,
+    pub(super) rules: Rules,
+    pub(super) faults: Faults,
+    pub(super) nodes: Vec<Node>,
+    /// The number of nodes that were members at the beginning.
+    pub(super) founders: usize,
+    pub(super) device: super::one_device::OneDevice,
+    pub(super) sharing: super::sharing::SimSharing,
+    pub(super) applicants: BTreeMap<ReplyTo, JoiningNode>,
+    pub(super) tokens_used: u8,
+    pub(super) network: Network,
+    pub(super) clients: Vec<SimClient>,
+    /// Stray messages that are released when a new leader begins.
+    pub(super) ambush: Vec<Stray>,
+    /// The latest proposals of the last leader, if the rule `ProposalsStay` is disabled.
+    pub(super) proposals: Vec<LogEntry>,
+    pub(super) replies: BTreeMap<ReplyTo, usize>,
+    /// The reads that wait for a read index, with the revision that they must see.
+    pub(super) proofs: BTreeMap<ReplyTo, (usize, SessionKey, Revision)>,
+    pub(super) next_reply: u64,
+    values: u64,
+    pub(super) habits: Habits,
+    /// The persist-ids that clients have used.
+    pub(super) tokens: Vec<String>,
+    pub(super) sent: Vec<Sent>,
+    /// The number of participants of each node.
+    pub(super) participants: u32,
+    pub(super) oracle: Oracle,
+    pub(super) phase: WorldPhase,
+    pub(super) seed: u64,
+    /// The value that the links between the nodes need, while that is tested (see `separation.rs`).
+    pub(super) link_value: Option<LinkValue>,
+    /// The process `quorate attend` of each node, if the run has a virtual address (see `address.rs`).
+    pub(super) attendants: Vec<SimAttendant>,
+    pub(super) last_holder: Option<usize>,
+    pub(super) pair: SimPair,
+}
+
+fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> Weather {
+    let mut weather = Weather::draw(chance, is_hostile);
+    // This depends on the seed directly, as `by_twos` below. With this latency, members never
+    // get leases.
+    if seed % 8 == 6 {
+        weather.latency_us = (30 * MS, 50 * MS);
+    }
+    weather
+}
+
+fn participant_count(chance: &mut SplitMix64, is_hostile: bool) -> u32 {
+    u32::try_from(chance.below(6).saturating_sub(3)).unwrap_or(0).max(u32::from(is_hostile))
+}
+
+impl World {
+    /// Creates the run for a seed with `size` nodes. Nothing has started yet.
+    pub(super) fn new(
+        seed: u64,
+        size: usize,
+        model: &Model,
+        rules: Rules,
+        sink: Option<Sink>,
+    ) -> Self {
+        let mut chance = SplitMix64::new(seed);
+        let faults = Faults::draw(&mut chance, size);
+        let outage = faults.outage;
+        // In some runs, stray messages, changes of leader and rejections by participants are
+        // frequent, so that messages of one term often arrive in the next.
+        let is_hostile = size > 1 && !outage && chance.below(4) == 0;
+        let weather = weather(seed, &mut chance, is_hostile);
+        let state = first_state(size, Seed(u128::from(chance.next())), first_level(seed));
+        let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance);
+        let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();
+        let founders = nodes.iter().map(|node| node.incarnation).collect();
+        let participants = participant_count(&mut chance, is_hostile);
+        let habits = Habits {
+            is_simple: chance.below(3) == 0,
+            is_growing: size > 1 && !outage && chance.below(4) == 0,
+            // This depends on the seed directly. Another draw would change the runs of all other
+            // seeds.
+            by_twos: matches!(seed % 5, 0 | 3),
+            steps_at_once: steps_at_once(seed),
+            have_liars: matches!(seed % 16, 3 | 4 | 6 | 10 | 15),
+            pace: if outage { 20 } else { 1 },
+            spots: if chance.below(2) == 0 { 2 } else { SPOTS },
+            operations: if is_hostile { 25 } else { [0, 2, 10][chance.place(3)] },
+            removals: [0, 0, 40][chance.place(3)],
+            refusals: if is_hostile { 40 } else { 5 },
+            // These use their own generator, so that the other values stay the same.
+            echoes: SplitMix64::new(!seed).below(4) == 0,
+            repeats: SplitMix64::new(!seed).below(16) / 4 == 1,
+            is_wired: false,
+            first_level: first_level(seed),
+            cast: Cast::of(seed),
+            applications_edit: Cast::of(seed) != Cast::Nobody && seed / 20 % 2 == 1,
+            has_views: has_views(seed),
+            has_roles: has_roles(seed) && size > 1,
+        };
+        let may_be_wired = size > 1 && !outage && !habits.is_growing;
+        let (habits, faults) = wire(seed, may_be_wired, habits, faults);
+        let (habits, participants) = with_applications(seed, habits, participants);
+        let operations = habits.operations.max(if habits.has_roles { 10 } else { 0 });
+        Self {
+            time: 0,
+            sequence: 0,
+            queue: BTreeMap::new(),
+            trace: Trace::new(sink),
+            model: model.clone(),
+            rules,
+            faults,
+            nodes,
+            founders: size,
+            sharing: super::sharing::SimSharing::default(),
+            applicants: BTreeMap::new(),
+            device: Default::default(),
+            tokens_used: 0,
+            network: Network::new(weather),
+            clients: (0..SimClient::count(size)).map(|_| SimClient::new()).collect(),
+            ambush: Vec::new(),
+            proposals: Vec::new(),
+            replies: BTreeMap::new(),
+            proofs: BTreeMap::new(),
+            next_reply: 0,
+            values: 0,
+            tokens: Vec::new(),
+            sent: Vec::new(),
+            habits: Habits { operations, ..habits },
+            participants,
+            oracle: Oracle::new(model.clone(), rules, state, founders),
+            phase: WorldPhase::Faults,
+            seed,
+            link_value: None,
+            attendants: Vec::new(),
+            last_holder: None,
+            pair: SimPair::default(),
+            chance,
+        }
+    }
+
+    /// Adds a line to the trace.
+    pub(super) fn say(&mut self, what: fmt::Arguments<'_>) {
+        self.trace.say(self.time, what);
+    }
+
+    /// Returns the digest of the trace so far.
+    pub(super) fn digest(&self) -> quorate_model::base::ids::Digest {
+        self.trace.digest()
+    }
+
+    /// Schedules an event at a time.
+    pub(super) fn at(&mut self, time: u64, event: WorldEvent) {
+        self.sequence += 1;
+        self.queue.insert((time.max(self.time), self.sequence), event);
+    }
+
+    /// Schedules an event after `wait` microseconds.
+    pub(super) fn after(&mut self, wait: u64, event: WorldEvent) {
+        self.at(self.time + wait, event);
+    }
+
+    /// Schedules an event for the current process of a node after `wait` microseconds. If the
+    /// process has ended by then, the event is ignored.
+    pub(super) fn for_life(
+        &mut self,
+        n: usize,
+        wait: u64,
+        event: impl FnOnce(usize, u64) -> WorldEvent,
+    ) {
+        if let Some(life) = &self.nodes[n].life {
+            let number = life.number;
+            self.after(wait, event(n, number));
+        }
+    }
+
+    /// Returns a new, unique value.
+    pub(super) fn next_value(&mut self, by: usize) -> String {
+        self.values += 1;
+        format!("{by}.{}", self.values)
+    }
+
+    /// Gives an input to the thread of a node, if it is running.
+    pub(super) fn give(&mut self, n: usize, input: NodeInput) {
+        let takes = self.chance.below(100);
+        let Some(life) = &mut self.nodes[n].life else { return };
+        life.inbox.push(input);
+        if !std::mem::replace(&mut life.turn_due, true) {
+            self.for_life(n, takes, |node, life| WorldEvent::Turn { node, life });
+        }
+    }
+
+    /// Completes an evaluation outside the agent's thread. If the evaluation was stopped, it has no
+    /// outcome.
+    fn evaluated(&mut self, n: usize, started: &StartedEvaluation) {
+        let Some(life) = &mut self.nodes[n].life else { return };
+        let goes_on = life.evaluations.remove(&started.id);
+        let steps = Steps::only(if goes_on { u64::MAX } else { 0 });
+        self.give(n, NodeInput::Evaluated(started.id, started.evaluation.run(&steps)));
+    }
+
+    pub(super) fn lives(&self, n: usize, number: u64) -> bool {
+        self.nodes[n].life.as_ref().is_some_and(|life| life.number == number)
+    }
+
+    /// Returns the node and the process that must be running for an event.
+    fn runs_on(event: &WorldEvent) -> Option<(usize, u64)> {
+        match event {
+            WorldEvent::Turn { node, life }
+            | WorldEvent::Flushed { node, life }
+            | WorldEvent::Synced { node, life, .. }
+            | WorldEvent::LongWritten { node, life }
+            | WorldEvent::SnapshotTaken { node, life }
+            | WorldEvent::Committed { node, life, .. }
+            | WorldEvent::Hook { node, life, .. }
+            | WorldEvent::Application { node, life, .. }
+            | WorldEvent::Evaluated { node, life, .. }
+            | WorldEvent::GoOn { node, life } => Some((*node, *life)),
+            _ => None,
+        }
+    }
+
+    /// Handles all events until `end`.
+    pub(super) fn run_until(&mut self, end: u64) -> Result<(), Violation> {
+        while let Some(next) = self.queue.first_entry() {
+            if next.key().0 > end {
+                break;
+            }
+            let ((time, _), event) = next.remove_entry();
+            self.time = time;
+            self.happen(event)?;
+        }
+        // An event may itself have run beyond the end.
+        self.time = self.time.max(end);
+        Ok(())
+    }
+
+    fn happen(&mut self, event: WorldEvent) -> Result<(), Violation> {
+        let reader = match &event {
+            WorldEvent::Read { client, .. } | WorldEvent::Show { client, .. } => {
+                Some(self.clients[*client].place())
+            }
+            _ => None,
+        };
+        if let Some((n, number)) = Self::runs_on(&event).or(reader) {
+            if !self.lives(n, number) {
+                return Ok(());
+            }
+            let wake = self.nodes[n].paused_until;
+            if wake > self.time {
+                self.at(wake, event);
+                return Ok(());
+            }
+        }
+        self.take_place(event)
+    }
+
+    fn take_place(&mut self, event: WorldEvent) -> Result<(), Violation> {
+        match event {
+            WorldEvent::Turn { node, .. } => self.turn(node),
+            WorldEvent::Flushed { node, .. } => self.flushed(node),
+            WorldEvent::Synced { node, last, .. } => self.synced(node, last),
+            WorldEvent::LongWritten { node, .. } => self.long_written(node),
+            WorldEvent::SnapshotTaken { node, .. } => self.snapshot_taken(node),
+            WorldEvent::Committed { node, committed, .. } => {
+                // If the disk fails, the next write to the log handles it.
+                write_commit_index(&self.nodes[node].disk, committed).unwrap_or_default();
+                Ok(())
+            }
+            WorldEvent::Hook { node, call, answer, .. } => {
+                self.give(node, NodeInput::Hook(call, answer));
+                Ok(())
+            }
+            WorldEvent::Evaluated { node, started, .. } => {
+                self.evaluated(node, &started);
+                Ok(())
+            }
+            WorldEvent::Application { node, event, .. } => {
+                self.application_acts(node, event);
+                Ok(())
+            }
+            WorldEvent::Doom { node, life } => self.doom_is_due(node, life),
+            WorldEvent::Start(node) => self.start(node),
+            WorldEvent::DryRun(run) => self.end_dry_run(run),
+            WorldEvent::Resume { node, life } => self.resume(node, life),
+            WorldEvent::FastDisk(node) => {
+                self.nodes[node].flush_us = 2 * MS;
+                Ok(())
+            }
+            WorldEvent::LargeDisk(node) => {
+                self.nodes[node].disk.limit(None);
+                Ok(())
+            }
+            WorldEvent::Deliver(packet) => self.deliver(packet),
+            WorldEvent::Stray(stray) => {
+                self.deliver_stray(stray);
+                Ok(())
+            }
+            WorldEvent::GoOn { node, .. } => self.wakes(node),
+            WorldEvent::Connect(a, b) => {
+                self.connect(a, b);
+                Ok(())
+            }
+            WorldEvent::Broken(a, b, epoch) => {
+                self.broken(a, b, epoch);
+                Ok(())
+            }
+            WorldEvent::Silent(from, to, epoch) => {
+                self.silent(from, to, epoch);
+                Ok(())
+            }
+            WorldEvent::Free(from, to) => {
+                self.free(from, to);
+                self.connect_soon(from, to);
+                Ok(())
+            }
+            WorldEvent::Client(client) => self.act(client),
+            WorldEvent::Read { client, required } => self.reading(client, required),
+            WorldEvent::Show { client, shown, required } => self.show_read(client, shown, required),
+            WorldEvent::Fault => self.fault(),
+            WorldEvent::Attend(node) => self.attend(node),
+            WorldEvent::Pair(event) => self.pair_event(event),
+            WorldEvent::Outage => self.outage(),
+            WorldEvent::Join => {
+                self.ask_to_join();
+                Ok(())
+            }
+        }
+    }
+}
+
+pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut SplitMix64) -> Node {
+    let clock = Clock {
+        offset_us: chance.below(1_000_000_000_000),
+        rate: 996_000 + chance.below(8_001),
+        wall_ms: chance.below(4_000_000_000_000),
+    };
+    Node {
+        incarnation,
+        name,
+        is_gone: false,
+        provisional: Vec::new(),
+        next_start: None,
+        models: Default::default(),
+        card: SimCard::default(),
+        disk: SimulatedDisk::new(),
+        clock,
+        journal: super::journal::Journal::default(),
+        life: None,
+        lives: 0,
+        applied: LogIndex(0),
+        snapshots: BTreeMap::new(),
+        applied_at: VecDeque::new(),
+        known: LogIndex(0),
+        paused_until: 0,
+        flush_us: 2 * MS,
+    }
+}

@@ -1,0 +1,241 @@
+//! Authenticated encryption of stored records, with ChaCha20-Poly1305 (RFC 8439).
+//!
+//! ```text
+//! salt      16 random bytes
+//! pieces    65536 encrypted bytes and a tag of 16 bytes each; the last piece is shorter
+//! ```
+//!
+//! Each record has a key of its own: the HMAC-SHA-256 of its salt and its place under the storage
+//! key. The nonce is the number of the piece. So no nonce repeats under one key, even if a copy of a
+//! disk writes the same place again.
+
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::hmac;
+use std::borrow::Cow;
+use std::io::{self, Write};
+
+const SALT_BYTES: usize = 16;
+const TAG_BYTES: usize = 16;
+pub(super) const PIECE_BYTES: usize = 64 << 10;
+
+/// The keys with which the records of a directory are written and read.
+#[derive(Debug, Clone)]
+pub struct Cipher {
+    /// Without it, records are written in clear text.
+    pub(super) key: Option<StorageKey>,
+    /// This key is only used to read.
+    previous: Option<StorageKey>,
+    /// True if a record that no key opens is clear text. Otherwise, it is damaged.
+    pub(super) accepts_clear: bool,
+}
+
+/// The key from a key file.
+#[derive(Debug, Clone)]
+pub struct StorageKey {
+    secret: hmac::Key,
+    draw_salt: DrawSalt,
+}
+
+/// A source of unpredictable bytes.
+type DrawSalt = fn() -> io::Result<[u8; SALT_BYTES]>;
+
+/// The place of a record. It cannot be decrypted at another one.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum RecordPlace {
+    Identity,
+    Log {
+        sequence: u64,
+    },
+    Snapshot {
+        index: u64,
+        chunk: u64,
+    },
+    Event {
+        number: u64,
+    },
+    /// A whole file. Its name does not count, because operators copy such files.
+    File,
+}
+
+/// Encrypts one record while it is written. The record is complete after `finish`.
+pub(super) struct Encryptor<W> {
+    pub(super) out: W,
+    key: LessSafeKey,
+    pieces: u64,
+    // Invariant: shorter than `PIECE_BYTES` between calls.
+    piece: Vec<u8>,
+}
+
+impl Cipher {
+    pub fn new(key: Option<StorageKey>, previous: Option<StorageKey>) -> Self {
+        Self { accepts_clear: key.is_none(), key, previous }
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &StorageKey> {
+        self.key.iter().chain(&self.previous)
+    }
+
+    /// Returns the length that a record with `length` bytes has on the disk.
+    pub(super) fn stored_len(&self, length: usize) -> usize {
+        if self.key.is_some() { encrypted_len(length) } else { length }
+    }
+
+    /// Returns a record in the form for the disk. Fails if the system has no random numbers.
+    pub(super) fn stored<'a>(
+        &self,
+        place: RecordPlace,
+        clear: &'a [u8],
+    ) -> io::Result<Cow<'a, [u8]>> {
+        match &self.key {
+            Some(key) => key.encrypt(place, clear, Vec::new()).map(Cow::Owned),
+            None => Ok(Cow::Borrowed(clear)),
+        }
+    }
+
+    /// Reverts `stored`. Returns `None` if the record was changed, or needs another key.
+    pub(super) fn clear<'a>(
+        &self,
+        place: RecordPlace,
+        stored: Cow<'a, [u8]>,
+    ) -> Option<Cow<'a, [u8]>> {
+        match self.decrypt(place, &stored) {
+            Some(clear) => Some(Cow::Owned(clear)),
+            None => self.accepts_clear.then_some(stored),
+        }
+    }
+
+    /// Does the same for a record that is known to be encrypted.
+    pub(super) fn decrypt(&self, place: RecordPlace, stored: &[u8]) -> Option<Vec<u8>> {
+        self.keys().find_map(|key| key.decrypt(place, stored))
+    }
+}
+
+impl Default for Cipher {
+    fn default() -> Self {
+        Self::new(None, None)
+    }
+}
+
+impl StorageKey {
+    /// Derives the key from a random secret (RFC 5869, 2.2).
+    pub fn new(secret: &[u8], draw_salt: DrawSalt) -> Self {
+        let purpose = hmac::Key::new(hmac::HMAC_SHA256, b"quorate storage key");
+        let secret = hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&purpose, secret).as_ref());
+        Self { secret, draw_salt }
+    }
+
+    /// Returns a name for the key that need not be kept secret.
+    pub(super) fn fingerprint(&self) -> String {
+        let digest = hmac::sign(&self.secret, b"fingerprint");
+        format!("{:016x}", super::take_u64(&mut digest.as_ref()).unwrap_or_default())
+    }
+
+    /// Begins a record in `out`.
+    pub(super) fn encryptor<W: Write>(
+        &self,
+        place: RecordPlace,
+        mut out: W,
+    ) -> io::Result<Encryptor<W>> {
+        let salt = (self.draw_salt)()?;
+        let key = self.record_key(place, &salt).ok_or_else(cannot_encrypt)?;
+        out.write_all(&salt)?;
+        Ok(Encryptor { out, key, pieces: 0, piece: Vec::new() })
+    }
+
+    /// Returns `out` with an encrypted record after its content.
+    pub(super) fn encrypt(
+        &self,
+        place: RecordPlace,
+        clear: &[u8],
+        mut out: Vec<u8>,
+    ) -> io::Result<Vec<u8>> {
+        out.reserve(encrypted_len(clear.len()));
+        let mut encryptor = self.encryptor(place, out)?;
+        encryptor.write_all(clear)?;
+        encryptor.finish()
+    }
+
+    fn decrypt(&self, place: RecordPlace, stored: &[u8]) -> Option<Vec<u8>> {
+        let (salt, pieces) = stored.split_first_chunk::<SALT_BYTES>()?;
+        let key = self.record_key(place, salt)?;
+
+        let mut clear = Vec::with_capacity(pieces.len());
+        for (piece, number) in pieces.chunks(PIECE_BYTES + TAG_BYTES).zip(0..) {
+            let start = clear.len();
+            clear.extend_from_slice(piece);
+            let length =
+                key.open_in_place(nonce(number), Aad::empty(), clear.get_mut(start..)?).ok()?.len();
+            clear.truncate(start + length);
+            if length < PIECE_BYTES {
+                return Some(clear);
+            }
+        }
+        // The short piece at the end is missing.
+        None
+    }
+
+    fn record_key(&self, place: RecordPlace, salt: &[u8; SALT_BYTES]) -> Option<LessSafeKey> {
+        let numbers: [u64; 3] = match place {
+            RecordPlace::Identity => [1, 0, 0],
+            RecordPlace::Log { sequence } => [2, sequence, 0],
+            RecordPlace::Snapshot { index, chunk } => [3, index, chunk],
+            RecordPlace::Event { number } => [4, number, 0],
+            RecordPlace::File => [5, 0, 0],
+        };
+        let mut context = hmac::Context::with_key(&self.secret);
+        context.update(salt);
+        context.update(numbers.map(u64::to_le_bytes).as_flattened());
+        UnboundKey::new(&CHACHA20_POLY1305, context.sign().as_ref()).ok().map(LessSafeKey::new)
+    }
+}
+
+impl<W: Write> Encryptor<W> {
+    /// Writes the last piece, which may be empty.
+    pub(super) fn finish(mut self) -> io::Result<W> {
+        self.write_piece()?;
+        Ok(self.out)
+    }
+
+    fn write_piece(&mut self) -> io::Result<()> {
+        let tag =
+            self.key.seal_in_place_separate_tag(nonce(self.pieces), Aad::empty(), &mut self.piece);
+        let Ok(tag) = tag else { return Err(cannot_encrypt()) };
+        self.pieces += 1;
+
+        self.out.write_all(&self.piece)?;
+        self.piece.clear();
+        self.out.write_all(tag.as_ref())
+    }
+}
+
+impl<W: Write> Write for Encryptor<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let taken = bytes.get(..PIECE_BYTES - self.piece.len()).unwrap_or(bytes);
+        self.piece.extend_from_slice(taken);
+        if self.piece.len() == PIECE_BYTES {
+            self.write_piece()?;
+        }
+        Ok(taken.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
+
+/// Returns the length of an encrypted record with `length` bytes of clear text.
+pub(super) fn encrypted_len(length: usize) -> usize {
+    length.saturating_add(SALT_BYTES + (length / PIECE_BYTES + 1) * TAG_BYTES)
+}
+
+fn nonce(piece: u64) -> Nonce {
+    let mut nonce = [0; NONCE_LEN];
+    if let Some(number) = nonce.first_chunk_mut::<8>() {
+        *number = piece.to_le_bytes();
+    }
+    Nonce::assume_unique_for_key(nonce)
+}
+
+fn cannot_encrypt() -> io::Error {
+    io::Error::other("the cipher has refused its input")
+}

@@ -1,0 +1,211 @@
+//! A record that another thread writes, because it is so long. It begins a segment of its own, which
+//! gets its name when it is durable. So a crash leaves all of the record or nothing.
+
+use super::cipher::RecordPlace;
+use super::codec::{encode_entry_head, encode_head};
+use super::disk::{Disk, DiskError};
+use super::record::{
+    HEADER_BYTES, Header, RecordId, SECTOR, append_end, choose_mask, combine, excluded_masks,
+    record_len,
+};
+use super::segment::{SEGMENT_HEAD_BYTES, SegmentHead, segment_file};
+use super::{temporary, u64_of};
+use crate::raft::LogWrite;
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::sync::Arc;
+
+/// The record is encoded in pieces of about this size, so that it needs no copy of its entries.
+const PIECE_BYTES: usize = 256 << 10;
+/// The offset of the payload in the file.
+const PAYLOAD_AT: usize = SEGMENT_HEAD_BYTES + HEADER_BYTES;
+
+/// A long record of the log. `Log::begin_long_record` returns it, and `Log::end_long_record` gets it
+/// back when it is written.
+pub struct LongRecord {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) head: SegmentHead,
+    /// Free space for the header, then the earlier writes that were not durable.
+    pub(super) earlier: Vec<u8>,
+    pub(super) write: LogWrite,
+}
+
+/// A long record after the attempt to write it.
+pub struct WrittenLongRecord {
+    pub(super) record: LongRecord,
+    /// The size of the record.
+    pub(super) outcome: Result<u64, DiskError>,
+}
+
+impl LongRecord {
+    /// Writes the record and makes it durable.
+    pub fn write(self) -> WrittenLongRecord {
+        let outcome = self.write_segment();
+        WrittenLongRecord { record: self, outcome }
+    }
+
+    fn write_segment(&self) -> Result<u64, DiskError> {
+        let (disk, mut header) = (&*self.disk, self.header_without_crc()?);
+        let file = temporary(&segment_file(self.head.number));
+        disk.create(&file, 0)?;
+        write_segment(disk, &file, &self.head, || {
+            let mut crc = crc32fast::Hasher::new();
+            self.for_each_stored_piece(|offset, piece| {
+                combine(piece, header.mask);
+                crc.update(piece);
+                disk.write(&file, u64_of(offset), piece)
+            })?;
+            header.crc = crc.finalize();
+            let mut end = Vec::new();
+            append_end(&mut end, header.length);
+            disk.write(&file, u64_of(PAYLOAD_AT + header.length), &end)?;
+            disk.write(&file, u64_of(SEGMENT_HEAD_BYTES), &header.encode())
+        })?;
+        Ok(u64_of(record_len(header.length)))
+    }
+
+    fn header_without_crc(&self) -> Result<Header, DiskError> {
+        let (mut excluded, mut length) = (BTreeSet::new(), 0);
+        self.for_each_piece(|offset, piece| {
+            excluded.extend(excluded_masks(piece, u64_of(offset)));
+            length += piece.len();
+            Ok(())
+        })?;
+        let id = RecordId { segment: self.head.number, sequence: self.head.first_sequence };
+        let length = self.disk.cipher().stored_len(length);
+        // Any mask suits an encrypted payload, because its sectors look random.
+        Ok(Header { id, length, crc: 0, mask: choose_mask(&excluded) })
+    }
+
+    /// Passes the payload to `take` in the form for the disk. No word is split.
+    fn for_each_stored_piece(
+        &self,
+        mut take: impl FnMut(usize, &mut [u8]) -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let Some(key) = &self.disk.cipher().key else { return self.for_each_piece(take) };
+        let failed = DiskError::of_encryption("the log");
+        let place = RecordPlace::Log { sequence: self.head.first_sequence };
+        let mut encryptor = key.encryptor(place, Vec::<u8>::new()).map_err(&failed)?;
+
+        let mut offset = PAYLOAD_AT;
+        self.for_each_piece(|_, piece| {
+            encryptor.write_all(piece).map_err(&failed)?;
+            take(offset, &mut encryptor.out)?;
+            offset += encryptor.out.len();
+            encryptor.out.clear();
+            Ok(())
+        })?;
+        let mut last = encryptor.finish().map_err(failed)?;
+        take(offset, &mut last)
+    }
+
+    /// Passes the payload to `take` in pieces, each with its offset in the file. All pieces but the
+    /// last end where a sector ends, so no sector and no word is split.
+    fn for_each_piece(
+        &self,
+        mut take: impl FnMut(usize, &mut [u8]) -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let mut offset = PAYLOAD_AT;
+        let mut piece = self.earlier.get(HEADER_BYTES..).unwrap_or_default().to_vec();
+        encode_head(&self.write, &mut piece);
+        for entry in &self.write.entries {
+            encode_entry_head(entry, &mut piece);
+            for data in entry.data.chunks(PIECE_BYTES) {
+                piece.extend_from_slice(data);
+                if piece.len() >= PIECE_BYTES {
+                    let length = piece.len() - (offset + piece.len()) % SECTOR;
+                    take(offset, piece.get_mut(..length).unwrap_or_default())?;
+                    piece.drain(..length);
+                    offset += length;
+                }
+            }
+        }
+        take(offset, &mut piece)
+    }
+}
+
+/// Writes a segment to `file`, and then gives it its name. `write_record` writes its one record. If
+/// the disk is full, removes the file.
+pub(super) fn write_segment(
+    disk: &dyn Disk,
+    file: &str,
+    head: &SegmentHead,
+    write_record: impl FnOnce() -> Result<(), DiskError>,
+) -> Result<(), DiskError> {
+    let write = || {
+        disk.write(file, 0, &head.encode())?;
+        write_record()?;
+        disk.sync(file)?;
+        disk.rename(file, &segment_file(head.number))?;
+        disk.sync_directory()
+    };
+    write().inspect_err(|error| {
+        if error.is_no_space() {
+            // If this fails, the next start removes the file.
+            disk.remove(file).unwrap_or_default();
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        HEADER_BYTES, LongRecord, PIECE_BYTES, RecordId, SEGMENT_HEAD_BYTES, SegmentHead,
+        segment_file,
+    };
+    use crate::raft::{EntryKind, HardState, LogEntry, LogPosition, LogWrite};
+    use crate::storage::simulated_disk::SimulatedDisk;
+    use crate::storage::{Disk, codec, record};
+    use quorate_model::base::ids::{LogIndex, Term};
+    use std::sync::Arc;
+
+    /// Writes entries with these data in pieces, compares the file with the record that is sealed at
+    /// once, and returns the mask.
+    #[track_caller]
+    fn check(earlier: &[u8], data: &[Vec<u8>]) -> u32 {
+        let entry = |(data, index): (&Vec<u8>, u64)| LogEntry {
+            index: LogIndex(index),
+            term: Term(1),
+            kind: EntryKind::Normal,
+            data: data.clone().into(),
+        };
+        let entries = data.iter().zip(1..).map(entry).collect();
+        let write = LogWrite { entries, ..LogWrite::default() };
+        let disk = SimulatedDisk::new();
+        let mut expected = [&[0; HEADER_BYTES], earlier].concat();
+        let last = LogPosition { index: LogIndex(0), term: Term(0) };
+        let head =
+            SegmentHead { number: 3, first_sequence: 9, hard_state: HardState::default(), last };
+        let long =
+            LongRecord { disk: Arc::new(disk.clone()), head, earlier: expected.clone(), write };
+        let id = RecordId { segment: long.head.number, sequence: long.head.first_sequence };
+        codec::encode(&long.write, &mut expected);
+        let mask = record::seal(&mut expected, id, SEGMENT_HEAD_BYTES.try_into().unwrap());
+        assert_eq!(long.write().outcome.unwrap(), u64::try_from(expected.len()).unwrap());
+        let file = segment_file(id.segment);
+        let written = disk.read(&file, 0, disk.size(&file).unwrap().try_into().unwrap()).unwrap();
+        assert!(written[SEGMENT_HEAD_BYTES..] == expected);
+        mask
+    }
+
+    fn varied(length: usize) -> Vec<u8> {
+        (0..=250).cycle().take(length).collect()
+    }
+
+    #[test]
+    fn pieces_give_the_same_record_as_one_buffer() {
+        for length in (0..9).chain(PIECE_BYTES - 60..PIECE_BYTES - 50).chain([3 * PIECE_BYTES + 1])
+        {
+            assert_eq!(check(b"odd", &[varied(length), Vec::new(), varied(700)]), 0);
+        }
+    }
+
+    #[test]
+    fn a_sector_of_zeros_is_masked_wherever_a_piece_ends() {
+        for start in (PIECE_BYTES - 1100..PIECE_BYTES + 100).step_by(97) {
+            let mut data = varied(2 * PIECE_BYTES + 3);
+            data[start..start + 1024].fill(0);
+            assert_eq!(check(b"", &[data]), 1);
+        }
+    }
+}

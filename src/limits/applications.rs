@@ -1,0 +1,61 @@
+//! The limits of the socket for applications.
+
+/// Connections of the accounts that may take part as applications.
+pub(crate) const APPLICATION_CONNECTIONS_MAX: usize = 256;
+/// Connections of all other accounts to the socket for applications.
+pub(crate) const APPLICATION_USER_CONNECTIONS_MAX: usize = 64;
+/// Connections of one of these other accounts.
+pub(crate) const APPLICATION_ACCOUNT_CONNECTIONS_MAX: usize = 16;
+/// Applications that a node lists, including the absent ones.
+pub(crate) const APPLICATION_RECORDS_MAX: usize = 512;
+/// Seconds from the start of a connection of an application to its `attach`.
+pub(crate) const APPLICATION_ATTACH_TIMEOUT_S: u64 = 10;
+/// Bytes of the name of an application.
+pub(crate) const APPLICATION_NAME_BYTES_MAX: usize = 64;
+/// Subscriptions, providers, operations and paths of pushed state of one application.
+pub(crate) const APPLICATION_PATHS_MAX: usize = 256;
+/// Milliseconds that an application can ask for to answer a vote.
+pub(crate) const APPLICATION_DEADLINE_MS_MAX: u64 = 60_000;
+/// Bytes of a line from an application.
+pub(crate) const APPLICATION_LINE_BYTES_MAX: usize = 4 << 20;
+/// Bytes of the id of a request of an application.
+pub(crate) const APPLICATION_ID_BYTES_MAX: usize = 256;
+/// Characters that are kept of an error text of an application.
+pub(crate) const APPLICATION_TEXT_CHARS_MAX: usize = 1024;
+/// Requests of one application without a response. Then the agent stops reading from it.
+pub(crate) const APPLICATION_REQUESTS_MAX: usize = 16;
+/// Bytes from which a message to an application is divided.
+pub(crate) const APPLICATION_PART_BYTES: usize = 128 << 10;
+/// Milliseconds for which an application can have revisions merged.
+pub(crate) const APPLICATION_MERGE_MS_MAX: u64 = 10_000;
+/// Requests with changes that an application with `pipeline` gets at once.
+pub(crate) const APPLICATION_PIPELINE_MAX: usize = 16;
+/// Milliseconds in which it must have answered the last ones. Otherwise it gets one at a time, so that
+/// votes that become needless can still be withdrawn.
+pub(crate) const APPLICATION_PIPELINE_MS: u64 = 20;
+/// Revisions that wait for one application. If it is further behind, it gets the whole configuration.
+pub(crate) const APPLICATION_BACKLOG_REVISIONS_MAX: usize = 1000;
+/// Seconds for which an application may read nothing of a message. Then its connection is closed.
+pub(crate) const APPLICATION_WRITE_STALL_S: u64 = 60;
+/// Milliseconds that an application has for its last revisions when the node stops.
+pub(crate) const APPLICATION_STOP_MS: u64 = 1000;
+/// Milliseconds that a provider has for an answer, unless it asks for another time.
+pub(crate) const PROVIDER_DEADLINE_MS: u64 = 5000;
+/// Open reads that a provider can ask for.
+pub(crate) const PROVIDER_PARALLEL_MAX: u64 = 1024;
+/// Failures of one provider that are logged in a minute.
+pub(crate) const PROVIDER_FAILURES_LOGGED: u32 = 3;
+/// Milliseconds that an application can ask for as `cache-ms` and `linger-ms`.
+pub(crate) const STATE_AGE_MS_MAX: u64 = 86_400_000;
+/// Milliseconds that an application has for an rpc or action, unless it asks for another time.
+pub(crate) const OPERATION_DEADLINE_MS: u64 = 30_000;
+/// Milliseconds that an application can ask for to execute an rpc or action.
+pub(crate) const OPERATION_DEADLINE_MS_MAX: u64 = 3_600_000;
+/// Open rpcs and actions of the device for one user, unless the session is a recovery session.
+pub(crate) const OPERATION_CALLS_MAX: usize = 8;
+/// Logins that an application has not answered.
+pub(crate) const APPLICATION_LOGINS_MAX: usize = 16;
+/// Groups that an application can give to a user.
+pub(crate) const LOGIN_GROUPS_MAX: usize = 64;
+/// Bytes in the name of such a user or group.
+pub(crate) const LOGIN_NAME_BYTES_MAX: usize = 255;

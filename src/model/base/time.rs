@@ -1,0 +1,132 @@
+//! Time as a value. Pure modules get it as an argument and never read a clock.
+
+use serde::{Deserialize, Serialize};
+
+/// Milliseconds on a clock that never goes back and that also counts while the machine is suspended
+/// (CLOCK_BOOTTIME).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub struct Timestamp(pub u64);
+
+impl Timestamp {
+    /// Returns the time `ms` milliseconds later.
+    #[must_use]
+    pub fn plus_ms(self, ms: u64) -> Timestamp {
+        Timestamp(self.0.saturating_add(ms))
+    }
+
+    /// Returns the milliseconds since `earlier`, or 0 if `earlier` is later than `self`.
+    #[must_use]
+    pub fn ms_since(self, earlier: Timestamp) -> u64 {
+        self.0.saturating_sub(earlier.0)
+    }
+}
+
+/// Milliseconds during which the cluster has had a leader, as stated in log entries.
+///
+/// A leader continues from the last entry before its term and counts with its own `Timestamp`. So
+/// no wall clock can make this time jump, and it never runs ahead of real time. It stands still
+/// while there is no leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub struct LogTime(pub u64);
+
+impl LogTime {
+    /// Returns the time `ms` milliseconds later.
+    #[must_use]
+    pub fn plus_ms(self, ms: u64) -> LogTime {
+        LogTime(self.0.saturating_add(ms))
+    }
+
+    /// Returns the milliseconds since `earlier`, or 0 if `earlier` is later than `self`.
+    #[must_use]
+    pub fn ms_since(self, earlier: LogTime) -> u64 {
+        self.0.saturating_sub(earlier.0)
+    }
+}
+
+/// The time of both clocks at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Now {
+    /// The time that all decisions use.
+    pub monotonic: Timestamp,
+    /// The time that is shown to people.
+    pub wall: WallTime,
+}
+
+/// Milliseconds since 1970-01-01T00:00:00Z. Only shown to people; no decision may depend on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub struct WallTime(pub u64);
+
+impl WallTime {
+    /// Returns this moment as `yang:date-and-time` (RFC 6991), in UTC.
+    #[must_use]
+    pub fn date_and_time(self) -> String {
+        let seconds = self.0 / 1000;
+        let (days, rest) = (seconds / 86_400, seconds % 86_400);
+        let (year, month, day) = civil_from_days(days);
+        let (hour, minute, second) = (rest / 3600, rest / 60 % 60, rest % 60);
+        format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+    }
+}
+
+/// The time of an event, in microseconds since 1970-01-01T00:00:00Z.
+///
+/// Of every eight microseconds, the last four are for the events of a log entry, and the others for events of
+/// one member. So these two kinds never have the same time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub struct EventTime(pub u64);
+
+impl EventTime {
+    /// Returns the time of a log entry that follows this one, and whose request arrived at `at`: the end of
+    /// this millisecond, or later.
+    #[must_use]
+    pub fn followed_by(self, at: WallTime) -> Self {
+        Self(at.0.saturating_mul(1000).saturating_add(999).max(self.0.saturating_add(8) | 7))
+    }
+
+    /// Returns the first time from this one on that is free for an event of one member.
+    #[must_use]
+    pub fn of_member(self) -> Self {
+        if self.0 % 8 < 4 { self } else { Self((self.0 | 7).saturating_add(1)) }
+    }
+
+    /// Returns this moment as `yang:date-and-time` (RFC 6991), in UTC.
+    #[must_use]
+    pub fn date_and_time(self) -> String {
+        let seconds = WallTime(self.0 / 1000).date_and_time();
+        format!("{}.{:06}Z", seconds.trim_end_matches('Z'), self.0 % 1_000_000)
+    }
+}
+
+/// Returns the Gregorian date (year, month, day) of a day that is counted from 1970-01-01.
+fn civil_from_days(days: u64) -> (u64, u64, u64) {
+    // Years are counted from March, so that the leap day is the last day of its year. There are 719
+    // 468 days between 0000-03-01 and 1970-01-01, and 146 097 days in 400 years.
+    let shifted = days + 719_468;
+    let era = shifted / 146_097;
+    let day_of_era = shifted % 146_097;
+    let year_of_era =
+        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let month_from_march = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
+    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
+    let year = era * 400 + year_of_era + u64::from(month <= 2);
+    (year, month, day)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WallTime;
+
+    #[test]
+    fn dates_follow_the_gregorian_calendar() {
+        for (ms, text) in [
+            (0, "1970-01-01T00:00:00Z"),
+            (951_782_400_000, "2000-02-29T00:00:00Z"),
+            (1_795_269_599_000, "2026-11-21T13:59:59Z"),
+            (4_107_542_400_000, "2100-03-01T00:00:00Z"),
+        ] {
+            assert_eq!(WallTime(ms).date_and_time(), text);
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! The candidate configuration (RFC 6241, 8.3): a revision of running and the edits on top of it.
+
+use super::apply::{Edited, apply_as_written, apply_edit};
+use super::edit::Edit;
+use super::footprint::{Footprint, instance_path};
+use super::graft::graft;
+use super::stated::Stated;
+use crate::base::ids::Revision;
+use crate::base::limits::VALIDATION_ERRORS_MAX;
+use crate::base::steps::{Steps, Stopped};
+use crate::yang::error::DataError;
+use crate::yang::path::InstancePath;
+use crate::yang::schema::Schema;
+use crate::yang::tree::{KeyPath, Tree, diff, diff_within};
+use crate::yang::validate::Index;
+
+/// The number of computing steps to copy one root of a change into another tree, including new
+/// versions of all nodes on the path.
+pub(super) const STEPS_PER_ROOT: u64 = 64;
+
+/// A candidate. Until it is edited, it shares the tree of running.
+///
+/// Invariant: outside the roots of `footprint`, `tree` equals `base`. `base` is the content of
+/// running at `base_revision`.
+#[derive(Debug, Clone)]
+pub struct Candidate {
+    pub(super) base_revision: Revision,
+    base: Tree,
+    tree: Tree,
+    pub(super) footprint: Footprint,
+    stated: Stated,
+    /// The validation index after the last edit, so that the next one need not start from that of running.
+    pub index: Option<Index>,
+}
+
+impl Default for Candidate {
+    /// Returns a candidate without data and without edits.
+    fn default() -> Self {
+        Self::new(Revision(0), &Tree::default())
+    }
+}
+
+impl PartialEq for Candidate {
+    fn eq(&self, other: &Self) -> bool {
+        (self.base_revision, &self.tree) == (other.base_revision, &other.tree)
+    }
+}
+
+impl Candidate {
+    /// Returns a candidate that equals `running`.
+    pub fn new(revision: Revision, running: &Tree) -> Self {
+        Self {
+            base_revision: revision,
+            base: running.clone(),
+            tree: running.clone(),
+            footprint: Footprint::default(),
+            stated: Stated::nothing(running.seed),
+            index: None,
+        }
+    }
+
+    /// Returns the candidate of another member, from its base, its content, its footprint and its
+    /// stated data.
+    pub fn from_parts(
+        base_revision: Revision,
+        base: Tree,
+        tree: Tree,
+        footprint: Footprint,
+        stated: Stated,
+    ) -> Self {
+        Self { base_revision, base, tree, footprint, stated, index: None }
+    }
+
+    /// Returns the revision of running that the candidate is based on.
+    pub fn base_revision(&self) -> Revision {
+        self.base_revision
+    }
+
+    /// Returns the content of running at `base_revision`.
+    pub fn base(&self) -> &Tree {
+        &self.base
+    }
+
+    /// Returns the footprint of the edits since `base_revision`.
+    pub fn footprint(&self) -> &Footprint {
+        &self.footprint
+    }
+
+    /// Returns the content of the candidate: its base with its edits.
+    pub fn tree(&self) -> &Tree {
+        &self.tree
+    }
+
+    /// Returns the data that its edits contained.
+    pub fn stated(&self) -> &Stated {
+        &self.stated
+    }
+
+    /// Returns whether the candidate differs from its base. In this case, it cannot be locked (RFC
+    /// 6241, 7.5).
+    pub fn is_modified(&self) -> bool {
+        !self.footprint.is_empty() && self.tree != self.base
+    }
+
+    /// Applies an edit. After an error, the candidate is unchanged.
+    pub fn edit(&mut self, schema: &Schema, edit: &Edit) -> Result<(), DataError> {
+        apply_edit(schema, &self.tree, edit).map(|edited| self.take(schema, edit, edited))
+    }
+
+    /// Applies an edit with values that were stored before, so that they keep their spelling.
+    pub fn restore(&mut self, schema: &Schema, edit: &Edit) -> Result<(), DataError> {
+        apply_as_written(schema, &self.tree, edit).map(|edited| self.take(schema, edit, edited))
+    }
+
+    fn take(&mut self, schema: &Schema, edit: &Edit, Edited { tree, footprint, .. }: Edited) {
+        self.tree = tree;
+        self.footprint.union(&footprint);
+        self.stated.add(schema, edit);
+    }
+
+    /// Resets the candidate to `running`: for discard-changes, after a commit, and for a
+    /// copy-config from running.
+    pub fn discard(&mut self, revision: Revision, running: &Tree) {
+        *self = Self::new(revision, running);
+    }
+
+    /// Forgets the edits if they have changed nothing in the end, so that the candidate follows
+    /// running again. The commit needs the same digests, so they cost nothing extra.
+    pub fn forget_idle_edits(&mut self, schema: &Schema) {
+        if !self.footprint.is_empty() && self.tree.digest(schema) == self.base.digest(schema) {
+            *self = Self::new(self.base_revision, &self.base);
+        }
+    }
+
+    /// Takes a newer revision of running as the base, if the candidate has not been edited. So an
+    /// unused candidate is never outdated.
+    pub fn follow(&mut self, revision: Revision, running: &Tree) {
+        if self.footprint.is_empty() {
+            self.discard(revision, running);
+        }
+    }
+
+    /// Returns the tree to validate and commit: `head` with the changes of the candidate.
+    ///
+    /// Constraints between different paths are checked later, when the result is validated.
+    ///
+    /// # Errors
+    /// Running has changed since `base_revision`, and has other values where the candidate touches
+    /// the same data. The error has the paths of the conflicts, at most `VALIDATION_ERRORS_MAX`.
+    pub fn rebase(
+        &self,
+        schema: &Schema,
+        head_revision: Revision,
+        head: &Tree,
+    ) -> Result<Tree, Vec<InstancePath>> {
+        // This number of steps is never used up.
+        let rebased = self.rebase_within(schema, head_revision, head, &Steps::only(u64::MAX));
+        rebased.unwrap_or_else(|Stopped| Err(Vec::new()))
+    }
+
+    /// Does the same as `rebase` with a limited number of steps.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub fn rebase_within(
+        &self,
+        schema: &Schema,
+        head_revision: Revision,
+        head: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Tree, Vec<InstancePath>>, Stopped> {
+        if head_revision == self.base_revision {
+            return Ok(Ok(self.tree.clone()));
+        }
+        let difference = diff_within(&self.base, head, steps)?;
+        let theirs = Footprint::of_diff(schema, &self.base, &difference);
+        let differs = |path: &KeyPath| {
+            steps.take(STEPS_PER_ROOT)?;
+            let mut with_ours = head.clone();
+            Ok(graft(schema, &mut with_ours, &self.tree, path).is_err()
+                || !diff_within(head, &with_ours, steps)?.is_empty())
+        };
+        let conflicts = self.footprint.conflicts_where(&theirs, VALIDATION_ERRORS_MAX, differs)?;
+        if !conflicts.is_empty() {
+            return Ok(Err(self.instance_paths(schema, &conflicts, head)));
+        }
+        let mut rebased = head.clone();
+        let mut blocked = Vec::new();
+        for root in self.footprint.roots() {
+            steps.take(STEPS_PER_ROOT)?;
+            if graft(schema, &mut rebased, &self.tree, &root).is_err() {
+                blocked.push(root);
+            }
+        }
+        Ok(if blocked.is_empty() {
+            Ok(rebased)
+        } else {
+            Err(self.instance_paths(schema, &blocked, head))
+        })
+    }
+
+    /// Returns the candidate with the same changes on a newer revision.
+    ///
+    /// # Errors
+    /// As `rebase`.
+    pub fn moved_to(
+        &self,
+        schema: &Schema,
+        revision: Revision,
+        head: &Tree,
+    ) -> Result<Self, Vec<InstancePath>> {
+        let tree = self.rebase(schema, revision, head)?;
+        Ok(Self::from_parts(
+            revision,
+            head.clone(),
+            tree,
+            self.footprint.clone(),
+            self.stated.clone(),
+        ))
+    }
+
+    /// Returns the candidate on a newer revision, without the changes that conflict with those of others.
+    pub fn yielding_to(&self, schema: &Schema, revision: Revision, head: &Tree) -> Self {
+        let [ours, theirs] = self.changes_beside(schema, head);
+        let mut result = Self { stated: self.stated.clone(), ..Self::new(revision, head) };
+        for root in ours.roots().filter(|root| !theirs.overlaps(root)) {
+            let mut tree = result.tree.clone();
+            if graft(schema, &mut tree, &self.tree, &root).is_ok() {
+                result.tree = tree;
+                result.footprint.add(root.0);
+            }
+        }
+        result
+    }
+
+    /// Returns `head` with the entries and containers that others have deleted, and in which the candidate has changes.
+    pub(crate) fn with_needed_parents(&self, schema: &Schema, head: &Tree) -> Tree {
+        let ([ours, theirs], mut restored) = (self.changes_beside(schema, head), head.clone());
+        let is_needed = |root: &KeyPath| {
+            !head.has(root) && self.tree.content_at(&root.0).is_some() && ours.overlaps(root)
+        };
+        for root in theirs.roots().filter(is_needed) {
+            // Without the parent, the edits of the candidate create what they can.
+            graft(schema, &mut restored, &self.base, &root).ok();
+        }
+        restored
+    }
+
+    /// Returns what the candidate has changed, and what others have changed in `head`.
+    fn changes_beside(&self, schema: &Schema, head: &Tree) -> [Footprint; 2] {
+        [&self.tree, head]
+            .map(|tree| Footprint::of_diff(schema, &self.base, &diff(&self.base, tree)))
+    }
+
+    fn instance_paths(&self, schema: &Schema, paths: &[KeyPath], head: &Tree) -> Vec<InstancePath> {
+        let trees = [&self.tree, head, &self.base];
+        paths.iter().map(|path| instance_path(schema, path, &trees)).collect()
+    }
+}

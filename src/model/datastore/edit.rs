@@ -1,0 +1,268 @@
+//! The content of an `<edit-config>` with resolved names and canonical values.
+
+pub use super::edit_entry::EditEntry;
+#[cfg(test)]
+pub(crate) use super::edit_entry::pack_entries;
+pub(crate) use super::edit_entry::push_packing;
+use crate::base::steps::{Steps, Stopped};
+use crate::yang::path::Selector;
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{ChildRef, Container, Key, Text};
+use serde::{Deserialize, Serialize};
+
+/// The number of computing steps that one node of an edit counts as. Applying the node takes about
+/// as much time as this number of XPath steps.
+const STEPS_PER_NODE: u64 = 16;
+/// Bytes of a long value that count as one step.
+const BYTES_PER_STEP: usize = 64;
+
+/// The content of one `<config>` element.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Edit {
+    pub default_operation: DefaultOperation,
+    /// The top-level nodes in the order of the request. The order of siblings matters only for
+    /// user-ordered entries.
+    pub nodes: Vec<EditNode>,
+}
+
+/// One node of an edit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditNode {
+    pub node: NodeId,
+    /// The operation in force at this node: its own one, otherwise that of the nearest ancestor
+    /// with an operation, otherwise the default operation.
+    pub operation: EditOperation,
+    pub value: EditValue,
+}
+
+/// The content of a node. These values are kept small, because an edit for a large load has
+/// millions of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EditValue {
+    /// A container with its children, in the order of the request.
+    Container(Box<[EditNode]>),
+    /// The canonical value of a leaf.
+    Leaf(Text),
+    /// An empty element, which deletes a leaf, or all entries of a leaf-list. With `create`, the node
+    /// must not exist, and keeps its default value.
+    Absent,
+    Entry(EditEntry),
+    Item(Box<EditItem>),
+    /// The content of an anydata or anyxml node, as XML that declares every prefix that it uses.
+    Any(Box<str>),
+}
+
+/// A leaf-list entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditItem {
+    pub(crate) key: Key,
+    pub(crate) value: Text,
+    /// The `insert` and `value` attributes (RFC 7950, 7.7.9). Only for user-ordered leaf-lists.
+    pub(crate) insert: Option<Box<Insert>>,
+}
+
+impl Edit {
+    /// Returns the edit that contains these top-level data, without any operation of their own.
+    pub fn of_data(schema: &Schema, root: &Container, default_operation: DefaultOperation) -> Self {
+        Self { default_operation, nodes: nodes_of(schema, root, default_operation.into()) }
+    }
+
+    /// Returns roughly how many bytes the data of this edit take.
+    pub fn bytes(&self) -> usize {
+        let (mut bytes, mut pending) = (0, self.nodes.iter().collect::<Vec<_>>());
+        while let Some(node) = pending.pop() {
+            bytes += size_of::<EditNode>() + node.value_bytes();
+            match node.packed() {
+                Some(leafs) => {
+                    let sizes = leafs.own_leafs().map(|(_, it)| size_of::<EditNode>() + it.len());
+                    bytes += sizes.sum::<usize>();
+                }
+                None => pending.extend(node.children()),
+            }
+        }
+        bytes
+    }
+
+    /// Subtracts from `steps` the computing steps that this edit takes.
+    ///
+    /// # Errors
+    /// If not enough steps are left.
+    pub fn count(&self, steps: &Steps<'_>) -> Result<(), Stopped> {
+        let take = |value_bytes: usize| {
+            steps.take(STEPS_PER_NODE)?;
+            steps.take_count(value_bytes / BYTES_PER_STEP)
+        };
+        let mut levels = vec![self.nodes.iter()];
+        while let Some(level) = levels.last_mut() {
+            let Some(node) = level.next() else {
+                levels.pop();
+                continue;
+            };
+            take(node.value_bytes())?;
+            match node.packed() {
+                Some(leafs) => leafs.own_leafs().try_for_each(|(_, text)| take(text.len()))?,
+                None => levels.push(node.children().iter()),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn nodes_of(schema: &Schema, content: &Container, operation: EditOperation) -> Vec<EditNode> {
+    let mut nodes = Vec::with_capacity(content.iter().count());
+    for (node, child) in content.iter() {
+        push_data(schema, &mut nodes, node, child, operation);
+    }
+    nodes
+}
+
+/// Appends an edit for each instance in `child`. The recursion is as deep as the schema.
+pub(crate) fn push_data(
+    schema: &Schema,
+    nodes: &mut Vec<EditNode>,
+    node: NodeId,
+    child: ChildRef<'_>,
+    operation: EditOperation,
+) {
+    let children = |content: &Container| nodes_of(schema, content, operation).into();
+    let mut add = |value| push_packing(schema, nodes, EditNode { node, operation, value });
+    match child {
+        ChildRef::Leaf(text) => add(EditValue::Leaf(text.into())),
+        ChildRef::Any(xml) => add(EditValue::Any((**xml).into())),
+        ChildRef::Container(inner) => add(EditValue::Container(children(inner))),
+        ChildRef::List(list) => {
+            for (key, entry) in list.iter() {
+                let values = schema.keys(node).iter().filter_map(|key| entry.leaf(*key));
+                let values = values.map(Text::new).collect();
+                let entry = EditEntry::new(key.clone(), values, children(entry), None);
+                add(EditValue::Entry(entry));
+            }
+        }
+        ChildRef::LeafList(list) => {
+            for (key, value) in list.iter() {
+                let item = EditItem { key: key.clone(), value: value.clone(), insert: None };
+                add(EditValue::Item(Box::new(item)));
+            }
+        }
+    }
+}
+
+impl EditNode {
+    fn value_bytes(&self) -> usize {
+        match &self.value {
+            EditValue::Any(xml) => xml.len(),
+            EditValue::Leaf(text) => text.len(),
+            EditValue::Item(item) => item.value.len(),
+            EditValue::Container(_) | EditValue::Absent | EditValue::Entry(_) => 0,
+        }
+    }
+
+    /// Returns the child nodes in the order of the request.
+    pub fn children(&self) -> &[EditNode] {
+        match &self.value {
+            EditValue::Container(children) => children,
+            EditValue::Entry(entry) => entry.children(),
+            EditValue::Leaf(_) | EditValue::Absent | EditValue::Item(_) | EditValue::Any(_) => &[],
+        }
+    }
+
+    /// Returns the content of a packed list entry (see `EditEntry::packed`).
+    pub fn packed(&self) -> Option<&Container> {
+        if let EditValue::Entry(entry) = &self.value { entry.packed() } else { None }
+    }
+
+    /// Returns the child nodes, or `None` if the node cannot have any.
+    #[cfg(test)]
+    pub(crate) fn children_mut(&mut self) -> Option<&mut Box<[EditNode]>> {
+        match &mut self.value {
+            EditValue::Container(children) => Some(children),
+            EditValue::Entry(entry) => Some(entry.children_mut()),
+            EditValue::Leaf(_) | EditValue::Absent | EditValue::Item(_) | EditValue::Any(_) => None,
+        }
+    }
+
+    /// Returns the key of a list or leaf-list entry.
+    pub fn key(&self) -> Option<&Key> {
+        match &self.value {
+            EditValue::Entry(entry) => Some(entry.key()),
+            EditValue::Item(item) => Some(&item.key),
+            EditValue::Container(_)
+            | EditValue::Leaf(_)
+            | EditValue::Absent
+            | EditValue::Any(_) => None,
+        }
+    }
+
+    /// Returns the position that the request names for an entry.
+    pub(crate) fn insert(&self) -> Option<&Insert> {
+        match &self.value {
+            EditValue::Entry(entry) => entry.insert(),
+            EditValue::Item(item) => item.insert.as_deref(),
+            EditValue::Container(_)
+            | EditValue::Leaf(_)
+            | EditValue::Absent
+            | EditValue::Any(_) => None,
+        }
+    }
+
+    /// Returns the selector of the node: the key values of a list entry, or the value of a
+    /// leaf-list entry.
+    pub fn selector(&self) -> Selector {
+        match &self.value {
+            EditValue::Entry(entry) => Selector::Keys(entry.values().to_vec()),
+            EditValue::Item(item) => Selector::Value(item.value.clone()),
+            EditValue::Container(_)
+            | EditValue::Leaf(_)
+            | EditValue::Absent
+            | EditValue::Any(_) => Selector::None,
+        }
+    }
+}
+
+/// The `operation` attribute (RFC 6241, 7.2). `None` comes from the default operation `none`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EditOperation {
+    Merge,
+    Replace,
+    Create,
+    Delete,
+    Remove,
+    None,
+}
+
+/// The `default-operation` parameter (RFC 6241, 7.2).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum DefaultOperation {
+    #[default]
+    Merge,
+    Replace,
+    None,
+}
+
+impl From<DefaultOperation> for EditOperation {
+    fn from(operation: DefaultOperation) -> Self {
+        match operation {
+            DefaultOperation::Merge => Self::Merge,
+            DefaultOperation::Replace => Self::Replace,
+            DefaultOperation::None => Self::None,
+        }
+    }
+}
+
+/// The position of a user-ordered entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Insert {
+    First,
+    Last,
+    Before(Key),
+    After(Key),
+}
+
+#[cfg(test)]
+mod tests {
+    /// A bulk load keeps millions of these nodes in memory.
+    #[test]
+    fn nodes_of_an_edit_are_small() {
+        assert!(size_of::<super::EditNode>() <= 32);
+    }
+}

@@ -1,0 +1,126 @@
+//! The parts of the operational datastore that a request can need (APPLICATIONS P13).
+
+use crate::yang::path::{InstancePath, Selector};
+use crate::yang::schema::{NodeId, Schema};
+use crate::yang::tree::{Child, ChildRef, Container, Entries, Seed, Text};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Key leafs with their values.
+pub type KeyValues = BTreeMap<NodeId, Text>;
+
+/// The schema nodes that a request can need. It may name more than the request needs.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Demand {
+    /// The nodes that are returned with everything in them. `None` is the root.
+    pub selected: BTreeSet<Option<NodeId>>,
+    /// The nodes that are only looked at. `None` stands for all nodes.
+    pub read: BTreeSet<Option<NodeId>>,
+    /// The keys that all needed entries of a list have, unless a node above the list is selected.
+    keys: BTreeMap<NodeId, KeyValues>,
+}
+
+impl Demand {
+    /// Returns the demand of a read without a filter.
+    pub fn everything() -> Self {
+        Self { selected: BTreeSet::from([None]), ..Self::default() }
+    }
+
+    /// Returns the demand of expressions that read these nodes.
+    pub fn reading(read: BTreeSet<Option<NodeId>>) -> Self {
+        Self { read, ..Self::default() }
+    }
+
+    /// Returns the demand for one instance.
+    pub fn of_instance(schema: &Schema, path: &InstancePath) -> Self {
+        let mut demand = Self::default();
+        demand.selected.insert(path.0.last().map(|step| step.node));
+        for step in &path.0 {
+            if let Selector::Keys(values) = &step.selector {
+                let keys = schema.keys(step.node).iter().copied();
+                demand.visit(step.node, keys.zip(values.iter().cloned()).collect());
+            }
+        }
+        demand
+    }
+
+    /// Notes that the entries of `list` with these keys are needed.
+    pub(crate) fn visit(&mut self, list: NodeId, keys: KeyValues) {
+        let common = self.keys.entry(list).or_insert_with(|| keys.clone());
+        common.retain(|key, value| keys.get(key) == Some(value));
+    }
+
+    /// Returns whether data at or below `node` can be needed.
+    pub fn needs(&self, schema: &Schema, node: NodeId) -> bool {
+        // The descendants of a node have the numbers that follow its own.
+        let has_inside = |set: &BTreeSet<Option<NodeId>>| {
+            let next = set.range(Some(node)..).next().copied().flatten();
+            next.is_some_and(|next| is_inside(schema, next, node))
+        };
+        self.selects_above(schema, node) || has_inside(&self.selected) || has_inside(&self.read)
+    }
+
+    fn selects_above(&self, schema: &Schema, node: NodeId) -> bool {
+        let mut above = schema.ancestors(node).map(Some).chain([None]);
+        self.read.contains(&None) || above.any(|node| self.selected.contains(&node))
+    }
+
+    /// Returns the keys that all needed entries of `node` and of the lists above it have.
+    pub fn keys_at(&self, schema: &Schema, node: NodeId) -> KeyValues {
+        let way = [node].into_iter().chain(schema.ancestors(node));
+        let lists = way.filter(|list| !self.selects_above(schema, *list));
+        lists.filter_map(|list| self.keys.get(&list)).flat_map(Clone::clone).collect()
+    }
+
+    /// Returns whether the request selects nothing but state inside these nodes (APPLICATIONS P15).
+    pub fn is_confined_to(&self, schema: &Schema, nodes: &[NodeId]) -> bool {
+        let is_lost = |id: NodeId| {
+            nodes.iter().any(|node| is_inside(schema, id, *node)) && schema.has_state(id)
+        };
+        // A key is often selected only to tell the entries apart.
+        let mut selected =
+            self.selected.iter().filter(|id| !id.is_some_and(|id| schema.node(id).is_key()));
+        selected.clone().next().is_some() && selected.all(|id| id.is_some_and(is_lost))
+    }
+
+    /// Returns `data` without the nodes and list entries that are certainly not needed. So a read of
+    /// one entry does not take longer in a long list. The recursion is as deep as the schema.
+    pub fn narrow(&self, schema: &Schema, seed: Seed, data: &Container) -> Container {
+        let mut narrowed = data.clone();
+        for (node, child) in data.iter().filter(|(node, _)| !self.selects_above(schema, *node)) {
+            let kept = match child {
+                ChildRef::Container(_) | ChildRef::List(_) if !self.needs(schema, node) => None,
+                ChildRef::Container(inner) => {
+                    let inner = self.narrow(schema, seed, inner);
+                    let exists =
+                        !inner.is_empty() || !schema.node(node).is_non_presence_container();
+                    exists.then_some(Child::Container(inner))
+                }
+                ChildRef::List(list) => {
+                    let keys = self.keys.get(&node);
+                    let Some(keys) = keys.filter(|it| it.len() == schema.keys(node).len().max(1))
+                    else {
+                        continue;
+                    };
+                    let values = schema.keys(node).iter().filter_map(|key| keys.get(key).cloned());
+                    let key = schema.list_key(node, &values.collect::<Vec<_>>());
+                    list.get(&key).map(|entry| {
+                        let mut one = Entries::new(list.order(), seed);
+                        one.insert(key.clone(), self.narrow(schema, seed, entry));
+                        Child::List(one)
+                    })
+                }
+                ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => continue,
+            };
+            match kept {
+                Some(child) => narrowed.set(node, child),
+                None => drop(narrowed.remove(node)),
+            }
+        }
+        narrowed
+    }
+}
+
+/// Returns whether `node` is `outer` or one of its descendants.
+pub fn is_inside(schema: &Schema, node: NodeId, outer: NodeId) -> bool {
+    node == outer || schema.ancestors(node).any(|above| above == outer)
+}

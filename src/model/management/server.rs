@@ -1,0 +1,91 @@
+//! The data that all sessions of a server share.
+
+use super::operational::{library, monitoring};
+use super::request::Datastore;
+use super::view::Statistics;
+use crate::base::time::WallTime;
+use crate::management::streams::Streams;
+use crate::yang::schema::Schema;
+use crate::yang::tree::Container;
+use std::sync::{Arc, OnceLock};
+
+/// The data that all sessions share. Except for the statistics, it changes only with the schema.
+pub struct Server {
+    pub schema: Arc<Schema>,
+    pub features: Features,
+    /// The capabilities that the `<hello>` lists.
+    pub capabilities: Vec<String>,
+    pub statistics: Statistics,
+    /// The addresses at which this node listens for HTTPS.
+    pub https_addresses: OnceLock<Vec<String>>,
+    /// Operational state that never changes: the YANG library, and the part of `netconf-state` that
+    /// follows from the schema.
+    pub(super) fixed_state: Container,
+    streams: Streams,
+}
+
+impl Server {
+    /// Returns a server for `schema` that starts at `start_time`. Everything that follows from the
+    /// schema is built here, once for all sessions.
+    pub fn new(
+        schema: Arc<Schema>,
+        features: Features,
+        capabilities: Vec<String>,
+        streams: Streams,
+        start_time: WallTime,
+    ) -> Arc<Self> {
+        let mut fixed_state = Container::default();
+        library::build(&schema, features, None, &mut fixed_state);
+        super::operational::mounts::build(&schema, &mut fixed_state);
+        monitoring::build_static(&schema, &capabilities, &mut fixed_state);
+        let statistics = Statistics::new(start_time);
+        let https_addresses = OnceLock::new();
+        Arc::new(Self {
+            schema,
+            features,
+            capabilities,
+            statistics,
+            https_addresses,
+            fixed_state,
+            streams,
+        })
+    }
+
+    /// Returns the models that this node offers to its cluster.
+    pub fn offered(&self) -> Option<&Schema> {
+        self.schema.offered.get().map(|it| &**it)
+    }
+
+    /// Returns the event streams.
+    pub fn streams(&self) -> &Streams {
+        &self.streams
+    }
+}
+
+/// The optional features of the server. All others are always enabled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Features {
+    /// The capability `:candidate`, and with it `:confirmed-commit`.
+    pub candidate: bool,
+    /// The capability `:startup`.
+    pub startup: bool,
+    /// True if this node serves RESTCONF.
+    pub restconf: bool,
+    /// The capability `:url`.
+    pub url: bool,
+    /// The capability `:writable-running`.
+    pub writable_running: bool,
+}
+
+impl Features {
+    /// Returns the datastores of this server, with the names of their elements.
+    pub fn datastores(self) -> impl Iterator<Item = (Datastore, &'static str)> {
+        let all = [
+            (true, Datastore::Running, "running"),
+            (self.candidate, Datastore::Candidate, "candidate"),
+            (self.startup, Datastore::Startup, "startup"),
+        ];
+        all.into_iter()
+            .filter_map(|(enabled, datastore, name)| enabled.then_some((datastore, name)))
+    }
+}

@@ -1,0 +1,99 @@
+//! The facts that two clusters exchange when they meet (PROTOCOL T11).
+
+use super::view::ClusterState;
+use crate::base::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// The command with which a member gives up its data for those of the other cluster.
+pub(crate) const REJOIN_COMMAND: &str = "quorate cluster rejoin --yes";
+
+/// The word of a member about its cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Side {
+    /// The address at which the member listens for others.
+    pub address: String,
+    pub lineage: u128,
+    pub has_leader: bool,
+    /// True if the member has met a second cluster, and has kept its data.
+    pub is_split: bool,
+    /// The virtual addresses of the cluster.
+    pub addresses: Vec<String>,
+    /// Milliseconds for which the member has held them. `None` unless it leads and can hold them.
+    pub held_ms: Option<u64>,
+}
+
+/// The virtual addresses of this member.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct AddressClaim {
+    /// The configured addresses, separated by commas.
+    pub configured: String,
+    /// True if the member leads, and is able to set them.
+    pub can_hold: bool,
+    pub held_since: Option<Timestamp>,
+}
+
+/// The result of a meeting for one of the two members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherSide {
+    pub has_leader: bool,
+    pub keeps_addresses: bool,
+}
+
+impl Side {
+    /// Returns the side of the member with this state, which listens at `address`.
+    pub fn of(state: &ClusterState, address: String, now: Timestamp) -> Self {
+        let claim = &state.address_claim;
+        let held_ms = claim.held_since.map_or(0, |since| now.ms_since(since));
+        Self {
+            address,
+            lineage: state.lineage,
+            has_leader: state.leader.is_some(),
+            is_split: !state.foreign_members.is_empty(),
+            addresses: claim.configured.split_terminator(", ").map(str::to_owned).collect(),
+            held_ms: claim.can_hold.then_some(held_ms),
+        }
+    }
+
+    /// Compares the sides. The one that has held the addresses longer keeps them, because the clients
+    /// are there. Both members compare the same two values, so they agree.
+    pub fn meet(&self, other: &Self) -> OtherSide {
+        let is_contested = other.addresses.iter().any(|address| self.addresses.contains(address));
+        let outranks = (other.held_ms, other.lineage) > (self.held_ms, self.lineage);
+        OtherSide {
+            has_leader: other.has_leader,
+            keeps_addresses: is_contested && other.held_ms.is_some() && outranks,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Side;
+
+    #[track_caller]
+    fn check(first: (&str, Option<u64>), second: (&str, Option<u64>), gives_way: [bool; 2]) {
+        let [first, second] = [(1, first), (2, second)].map(|(lineage, (address, held_ms))| Side {
+            address: String::new(),
+            lineage,
+            has_leader: true,
+            is_split: true,
+            addresses: vec![address.to_owned()],
+            held_ms,
+        });
+        let found = [first.meet(&second), second.meet(&first)];
+        assert_eq!(found.map(|other| other.keeps_addresses), gives_way);
+    }
+
+    #[test]
+    fn exactly_one_of_two_leaders_gives_way() {
+        check(("a", Some(900)), ("a", Some(20)), [false, true]);
+        check(("a", Some(0)), ("a", Some(0)), [true, false]);
+    }
+
+    #[test]
+    fn nobody_gives_way_to_a_member_that_would_not_hold_the_same_address() {
+        check(("a", Some(0)), ("a", None), [false, true]);
+        check(("a", None), ("a", None), [false, false]);
+        check(("a", Some(900)), ("b", Some(20)), [false, false]);
+    }
+}

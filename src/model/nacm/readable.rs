@@ -1,0 +1,270 @@
+//! The part of a tree that a class of users may read (RFC 8341, 3.2.4). It is built once, and then
+//! follows the changes of the tree. Subtrees that may be read completely are shared.
+
+use super::place::{RulePlace, key_values};
+use super::rights::Rights;
+use super::rule::Access;
+use crate::base::steps::{Steps, Stopped};
+use crate::yang::schema::{NodeId, OrderedBy, Schema};
+use crate::yang::tree::container::ContainerBuilder;
+use crate::yang::tree::{
+    Child, ChildRef, Container, ContainerExistence, Diff, Entries, EntriesBuilder, EntriesChange,
+    EntryChange, Key, NodeChange, Seed, Text, Tree, diff_within,
+};
+
+/// The memory of a container or list entry without its values, roughly.
+const BYTES_PER_NODE: usize = 56;
+/// The number of computing steps to replace an entry of a list.
+const STEPS_PER_CHANGED_ENTRY: u64 = 64;
+
+/// The readable part of a tree.
+///
+/// Invariant: `tree` is the part of `source` that the rights permit with which it was created.
+#[derive(Debug, Clone)]
+pub struct Readable {
+    source: Tree,
+    pub tree: Tree,
+    /// The memory that `tree` does not share with `source`, roughly. Removed data still count.
+    pub(crate) bytes: usize,
+}
+
+impl Readable {
+    /// Returns the readable part of `source`. `earlier` is that of a similar tree under the same
+    /// rights: then only the differences take time.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub(crate) fn new(
+        rights: &Rights,
+        source: &Tree,
+        earlier: Option<&Self>,
+        steps: &Steps<'_>,
+    ) -> Result<Self, Stopped> {
+        let (schema, seed, place) = (&*rights.schema, source.seed, RulePlace::top(rights));
+        let bytes = earlier.map_or(0, |earlier| earlier.bytes);
+        let mut pruner = Pruner { schema, seed, place, steps, bytes };
+        let root = match earlier {
+            Some(earlier) if earlier.source.root.same(&source.root) => return Ok(earlier.clone()),
+            Some(earlier) => {
+                let diff = diff_within(&earlier.source, source, steps)?;
+                pruner.content(&source.root, Some((Some(&earlier.tree.root), &diff)))?
+            }
+            None => pruner.content(&source.root, None)?,
+        };
+        Ok(Self { source: source.clone(), tree: Tree { root, seed }, bytes: pruner.bytes })
+    }
+
+    /// Does the same, but returns `None` if the result has more than `bytes_max` bytes.
+    pub fn within(
+        bytes_max: usize,
+        rights: &Rights,
+        source: &Tree,
+        earlier: Option<&Self>,
+        steps: &Steps<'_>,
+    ) -> Result<Option<Self>, Stopped> {
+        let readable = Self::new(rights, source, earlier, steps)?;
+        if readable.bytes > bytes_max && earlier.is_some() {
+            // Count again, without the data that were removed.
+            return Self::within(bytes_max, rights, source, None, steps);
+        }
+        Ok(Some(readable).filter(|readable| readable.bytes <= bytes_max))
+    }
+}
+
+/// The readable part of an earlier version of some data, if there was any, and the changes since.
+type Since<'a, V, D> = Option<(Option<&'a V>, &'a D)>;
+
+/// Removes hidden data. The recursion is as deep as the schema.
+struct Pruner<'a> {
+    schema: &'a Schema,
+    seed: Seed,
+    place: RulePlace<'a>,
+    steps: &'a Steps<'a>,
+    bytes: usize,
+}
+
+impl Pruner<'_> {
+    fn content(
+        &mut self,
+        data: &Container,
+        since: Since<'_, Container, Diff>,
+    ) -> Result<Container, Stopped> {
+        let Some((earlier, diff)) = since else { return self.new_content(data) };
+        let mut content = earlier.cloned().unwrap_or_default();
+        for (node, change) in &diff.changes {
+            let child =
+                data.get(*node).map(|child| self.child(*node, child, Some((earlier, change))));
+            match child.transpose()?.flatten() {
+                Some(child) => content.set(*node, child),
+                None => drop(content.remove(*node)),
+            }
+            if let NodeChange::Leaf { old, new: Some(new) } = change {
+                self.bytes += new.len().saturating_sub(old.as_ref().map_or(0, Text::len));
+            }
+        }
+        Ok(content)
+    }
+
+    fn new_content(&mut self, data: &Container) -> Result<Container, Stopped> {
+        let mut content = ContainerBuilder::default();
+        self.bytes += BYTES_PER_NODE;
+        for (node, child) in data.iter() {
+            self.steps.take(1)?;
+            if let ChildRef::Leaf(text) = child {
+                if self.place.may(Access::Read, node) {
+                    self.bytes += text.len();
+                    content.put_leaf(node, text);
+                }
+            } else if let Some(child) = self.child(node, child, None)? {
+                content.put(node, child);
+            }
+        }
+        Ok(content.finish())
+    }
+
+    /// Returns the readable part of a child. `since` has the earlier readable part of its parent.
+    fn child(
+        &mut self,
+        node: NodeId,
+        data: ChildRef<'_>,
+        since: Since<'_, Container, NodeChange>,
+    ) -> Result<Option<Child>, Stopped> {
+        if let Some(is_readable) = self.place.whole(Access::Read, node) {
+            return Ok(is_readable.then(|| data.to_owned()));
+        }
+        Ok(match data {
+            ChildRef::Leaf(_) | ChildRef::Any(_) => {
+                self.place.may(Access::Read, node).then(|| data.to_owned())
+            }
+            ChildRef::Container(data) => {
+                let since = match since {
+                    Some((
+                        parent,
+                        NodeChange::Container { existence: ContainerExistence::Kept, inner },
+                    )) => Some((parent.and_then(|parent| parent.container(node)), inner)),
+                    Some(_) | None => None,
+                };
+                self.instance(node, data, since)?.map(Child::Container)
+            }
+            ChildRef::List(list) => {
+                let since = match since {
+                    Some((parent, NodeChange::List(change))) => {
+                        Some((parent.and_then(|parent| parent.list(node)), change))
+                    }
+                    Some(_) | None => None,
+                };
+                self.entries(list, since, &|this, entry, since| this.entry(node, entry, since))?
+                    .map(Child::List)
+            }
+            ChildRef::LeafList(list) => {
+                let since = match since {
+                    Some((parent, NodeChange::LeafList(change))) => {
+                        Some((parent.and_then(|parent| parent.leaf_list(node)), change))
+                    }
+                    Some(_) | None => None,
+                };
+                self.entries(list, since, &|this, value, _| Ok(this.value(node, value)))?
+                    .map(Child::LeafList)
+            }
+        })
+    }
+
+    fn value(&mut self, leaf_list: NodeId, value: &Text) -> Option<Text> {
+        let outside = self.place.enter(leaf_list, [value.as_str()]);
+        let is_readable = self.place.may(Access::Read, leaf_list);
+        self.place.leave(outside);
+        is_readable.then(|| value.clone())
+    }
+
+    fn entry(
+        &mut self,
+        list: NodeId,
+        data: &Container,
+        since: Since<'_, Container, Diff>,
+    ) -> Result<Option<Container>, Stopped> {
+        let outside = self.place.enter(list, key_values(self.schema, list, data));
+        let entry = match self.place.whole_entry(Access::Read, list) {
+            Some(is_readable) => Ok(is_readable.then(|| data.clone())),
+            None => self.instance(list, data, since),
+        };
+        self.place.leave(outside);
+        entry
+    }
+
+    /// Returns the readable part of a container or list entry. If only `read-default` denies it, it is
+    /// shown as the ancestor of permitted nodes, with its keys.
+    fn instance(
+        &mut self,
+        node: NodeId,
+        data: &Container,
+        since: Since<'_, Container, Diff>,
+    ) -> Result<Option<Container>, Stopped> {
+        if self.place.hides(node) {
+            return Ok(None);
+        }
+        let (mut content, keys) = (self.content(data, since)?, self.schema.keys(node));
+        let is_readable = |node: NodeId| self.place.may(Access::Read, node);
+        let is_shown = is_readable(node) && !self.schema.node(node).is_non_presence_container()
+            || content.iter().any(|(child, _)| !keys.contains(&child) || is_readable(child));
+        if !is_shown {
+            return Ok(None);
+        }
+        for key in keys.iter().filter(|key| !is_readable(**key)) {
+            content.set(*key, Child::Leaf(Text::new(data.leaf(*key).unwrap_or_default())));
+        }
+        Ok(Some(content))
+    }
+
+    /// Returns the readable entries of a list or leaf-list. `part` returns the readable part of one.
+    fn entries<V: Clone, D>(
+        &mut self,
+        data: &Entries<V>,
+        since: Since<'_, Entries<V>, EntriesChange<V, D>>,
+        part: &impl Fn(&mut Self, &V, Since<'_, V, D>) -> Result<Option<V>, Stopped>,
+    ) -> Result<Option<Entries<V>>, Stopped> {
+        let Some((earlier, EntriesChange::Changed { entries, placed })) = since else {
+            let list = self.in_order_of(data, |this, _, entry| part(this, entry, None))?;
+            self.bytes += list.as_ref().map_or(0, Entries::len).saturating_mul(BYTES_PER_NODE);
+            return Ok(list);
+        };
+        let mut list = earlier.cloned().unwrap_or_else(|| Entries::new(data.order(), self.seed));
+        let mut is_in_order = placed.is_empty();
+        for (key, change) in entries {
+            self.steps.take(STEPS_PER_CHANGED_ENTRY)?;
+            let known = earlier.and_then(|earlier| earlier.get(key));
+            let since =
+                if let EntryChange::Changed(diff) = change { Some((known, diff)) } else { None };
+            let entry = data.get(key).map(|entry| part(self, entry, since)).transpose()?.flatten();
+            if known.is_none() && entry.is_some() {
+                is_in_order &= data.order() == OrderedBy::System;
+                self.bytes += BYTES_PER_NODE;
+            }
+            match entry {
+                Some(entry) => list.insert(key.clone(), entry),
+                None => drop(list.remove(key)),
+            }
+        }
+        if is_in_order {
+            return Ok(Some(list).filter(|list| !list.is_empty()));
+        }
+        self.in_order_of(data, |this, key, _| {
+            this.steps.take(STEPS_PER_CHANGED_ENTRY)?;
+            Ok(list.get(key).cloned())
+        })
+    }
+
+    fn in_order_of<V>(
+        &mut self,
+        data: &Entries<V>,
+        part: impl Fn(&mut Self, &Key, &V) -> Result<Option<V>, Stopped>,
+    ) -> Result<Option<Entries<V>>, Stopped> {
+        let mut list = EntriesBuilder::new(data.order(), self.seed);
+        for (key, entry) in data.iter() {
+            self.steps.take(4)?;
+            if let Some(entry) = part(self, key, entry)? {
+                list.push(key.clone(), entry);
+            }
+        }
+        Ok(Some(list.finish()).filter(|list| !list.is_empty()))
+    }
+}

@@ -1,0 +1,85 @@
+//! Reads the YANG library of another server (RFC 8525 or RFC 7895), as XML or JSON, in any wrapper.
+
+use super::outline::local_name;
+use super::{CompileError, catalog};
+use crate::xml::element::XmlElement;
+use serde_json::Value;
+use std::path::Path;
+
+/// A module or submodule in a library.
+#[derive(Debug)]
+pub struct ListedModule {
+    pub name: String,
+    pub revision: Option<String>,
+    pub is_implemented: bool,
+    pub features: Vec<String>,
+}
+
+/// Returns the modules of all module sets in a file.
+pub fn read_library(path: &Path) -> Result<Vec<ListedModule>, CompileError> {
+    parse_library(&catalog::read_text(path)?)
+        .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
+}
+
+/// Does the same for a text. An error has the line and the reason.
+pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
+    let root = if text.trim_start().starts_with('{') {
+        of_json("", &serde_json::from_str(text).map_err(|error| (error.line(), error.to_string()))?)
+    } else {
+        // There can be several elements at the top.
+        let content = text
+            .split_once("?>")
+            .filter(|_| text.trim_start().starts_with("<?xml"))
+            .map_or(text, |it| it.1);
+        XmlElement::read(&format!(
+            "<file>{}</file>",
+            content.trim_end().trim_end_matches("]]>]]>")
+        ))?
+    };
+    let sets: Vec<_> = match highest(&root, "yang-library") {
+        Some(library) => library.all("module-set").collect(),
+        None => Vec::from_iter(highest(&root, "modules-state")),
+    };
+    let modules =
+        sets.into_iter().flat_map(|set| set.all("import-only-module").chain(set.all("module")));
+    let listed = modules.flat_map(|it| it.all("submodule").chain([it])).filter_map(|entry| {
+        let texts =
+            |name| entry.all(name).map(|it| it.text.trim().to_owned()).filter(|it| !it.is_empty());
+        let is_implemented =
+            entry.name == "module" && texts("conformance-type").all(|it| it != "import");
+        Some(ListedModule {
+            name: texts("name").next()?,
+            revision: texts("revision").next(),
+            is_implemented,
+            features: texts("feature").collect(),
+        })
+    });
+    Some(Vec::from_iter(listed))
+        .filter(|it| !it.is_empty())
+        .ok_or_else(|| (1, "there is no yang-library or modules-state with modules".to_owned()))
+}
+
+/// Returns the element with this name that is nearest to the root. Deeper ones describe mounted schemas.
+fn highest<'e>(root: &'e XmlElement, name: &str) -> Option<&'e XmlElement> {
+    let mut open = std::collections::VecDeque::from([root]);
+    std::iter::from_fn(|| open.pop_front().inspect(|it| open.extend(&it.children)))
+        .find(|it| it.name == name)
+}
+
+/// The parser of JSON limits the depth.
+fn of_json(name: &str, value: &Value) -> XmlElement {
+    let members = value.as_object().into_iter().flatten();
+    let children = members.flat_map(|(name, value)| {
+        value
+            .as_array()
+            .map_or(std::slice::from_ref(value), Vec::as_slice)
+            .iter()
+            .map(|it| of_json(name, it))
+    });
+    XmlElement {
+        name: local_name(name).to_owned(),
+        text: value.as_str().unwrap_or_default().to_owned(),
+        children: children.collect(),
+        ..XmlElement::default()
+    }
+}

@@ -1,0 +1,267 @@
+//! Compiles YANG modules with libyang. This is the only module that uses libyang, through the crate
+//! `yang2`.
+//!
+//! Other modules see only our own types: a `Schema`, and a `CompiledContext`, which computes the
+//! canonical values of some types and, in tests, validates whole configurations.
+#![allow(unsafe_code, reason = "libyang is C; every block says why it is sound")]
+
+mod catalog;
+mod circles;
+mod compile;
+mod compile_nodes;
+mod compile_types;
+mod compiled_context;
+mod confd;
+mod context;
+mod derived;
+mod errors;
+pub mod examination;
+mod expansion;
+#[cfg(test)]
+mod faults;
+pub mod library;
+#[cfg(test)]
+mod locate;
+mod modules;
+mod outline;
+mod patterns;
+mod plugin;
+mod reader;
+pub mod selection;
+mod size;
+mod sources;
+mod statements;
+mod texts;
+mod typedefs;
+mod value;
+mod view;
+mod view_types;
+#[cfg(test)]
+pub(crate) mod xpath_oracle;
+pub(crate) mod yin;
+
+use super::mounts::MountChoice;
+use super::schema::Schema;
+use crate::base::ids::Digest;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+pub(crate) use compiled_context::CompiledContext;
+#[cfg(test)]
+pub(crate) use reader::rewritten;
+pub use texts::ModelTexts;
+
+/// Returns the arguments of the statements of a module that have these keywords, with any prefix.
+pub fn header_arguments<const N: usize>(text: &str, keywords: [&str; N]) -> [Option<String>; N] {
+    let statements = outline::OutlineStatement::read(text, &|_, depth| depth < 2)
+        .map(|it| it.children)
+        .unwrap_or_default();
+    keywords.map(|wanted| {
+        statements
+            .iter()
+            .find(|it| it.keyword.rsplit(':').next() == Some(wanted))
+            .map(|it| it.argument.to_string())
+    })
+}
+
+/// The modules and features to compile.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct CompileOptions {
+    /// The directories with the files of modules (see `catalog.rs`).
+    pub dirs: Vec<PathBuf>,
+    /// The names and texts of modules that are used only if there is no other text.
+    #[serde(skip)]
+    pub fallbacks: Vec<(String, &'static str)>,
+    /// The modules to implement: name, and revision if a certain one is required. Imported modules
+    /// are found automatically.
+    pub modules: Vec<(String, Option<String>)>,
+    /// The features to enable: module, and name of the feature, or `*` for all features of the
+    /// module. A module with an entry here is implemented, too.
+    pub features: Vec<(String, String)>,
+    /// The texts of modules and submodules, by name. They take precedence over files.
+    pub sources: Vec<(String, Arc<str>)>,
+    /// The revisions that an `import` or `include` without a date gets, if they exist.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub revisions: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mounts: Vec<MountChoice>,
+    /// The modules that only mounted schemas implement. By default, these are the ones that `modules` do
+    /// not import.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_at_top: Option<Vec<String>>,
+    /// The paths of further secrets. They have no influence on the `schema-id`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub secret_paths: BTreeSet<String>,
+}
+
+/// An error in the YANG modules, or another finding. `Display` gives one line.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CompileError {
+    /// The name of a file, or of a text in `CompileOptions::sources`.
+    pub file: Option<String>,
+    pub line: Option<u64>,
+    pub reason: String,
+    /// The module that cannot be used, if its text is well-formed.
+    pub module: Option<String>,
+}
+
+impl CompileError {
+    /// Returns an error without a location.
+    fn without_location(reason: &str) -> Self {
+        Self {
+            file: None,
+            line: None,
+            reason: reason.split_whitespace().collect::<Vec<_>>().join(" "),
+            module: None,
+        }
+    }
+
+    fn at(file: &str, line: usize, reason: &str) -> Self {
+        Self {
+            file: Some(file.to_owned()),
+            line: u64::try_from(line).ok(),
+            ..Self::without_location(reason)
+        }
+    }
+}
+
+impl std::fmt::Display for CompileError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(file) = &self.file {
+            write!(f, "{file}:")?;
+            if let Some(line) = self.line {
+                write!(f, "{line}:")?;
+            }
+            f.write_str(" ")?;
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for CompileError {}
+
+/// The number of a type whose values only libyang can interpret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TypeHandle(pub u32);
+
+/// Returns the schema of the modules that `options` name.
+///
+/// # Errors
+/// The first error in these modules.
+pub fn compile(options: &CompileOptions) -> Result<Schema, CompileError> {
+    let mut sources = sources::Sources::new(options);
+    let loaded = modules::load(options, &mut sources).map_err(|fault| fault.error)?;
+    let (schema, errors) = convert(loaded, &sources, options)?;
+    errors.into_iter().next().map_or(Ok(schema), Err)
+}
+
+/// Returns the schema, and an error for each expression that cannot be evaluated. It must not be served then.
+fn convert(
+    (context, tolerated): (context::Context, Vec<CompileError>),
+    sources: &sources::Sources,
+    options: &CompileOptions,
+) -> Result<(Schema, Vec<CompileError>), CompileError> {
+    let mut schema = compile::schema(context, sources, options)?;
+    let index = std::cell::LazyCell::new(|| statements::StatementIndex::new(sources));
+    let expressions = schema.expressions();
+    let errors = expressions
+        .refused
+        .iter()
+        .map(|(text, error)| {
+            index.note("", text, &format!("the expression \"{text}\" is not supported: {error}"))
+        })
+        .collect();
+    let repaired: Vec<_> = expressions
+        .repaired
+        .iter()
+        .map(|(text, error)| {
+            index.note("", text, &format!("{error}; it is read as libyang reads it"))
+        })
+        .collect();
+    schema.warnings.extend(tolerated.into_iter().chain(repaired).chain(sources.misnamed()));
+    Ok((schema, errors))
+}
+
+/// All inputs of a compilation. If two records are equal, the compilations have the same result.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompilationRecord {
+    /// The version of this program, which also determines the version of libyang.
+    version: String,
+    modules: Vec<(String, Option<String>)>,
+    features: Vec<(String, String)>,
+    /// The modules and submodules that libyang requested, by name and revision.
+    asked: Vec<(String, Option<String>)>,
+    texts: Digest,
+}
+
+impl CompilationRecord {
+    fn new(options: &CompileOptions, sources: &sources::Sources) -> Self {
+        Self {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            modules: options
+                .mounts
+                .iter()
+                .flat_map(|it| &it.modules)
+                .chain(&options.modules)
+                .cloned()
+                .collect(),
+            features: options.features.clone(),
+            asked: sources.asked().to_vec(),
+            texts: sources.digest(),
+        }
+    }
+
+    /// Reads the texts for `options` again, and returns whether the inputs are still the same.
+    pub fn is_of(&self, options: &CompileOptions) -> bool {
+        let mut sources = sources::Sources::new(options);
+        for (name, revision) in &self.asked {
+            sources.serve(name, revision.as_deref());
+        }
+        Self::new(options, &sources) == *self
+    }
+}
+
+/// Lets libyang alone compile the modules, and returns a record of the inputs.
+pub fn compile_and_record(options: &CompileOptions) -> Result<CompilationRecord, CompileError> {
+    let mut sources = sources::Sources::new(options);
+    modules::load(options, &mut sources).map_err(|fault| fault.error)?;
+    Ok(CompilationRecord::new(options, &sources))
+}
+
+/// Returns the disabled features of all modules that `options` reach: module, and name of the
+/// feature.
+pub fn features_off(options: &CompileOptions) -> Vec<(String, String)> {
+    let mut sources = sources::Sources::new(options);
+    // An error is ignored, because this function is used for modules that cannot be compiled.
+    drop(modules::load(options, &mut sources));
+    let is_on = |(module, feature): &(String, String)| {
+        let mut on = options.features.iter().filter(|(of, _)| of == module);
+        on.any(|(_, name)| name == feature || name == "*")
+    };
+    sources.features().into_iter().filter(|feature| !is_on(feature)).collect()
+}
+
+/// Returns the schema of the given modules (name and text). All of them are implemented, with all
+/// their features.
+#[cfg(any(test, feature = "testing"))]
+#[allow(clippy::panic, reason = "only tests call this function")]
+pub fn compile_for_test(modules: &[(&str, &str)]) -> std::sync::Arc<Schema> {
+    let is_module = |text: &str| text.trim_start().starts_with("module");
+    let implemented = modules.iter().filter(|(_, text)| is_module(text));
+    let options = CompileOptions {
+        dirs: vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../yang/standard"))],
+        modules: implemented.clone().map(|(name, _)| ((*name).to_owned(), None)).collect(),
+        features: implemented.map(|(name, _)| ((*name).to_owned(), "*".to_owned())).collect(),
+        sources: modules.iter().map(|(n, t)| ((*n).to_owned(), (*t).into())).collect(),
+        ..CompileOptions::default()
+    };
+    match compile(&options) {
+        Ok(schema) => std::sync::Arc::new(schema),
+        Err(error) => panic!("{error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

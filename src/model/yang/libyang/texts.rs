@@ -1,0 +1,85 @@
+//! The texts of compiled modules, to compile them again at another time or place.
+
+use super::{CompileError, CompileOptions, compile};
+use crate::base::ids::Digest;
+use crate::yang::schema::{Module, Schema};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The texts of all modules of a schema.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ModelTexts {
+    pub schema_id: Digest,
+    options: CompileOptions,
+}
+
+impl ModelTexts {
+    /// Returns the texts of the modules of `schema`.
+    pub fn of(schema: &Schema) -> Self {
+        let implemented = schema.modules.iter().filter(|module| module.implemented);
+        let named = |module: &Module| {
+            let revision = (!module.revision.is_empty()).then(|| module.revision.to_string());
+            (module.name.to_string(), revision)
+        };
+        let features = implemented.clone().flat_map(|module| {
+            module.features.iter().map(|feature| (module.name.to_string(), feature.to_string()))
+        });
+        let sources = schema.modules.iter().flat_map(|module| {
+            let submodules =
+                module.submodules.iter().map(|it| (it.name.to_string(), Arc::clone(&it.source)));
+            std::iter::once((module.name.to_string(), Arc::clone(&module.source))).chain(submodules)
+        });
+        let options = CompileOptions {
+            mounts: schema.mounts.schemas.iter().map(|it| it.choice.clone()).collect(),
+            not_at_top: schema.mounts.schemas.first().map(|_| {
+                schema
+                    .mounts
+                    .not_at_top
+                    .iter()
+                    .map(|id| schema.module(*id).name.to_string())
+                    .collect()
+            }),
+            features: features.collect(),
+            modules: implemented.map(named).collect(),
+            sources: sources.collect(),
+            secret_paths: schema.secrets.paths.clone(),
+            ..CompileOptions::default()
+        };
+        Self { schema_id: schema.schema_id, options }
+    }
+
+    /// Returns whether a module is implemented.
+    pub fn implements(&self, module: &str) -> bool {
+        self.options.modules.iter().any(|it| it.0 == module)
+    }
+
+    /// Replaces the texts of the modules with these names by those in `current`, together with any
+    /// imports that are missing. The modules must have no influence on the configuration.
+    pub fn refresh(&mut self, names: &[&str], current: &Schema) {
+        let current = Self::of(current).options;
+        let is_named = |name: &String| names.contains(&name.as_str());
+        let CompileOptions { modules, sources, features, .. } = &mut self.options;
+        modules.retain(|it| !is_named(&it.0));
+        modules.extend(current.modules.into_iter().filter(|it| is_named(&it.0)));
+        features.retain(|it| !is_named(&it.0));
+        features.extend(current.features.into_iter().filter(|it| is_named(&it.0)));
+        sources.retain(|it| !is_named(&it.0));
+        let stored: Vec<String> = sources.iter().map(|it| it.0.clone()).collect();
+        sources.extend(current.sources.into_iter().filter(|it| !stored.contains(&it.0)));
+    }
+
+    /// Adds the secret paths of `current`. The stored ones stay, because `current` may lack their nodes.
+    pub fn add_secret_paths(&mut self, current: &Schema) {
+        self.options.secret_paths.extend(current.secrets.paths.iter().cloned());
+    }
+
+    /// Compiles the modules without any files. The schema keeps its earlier `schema_id`.
+    ///
+    /// # Errors
+    /// If this version of the program does not accept the modules any more.
+    pub fn compile(&self) -> Result<Schema, CompileError> {
+        let mut schema = compile(&self.options)?;
+        schema.schema_id = self.schema_id;
+        Ok(schema)
+    }
+}

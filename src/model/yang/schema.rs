@@ -1,0 +1,525 @@
+//! The compiled YANG modules (RFC 7950): immutable, shared, and independent of libyang's types.
+//! `yang/libyang` creates the schema.
+//!
+//! Nodes are numbered in a depth-first walk through the *data* tree. Choices and cases are not
+//! numbered as nodes, but are properties of the nodes in them. A parent has a smaller number than
+//! its children, and the keys of a list come first among its children. Siblings in ascending order
+//! are in schema order, which is also the order of output.
+
+use crate::base::ids::Digest;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The name of the module for access control (RFC 8341).
+pub const ACCESS_CONTROL: &str = "ietf-netconf-acm";
+/// The module of RFC 8639.
+pub const SUBSCRIPTIONS: &str = "ietf-subscribed-notifications";
+/// The names of all modules of OpenConfig begin with this text.
+pub const OPENCONFIG_PREFIX: &str = "openconfig-";
+/// The module of RFC 8641.
+pub const YANG_PUSH: &str = "ietf-yang-push";
+
+/// The number of a schema node. It is valid only with the `Schema` that assigned it.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
+pub struct NodeId(pub u32);
+
+/// The number of a module: an index of `Schema::modules`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ModuleId(pub u32);
+
+/// The number of a type: an index of `Schema::types`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TypeId(pub u32);
+
+/// The number of an identity: an index of `Schema::identities`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct IdentityId(pub u32);
+
+/// All YANG modules that the agent serves.
+pub struct Schema {
+    /// Implemented and import-only modules by number, sorted by name and then by revision.
+    pub modules: Vec<Module>,
+    /// All schema nodes by number.
+    pub nodes: Vec<SchemaNode>,
+    /// Top-level data nodes, in ascending order.
+    pub top: Vec<NodeId>,
+    /// Types by number.
+    pub(crate) types: Vec<Type>,
+    /// The names of the types that are typedefs.
+    pub type_names: BTreeMap<TypeId, Box<str>>,
+    /// The nodes that the modules define, but a feature or a deviation removes.
+    pub(crate) removed: RemovedNodes,
+    /// The nodes whose values are secrets.
+    pub secrets: super::secrets::SecretNodes,
+    /// The mounted schemas.
+    pub(crate) mounts: super::mounts::Mounts,
+    /// The faults of the modules that are tolerated, and the statements that have no effect.
+    pub warnings: Vec<super::libyang::CompileError>,
+    /// The nodes for which `has_rules_for_new` is true. They are found at the first use.
+    pub(crate) with_rules_for_new: std::sync::OnceLock<BTreeSet<NodeId>>,
+    /// Identities by number.
+    pub(crate) identities: Vec<SchemaIdentity>,
+    /// Choices by number.
+    pub(crate) choices: Vec<Choice>,
+    /// The digest of the modules that have an influence on the configuration: their content,
+    /// features and deviations. All members of a cluster must have the same one.
+    pub schema_id: Digest,
+    /// The digest of all modules: the `content-id` of the YANG library.
+    pub content_id: Digest,
+    /// The modules as compiled by libyang, which checks the values of foreign types (see
+    /// `Type::Foreign`). Tests also use its validation.
+    pub libyang: Arc<super::libyang::CompiledContext>,
+    /// The index for look-ups by (parent, name, module).
+    pub names: NameIndex,
+    /// The constraints and the data that each of them reads. They are analysed at the first use.
+    pub(crate) rules: std::sync::OnceLock<super::validate::rules::ValidationRules>,
+    /// The XPath expressions of the modules. They are parsed at the first use.
+    pub(crate) expressions: std::sync::OnceLock<super::xpath::stored::Expressions>,
+    /// The XML tags of every node. They are created when the first tree is printed.
+    pub(crate) tags: std::sync::OnceLock<super::print::Tags>,
+    /// The other schemas under which stored data may have been written.
+    pub(crate) earlier: std::sync::OnceLock<Vec<Arc<Schema>>>,
+    /// The schema that this node offers to its cluster while it serves this one.
+    pub offered: std::sync::OnceLock<Arc<Schema>>,
+}
+
+/// The `if-feature` conditions of nodes that may be false, by the parent and name of the node.
+pub(crate) type RemovedNodes = BTreeMap<(Option<NodeId>, Box<str>), Vec<String>>;
+
+/// A YANG module with the data that yang-library and netconf-state show.
+pub struct Module {
+    pub name: Box<str>,
+    /// The revision, or an empty text if the module has none.
+    pub revision: Box<str>,
+    pub namespace: Box<str>,
+    pub prefix: Box<str>,
+    /// True if the module states `yang-version 1.1`. Such modules are not listed in a hello (RFC
+    /// 7950, 5.6.4).
+    pub yang_1_1: bool,
+    pub implemented: bool,
+    /// Enabled features, sorted.
+    pub features: Vec<Box<str>>,
+    /// Names of the modules that deviate this one, sorted.
+    pub deviated_by: Vec<Box<str>>,
+    pub submodules: Vec<Submodule>,
+    /// The original text of the module, for `get-schema`.
+    pub source: Arc<str>,
+}
+
+/// Returns whether a module describes a part of the protocol that the agent does not have. It can be
+/// compiled, so that other modules and stored data keep working, but it is listed as imported.
+pub fn is_lacking(module: &str) -> bool {
+    const BEGINNINGS: [&str; 6] = [
+        "ietf-subscribed-notif-",
+        "ietf-yang-push-",
+        "ietf-udp-notif",
+        "ietf-netconf-time",
+        "ietf-netconf-txid-",
+        "ietf-list-pagination",
+    ];
+    BEGINNINGS.iter().any(|it| module.starts_with(it))
+}
+
+impl Module {
+    /// Returns the enabled features that the agent has. Others are compiled, so that stored data keep working.
+    pub fn announced_features(&self) -> impl Iterator<Item = &str> {
+        const OF_SUBSCRIPTIONS: [&str; 5] =
+            ["encode-json", "encode-xml", "replay", "subtree", "xpath"];
+        let has =
+            |feature: &&str| *self.name != *SUBSCRIPTIONS || OF_SUBSCRIPTIONS.contains(feature);
+        self.features.iter().map(|it| &**it).filter(has)
+    }
+}
+
+/// A submodule of a module.
+pub struct Submodule {
+    pub(crate) name: Box<str>,
+    pub(crate) revision: Box<str>,
+    pub source: Arc<str>,
+}
+
+/// A schema node of the data tree, or an operation, action or notification.
+pub struct SchemaNode {
+    pub name: Box<str>,
+    pub module: ModuleId,
+    pub parent: Option<NodeId>,
+    pub kind: NodeKind,
+    /// True if the node has `config true`. This is false for everything below an rpc, action or
+    /// notification.
+    pub config: bool,
+    /// The data nodes among the children, in ascending order. Choices and cases are replaced by
+    /// their nodes. For an rpc or action, these are the children of its input.
+    pub children: Vec<NodeId>,
+    /// The choices between this node and its parent, the outermost first.
+    pub cases: Vec<CaseOf>,
+    /// The rank of (module name, node name) among all nodes. It determines the order in digests and
+    /// does not depend on the numbering.
+    pub(crate) digest_rank: u32,
+    /// True if this node or a node below it has a default value.
+    pub(crate) has_defaults: bool,
+    /// The `must` statements, in order.
+    pub(crate) musts: Vec<Must>,
+    /// The `when` expressions that apply to this node, including those of its cases, augments and
+    /// uses.
+    pub(crate) whens: Vec<When>,
+    /// The extension `default-deny-all` or `default-deny-write` (RFC 8341).
+    pub(crate) nacm: NacmExtension,
+    /// True if the node itself has the extension `node-local` of the module quorate-extensions.
+    pub(crate) is_node_local: bool,
+    /// True if the node itself has the extension `initially-local` of the module quorate-layout.
+    pub(crate) is_initially_local: bool,
+    /// The statement `units` of a leaf or leaf-list, or that of its type.
+    pub units: Option<Box<str>>,
+    /// True if the node itself has the extension `openconfig-hashed-value`.
+    pub(crate) is_hashed_value: bool,
+    /// The actions below this data node.
+    pub actions: Vec<NodeId>,
+    /// The notifications below this data node.
+    pub(crate) notifications: Vec<NodeId>,
+}
+
+impl SchemaNode {
+    /// Returns the properties of a list, if the node is one.
+    pub fn list(&self) -> Option<&List> {
+        if let NodeKind::List(list) = &self.kind { Some(list) } else { None }
+    }
+
+    /// Returns whether the node is a key of a list.
+    pub fn is_key(&self) -> bool {
+        matches!(&self.kind, NodeKind::Leaf(leaf) if leaf.key.is_some())
+    }
+
+    /// Returns whether the node is a container without `presence`.
+    pub fn is_non_presence_container(&self) -> bool {
+        matches!(self.kind, NodeKind::Container { presence: false })
+    }
+
+    /// Returns the default values of a leaf or leaf-list. A key has none (RFC 7950, 7.8.2).
+    pub fn defaults(&self) -> &[Box<str>] {
+        match &self.kind {
+            NodeKind::Leaf(leaf) if leaf.key.is_none() => leaf.default.as_slice(),
+            NodeKind::LeafList(leaf_list) => &leaf_list.defaults,
+            NodeKind::Container { .. }
+            | NodeKind::Leaf(_)
+            | NodeKind::List(_)
+            | NodeKind::Anydata { .. }
+            | NodeKind::Anyxml { .. }
+            | NodeKind::Rpc { .. }
+            | NodeKind::Action { .. }
+            | NodeKind::Notification => &[],
+        }
+    }
+
+    /// Returns the type of a leaf or leaf-list.
+    pub fn type_id(&self) -> Option<TypeId> {
+        match &self.kind {
+            NodeKind::Leaf(leaf) => Some(leaf.type_id),
+            NodeKind::LeafList(leaf_list) => Some(leaf_list.type_id),
+            NodeKind::Container { .. }
+            | NodeKind::List(_)
+            | NodeKind::Anydata { .. }
+            | NodeKind::Anyxml { .. }
+            | NodeKind::Rpc { .. }
+            | NodeKind::Action { .. }
+            | NodeKind::Notification => None,
+        }
+    }
+
+    /// Returns the properties that lists and leaf-lists have in common, if the node is one of them.
+    pub fn elements(&self) -> Option<Elements> {
+        match &self.kind {
+            NodeKind::List(List { order, min_elements, max_elements, .. })
+            | NodeKind::LeafList(LeafList { order, min_elements, max_elements, .. }) => {
+                Some(Elements { order: *order, min: *min_elements, max: *max_elements })
+            }
+            NodeKind::Container { .. }
+            | NodeKind::Leaf(_)
+            | NodeKind::Anydata { .. }
+            | NodeKind::Anyxml { .. }
+            | NodeKind::Rpc { .. }
+            | NodeKind::Action { .. }
+            | NodeKind::Notification => None,
+        }
+    }
+}
+
+/// The kind of a schema node, with the properties of this kind.
+pub enum NodeKind {
+    Container {
+        presence: bool,
+    },
+    Leaf(Leaf),
+    LeafList(LeafList),
+    List(List),
+    Anydata {
+        mandatory: bool,
+    },
+    Anyxml {
+        mandatory: bool,
+    },
+    /// `children` has the nodes of the input.
+    Rpc {
+        output: Vec<NodeId>,
+    },
+    /// `children` has the nodes of the input.
+    Action {
+        output: Vec<NodeId>,
+    },
+    Notification,
+}
+
+/// The properties of a leaf.
+pub struct Leaf {
+    pub(crate) type_id: TypeId,
+    /// The canonical default value of the leaf or of its type.
+    pub(crate) default: Option<Box<str>>,
+    pub mandatory: bool,
+    /// The position among the keys of the parent list, if the leaf is a key.
+    pub(crate) key: Option<u16>,
+}
+
+/// The properties of a leaf-list.
+pub struct LeafList {
+    pub(crate) type_id: TypeId,
+    /// The canonical default values.
+    pub(crate) defaults: Vec<Box<str>>,
+    pub(crate) order: OrderedBy,
+    pub(crate) min_elements: u32,
+    /// `None` means `unbounded`.
+    pub(crate) max_elements: Option<u32>,
+}
+
+/// The properties of a list.
+pub struct List {
+    /// The key leafs in the order of the `key` statement. A keyless list (`config false`) has none.
+    pub keys: Vec<NodeId>,
+    pub(crate) order: OrderedBy,
+    pub(crate) min_elements: u32,
+    /// `None` means `unbounded`.
+    pub(crate) max_elements: Option<u32>,
+    /// The leafs of each `unique` statement.
+    pub(crate) uniques: Vec<Vec<NodeId>>,
+}
+
+/// The properties that lists and leaf-lists have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Elements {
+    pub order: OrderedBy,
+    pub(crate) min: u32,
+    /// `None` means `unbounded`.
+    pub(crate) max: Option<u32>,
+}
+
+/// The `ordered-by` statement (RFC 7950, 7.7.7).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OrderedBy {
+    System,
+    User,
+}
+
+/// The access control extension on a node itself (RFC 8341). The stricter one is greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NacmExtension {
+    None,
+    DefaultDenyWrite,
+    DefaultDenyAll,
+}
+
+/// The place of a node in a choice. `case` is an index of `Choice::cases`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CaseOf {
+    pub choice: ChoiceId,
+    pub case: u16,
+}
+
+/// The number of a choice: an index of `Schema::choices`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ChoiceId(pub u32);
+
+/// The properties of a choice.
+pub struct Choice {
+    pub name: Box<str>,
+    pub(crate) parent: Option<NodeId>,
+    pub(crate) mandatory: bool,
+    pub(crate) config: bool,
+    /// The names of the cases.
+    pub cases: Vec<Box<str>>,
+    pub(crate) default_case: Option<u16>,
+    /// The innermost case between this choice and its parent.
+    pub(crate) within: Option<CaseOf>,
+    /// The `when` expressions of this choice and of the choices and cases around it. Their context
+    /// node is the parent.
+    pub(crate) whens: Vec<When>,
+}
+
+/// The prefixes in an expression, including its string literals, with their modules. Sorted by
+/// prefix.
+pub type PrefixMap = Box<[(Box<str>, ModuleId)]>;
+
+/// A `must` statement.
+pub(crate) struct Must {
+    pub(crate) expression: Box<str>,
+    /// The module of names without a prefix (RFC 7950, 6.4.1).
+    pub(crate) module: ModuleId,
+    pub(crate) prefixes: PrefixMap,
+    pub(crate) error_message: Option<Box<str>>,
+    pub(crate) error_app_tag: Option<Box<str>>,
+    /// True if the statement stands directly in the `output` of its rpc or action.
+    pub(crate) is_of_output: bool,
+}
+
+/// A `when` expression.
+#[derive(Clone)]
+pub(crate) struct When {
+    pub(crate) expression: Box<str>,
+    /// The module of names without a prefix.
+    pub(crate) module: ModuleId,
+    pub(crate) prefixes: PrefixMap,
+    /// The number of levels between the node and the context node: 0 for the node itself, 1 for its
+    /// parent.
+    pub(crate) context_up: u16,
+}
+
+/// An identity.
+pub struct SchemaIdentity {
+    pub name: Box<str>,
+    pub module: ModuleId,
+    /// All identities that are derived from this one, directly or indirectly. Sorted.
+    pub derived: Vec<IdentityId>,
+}
+
+/// A compiled type.
+pub enum Type {
+    Boolean,
+    Empty,
+    /// The types int8 to int64.
+    Int {
+        bits: u32,
+        ranges: Vec<(i64, i64)>,
+        error: Restriction,
+    },
+    /// The types uint8 to uint64.
+    Uint {
+        bits: u32,
+        ranges: Vec<(u64, u64)>,
+        error: Restriction,
+    },
+    /// The ranges are in units of 10^-fraction_digits.
+    Decimal64 {
+        fraction_digits: u8,
+        ranges: Vec<(i64, i64)>,
+        error: Restriction,
+    },
+    /// The lengths are in characters.
+    String {
+        lengths: Vec<(u64, u64)>,
+        length_error: Restriction,
+        patterns: Vec<Pattern>,
+        /// The same type in libyang, if stored values may have passed only its check.
+        stored: Option<super::libyang::TypeHandle>,
+        form: Option<StringForm>,
+    },
+    /// The lengths are in octets.
+    Binary {
+        lengths: Vec<(u64, u64)>,
+        error: Restriction,
+    },
+    /// The enabled names with their values, in schema order.
+    Enumeration(Vec<(Box<str>, i32)>),
+    /// The enabled names with their positions, ordered by position.
+    Bits(Vec<(Box<str>, u32)>),
+    /// The bases. A value must be derived from all of them.
+    Identityref(Vec<IdentityId>),
+    InstanceIdentifier {
+        require_instance: bool,
+    },
+    /// The values are those of `target_type`.
+    Leafref {
+        path: Box<str>,
+        /// The module of names without a prefix.
+        module: ModuleId,
+        prefixes: PrefixMap,
+        require_instance: bool,
+        target_type: TypeId,
+    },
+    /// The member types in order. A value belongs to the first member that accepts it.
+    Union(Vec<TypeId>),
+    /// A type whose values and canonical forms only libyang knows, for example the addresses of RFC
+    /// 6991. `text` describes the special properties of its values.
+    Foreign {
+        handle: super::libyang::TypeHandle,
+        text: ForeignText,
+        /// The patterns that libyang does not check as XML Schema defines them.
+        patterns: Vec<Pattern>,
+    },
+}
+
+/// The meaning that a typedef gives a string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StringForm {
+    /// ConfD would encrypt or hash it.
+    Secret,
+    /// A key or password of OpenConfig. Unlike a `Secret`, it needs no rule to be written.
+    Hidden,
+    /// This and the following ones have the canonical forms of RFC 9911.
+    Lowercase,
+    Email,
+    Ipv6AndLength,
+    Date,
+    Time,
+    DateAndTime,
+}
+
+/// The special properties of the values of a foreign type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForeignText {
+    /// The text contains no prefixes.
+    Plain,
+    /// `yang:date-and-time`: the text contains no prefixes. Its canonical form is in UTC, whatever
+    /// the time zone of the machine is.
+    DateAndTime,
+    /// `yang:xpath1.0`: the text is an expression that can contain prefixes anywhere.
+    Xpath,
+    /// `node-instance-identifier` (RFC 8341): an instance-identifier that may omit keys. Our own
+    /// code checks and converts it, not libyang.
+    NodeInstanceIdentifier,
+}
+
+/// A pattern of a string type.
+pub struct Pattern {
+    /// The XSD expression from the module.
+    pub(crate) source: Box<str>,
+    pub(crate) invert: bool,
+    pub(crate) error: Restriction,
+    pub(super) matcher: super::matcher::PatternMatcher,
+}
+
+/// The `error-message` and `error-app-tag` of a restriction (RFC 7950, 8.3.1).
+#[derive(Debug, Clone, Default)]
+pub struct Restriction {
+    pub(crate) message: Option<Box<str>>,
+    pub(crate) app_tag: Option<Box<str>>,
+}
+
+/// An index for look-ups by name. The ids are in ascending order of (name, module).
+pub struct NameIndex {
+    /// Data nodes by their parent. Element 0 has the top-level nodes, and element n+1 the children
+    /// of node n.
+    pub(crate) by_parent: Vec<Vec<NodeId>>,
+    pub rpcs: Vec<NodeId>,
+    pub(crate) notifications: Vec<NodeId>,
+    /// The implemented modules in ascending order of their namespaces.
+    pub(crate) namespaces: Vec<ModuleId>,
+}
+
+/// The result of a look-up by name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lookup {
+    Found(NodeId),
+    /// No implemented module has this namespace.
+    UnknownNamespace,
+    /// The module has no such node in this place.
+    UnknownElement,
+}

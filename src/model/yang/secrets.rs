@@ -1,0 +1,204 @@
+//! Finds the nodes whose values are secrets. A user needs a rule to read them.
+
+use super::schema::{NacmExtension, NodeId, NodeKind, Schema, StringForm, Type, TypeId};
+use std::collections::BTreeSet;
+
+/// The module of `HASHED_VALUE`.
+pub(super) const OPENCONFIG_EXTENSIONS: &str = "openconfig-extensions";
+/// The extension for leafs that get a password in clear text, and store its hash.
+pub(super) const HASHED_VALUE: &str = "openconfig-hashed-value";
+
+/// OpenConfig has many secrets of the type `string`. Their names end with these words.
+const SECRET_ENDINGS: [&str; 12] = [
+    "authentication-key",
+    "ha-key",
+    "hashed",
+    "key-clear-text",
+    "key-value",
+    "passphrase",
+    "password",
+    "private-key",
+    "psk",
+    "secret",
+    "secret-key",
+    "shared-key",
+];
+
+/// Further endings that suggest a secret. They hide nothing.
+const SUSPECT_ENDINGS: [&str; 16] = [
+    "api-key",
+    "auth-key",
+    "cak",
+    "community-string",
+    "credentials",
+    "encryption-key",
+    "key-string",
+    "md5-key",
+    "passwd",
+    "password-hash",
+    "pin",
+    "preshared-key",
+    "priv-key",
+    "pwd",
+    "snmp-community",
+    "token",
+];
+
+/// The secrets of a schema, apart from the passwords of the type `crypt-hash`.
+#[derive(Debug, Default)]
+pub struct SecretNodes {
+    /// The setting `secret-paths`.
+    pub(super) paths: BTreeSet<String>,
+    /// The paths that name no node.
+    pub(super) unknown_paths: Vec<String>,
+    /// The leafs with `HASHED_VALUE` that can store a hash.
+    pub hashed: BTreeSet<NodeId>,
+    /// The other configuration with `HASHED_VALUE`.
+    pub(super) unhashable: BTreeSet<NodeId>,
+    /// All secret nodes, with their descendants.
+    all: BTreeSet<NodeId>,
+}
+
+impl SecretNodes {
+    /// Examines a schema that is otherwise complete.
+    pub(super) fn of(schema: &Schema, paths: &BTreeSet<String>) -> Self {
+        let mut found = Self { paths: paths.clone(), ..Self::default() };
+        for path in paths {
+            let named: Vec<_> = node_ids(schema).filter(|id| is_at(schema, *id, path)).collect();
+            if named.is_empty() {
+                found.unknown_paths.push(path.clone());
+            }
+            found.all.extend(named);
+        }
+
+        for id in node_ids(schema) {
+            let node = schema.node(id);
+            if node.is_hashed_value && node.config {
+                if can_store_hash(schema, id) {
+                    found.hashed.insert(id);
+                } else {
+                    found.unhashable.insert(id);
+                }
+            }
+
+            // A parent has a smaller number than its children.
+            if node.parent.is_some_and(|parent| found.all.contains(&parent))
+                || is_secret_in_model(schema, id)
+            {
+                found.all.insert(id);
+            }
+        }
+        found
+    }
+}
+
+impl Schema {
+    /// Returns whether a node is a password, a secret of OpenConfig or ConfD, or at or below a path of
+    /// the setting `secret-paths`. The extensions of RFC 8341 do not count.
+    pub(crate) fn is_secret(&self, node: NodeId) -> bool {
+        self.secrets.all.contains(&node)
+            || self.type_of(node).is_some_and(|id| self.may_hold_passwords(id))
+    }
+
+    /// Returns whether users type a secret into this leaf as it is. That does not follow from a secret
+    /// parent, which also has ordinary leafs.
+    pub fn takes_secret_text(&self, node: NodeId) -> bool {
+        let all = &self.secrets.all;
+        let has_secret_parent = self.node(node).parent.is_some_and(|parent| all.contains(&parent));
+        all.contains(&node)
+            && holds_text(self, node)
+            && (!has_secret_parent || is_secret_in_model(self, node))
+    }
+
+    /// Returns the leafs that every user may read by default, although their names suggest secrets.
+    pub fn readable_secrets(&self) -> impl Iterator<Item = NodeId> {
+        let blocks_reading = |id: NodeId| {
+            let node = self.node(id);
+            node.nacm == NacmExtension::DefaultDenyAll
+                || matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+        };
+        node_ids(self).filter(move |id| {
+            let name = &self.node(*id).name;
+            holds_text(self, *id)
+                && (has_ending(name, &SECRET_ENDINGS) || has_ending(name, &SUSPECT_ENDINGS))
+                && !self.is_secret(*id)
+                && !self.ancestors(*id).chain([*id]).any(blocks_reading)
+        })
+    }
+}
+
+fn node_ids(schema: &Schema) -> impl Iterator<Item = NodeId> {
+    (0..).map(NodeId).take(schema.nodes.len())
+}
+
+fn is_secret_in_model(schema: &Schema, id: NodeId) -> bool {
+    let node = schema.node(id);
+    let Some(type_id) = node.type_id() else { return false };
+    let is_marked = |facts: &Type| {
+        matches!(facts, Type::String { form: Some(StringForm::Secret | StringForm::Hidden), .. })
+    };
+    if node.is_hashed_value || has_member(schema, type_id, is_marked) {
+        return true;
+    }
+
+    schema.module_of(id).name.starts_with("openconfig-")
+        && holds_text(schema, id)
+        && has_ending(&node.name, &SECRET_ENDINGS)
+}
+
+/// Returns whether a path without keys names this node. `config` also stands for `state`, where
+/// OpenConfig repeats the configuration.
+fn is_at(schema: &Schema, id: NodeId, path: &str) -> bool {
+    let Some((above, step)) = path.rsplit_once('/') else { return false };
+    let (module, name) = step.split_once(':').unwrap_or(("", step));
+    let node = schema.node(id);
+    let has_name = *node.name == *name || (name, &*node.name) == ("config", "state");
+    if !has_name || !(module.is_empty() || *schema.module_of(id).name == *module) {
+        return false;
+    }
+
+    match node.parent {
+        Some(parent) => is_at(schema, parent, above),
+        None => above.is_empty(),
+    }
+}
+
+/// Returns whether a name ends with one of these sequences of words. `sharedKey` and `shared_key` count
+/// as `shared-key`.
+fn has_ending(name: &str, endings: &[&str]) -> bool {
+    let mut words = String::with_capacity(name.len());
+    let mut follows_lowercase = false;
+    for character in name.chars() {
+        if follows_lowercase && character.is_ascii_uppercase() {
+            words.push('-');
+        }
+        follows_lowercase = character.is_ascii_lowercase();
+        words.push(if character == '_' { '-' } else { character.to_ascii_lowercase() });
+    }
+
+    let mut beginnings = endings.iter().filter_map(|ending| words.strip_suffix(ending));
+    beginnings.any(|beginning| beginning.is_empty() || beginning.ends_with('-'))
+}
+
+fn holds_text(schema: &Schema, id: NodeId) -> bool {
+    let is_text = |facts: &Type| {
+        matches!(facts, Type::String { .. } | Type::Binary { .. } | Type::Foreign { .. })
+    };
+    schema.type_of(id).is_some_and(|type_id| has_member(schema, type_id, is_text))
+}
+
+/// The recursion ends, because the schema has no circular types.
+fn has_member(schema: &Schema, type_id: TypeId, is_wanted: fn(&Type) -> bool) -> bool {
+    match schema.type_facts(type_id) {
+        Type::Union(members) => members.iter().any(|id| has_member(schema, *id, is_wanted)),
+        Type::Leafref { target_type, .. } => has_member(schema, *target_type, is_wanted),
+        facts => is_wanted(facts),
+    }
+}
+
+/// A hash in a key could not be found again. One that violates its type could not be imported again.
+fn can_store_hash(schema: &Schema, id: NodeId) -> bool {
+    let NodeKind::Leaf(leaf) = &schema.node(id).kind else { return false };
+    let sample = format!("$6$rounds=20000${:z<16}${:z<86}", "./0Z", "./0Z");
+    leaf.key.is_none() && schema.is_value(id, leaf.type_id, &sample)
+}

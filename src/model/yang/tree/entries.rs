@@ -1,0 +1,338 @@
+//! The entries of a list or leaf-list, ordered by the system or by the user.
+
+use super::compare::{difference_in_key_order, difference_in_user_order};
+use super::diff::EntriesDifference;
+use super::pages::{self, Pages, PagesBuilder, level};
+use super::sequence::{Anchors, AnchorsBuilder};
+use super::{Key, Seed};
+use crate::base::steps::{Steps, Stopped};
+use crate::yang::schema::OrderedBy;
+use std::collections::BTreeSet;
+
+/// The rows that a pass reads in the time of one search.
+const ROWS_PER_SEARCH: usize = 16;
+
+/// The entries of a list or leaf-list by key. If the system orders them, their keys ascend. If the
+/// user orders them, they stay in the order in which they were inserted and moved.
+#[derive(Debug, Clone)]
+pub struct Entries<V> {
+    order: OrderedBy,
+    pages: Pages<V>,
+    /// Invariant: these are the anchors of `pages` if the user orders the entries. Otherwise they
+    /// are empty.
+    anchors: Anchors,
+}
+
+/// The position of a new or moved entry in a user-ordered list (RFC 7950, 7.8.6).
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum InsertPosition<'a> {
+    First,
+    Last,
+    Before(&'a Key),
+    After(&'a Key),
+}
+
+/// An iterator over entries in their order.
+#[derive(Debug)]
+pub struct EntriesIter<'a, V>(pages::RowIter<'a, V>);
+
+impl<V> Clone for EntriesIter<'_, V> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<'a, V> Iterator for EntriesIter<'a, V> {
+    type Item = (&'a Key, &'a V);
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        self.0.next()
+    }
+}
+
+impl<V> Entries<V> {
+    /// Creates an empty list or leaf-list.
+    pub fn new(order: OrderedBy, seed: Seed) -> Self {
+        Self { order, pages: Pages::default(), anchors: Anchors::new(seed) }
+    }
+
+    /// Creates a list or leaf-list from all its entries, much faster than by inserting each one.
+    ///
+    /// # Errors
+    /// The value is that of an entry whose key is repeated.
+    pub(crate) fn of_rows(order: OrderedBy, seed: Seed, mut rows: Vec<(Key, V)>) -> Result<Self, V>
+    where
+        V: Clone,
+    {
+        // Rows are often in order already, or in a few runs, which the stable sort finds.
+        if order == OrderedBy::System {
+            rows.sort_by(|(a, _), (b, _)| a.cmp(b));
+        }
+        let mut sorted: Vec<_> = rows.iter().collect();
+        sorted.sort_by_key(|(key, _)| key);
+        if let Some([_, (_, value)]) =
+            sorted.windows(2).find(|it| matches!(it, [a, b] if a.0 == b.0))
+        {
+            return Err(value.clone());
+        }
+        let (mut pages, mut anchors) = (PagesBuilder::new(seed), AnchorsBuilder::default());
+        for (key, value) in rows {
+            match order {
+                OrderedBy::System => _ = pages.push(key, value),
+                OrderedBy::User => anchors.push(key.clone(), pages.push(key, value)),
+            }
+        }
+        Ok(Self { order, pages: pages.finish(), anchors: anchors.finish(seed) })
+    }
+
+    /// Returns whether the system or the user orders the entries.
+    pub fn order(&self) -> OrderedBy {
+        self.order
+    }
+
+    /// Returns the number of entries.
+    pub fn len(&self) -> usize {
+        self.pages.len()
+    }
+
+    /// Returns whether there are no entries.
+    pub fn is_empty(&self) -> bool {
+        self.pages.root.is_none()
+    }
+
+    /// Returns the entry with `key`.
+    pub fn get(&self, key: &Key) -> Option<&V> {
+        match self.order {
+            OrderedBy::System => self.pages.find(key),
+            OrderedBy::User => {
+                let steps = self.anchors.find(&self.pages, key)?;
+                self.pages.row(&steps).map(|(_, value)| value)
+            }
+        }
+    }
+
+    /// Returns a function like `get` for about `count` keys in ascending order. If they are many, one pass
+    /// over the entries replaces the searches.
+    pub(crate) fn finder<'a>(&'a self, count: usize) -> impl FnMut(&Key) -> Option<&'a V> {
+        let passes = self.order == OrderedBy::System && count * ROWS_PER_SEARCH > self.len();
+        let mut rest = passes.then(|| self.iter().peekable());
+        move |key| {
+            let Some(rest) = &mut rest else { return self.get(key) };
+            while rest.next_if(|(other, _)| *other < key).is_some() {}
+            rest.peek().filter(|(other, _)| *other == key).map(|(_, value)| *value)
+        }
+    }
+
+    /// Returns the number of entries before the one with `key`, and the stored key and value of
+    /// this entry.
+    pub fn locate(&self, key: &Key) -> Option<(usize, &Key, &V)> {
+        let steps = match self.order {
+            OrderedBy::System => self.pages.search(key).ok(),
+            OrderedBy::User => self.anchors.find(&self.pages, key),
+        }?;
+        let (key, value) = self.pages.row(&steps)?;
+        Some((self.pages.rows_before(&steps), key, value))
+    }
+
+    /// Returns all entries in order.
+    pub fn iter(&self) -> EntriesIter<'_, V> {
+        EntriesIter(self.pages.iter())
+    }
+
+    /// Returns the entries after the one with `key`, in order. If there is no such entry, returns
+    /// those with greater keys (ordered by system) or none (ordered by user).
+    pub fn iter_after(&self, key: &Key) -> EntriesIter<'_, V> {
+        let steps = match self.order {
+            OrderedBy::System => self.pages.search(key),
+            OrderedBy::User => self.anchors.find(&self.pages, key).ok_or_else(|| self.pages.end()),
+        };
+        EntriesIter(self.pages.iter_from(&steps.map_or_else(|steps| steps, one_further)))
+    }
+
+    /// Returns whether a quick check shows that the content is equal. `false` does not mean that it
+    /// differs.
+    pub fn known_equal(&self, other: &Entries<V>) -> bool {
+        self.order == other.order
+            && self.anchors.seed() == other.anchors.seed()
+            && self.pages.known_equal(&other.pages)
+    }
+
+    /// Returns a number that only the clones of these entries have, as long as one of them exists.
+    pub(crate) fn address(&self) -> usize {
+        self.pages.root.as_ref().map_or(0, |root| std::sync::Arc::as_ptr(root).addr())
+    }
+
+    /// Returns the differences between `self` and `new`. Each row that is compared takes about one
+    /// step. Rows whose values pass the quick check `is_same` may be left out.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub(super) fn difference<'a>(
+        &'a self,
+        new: &'a Entries<V>,
+        is_same: impl Fn(&V, &V) -> bool,
+        steps: &Steps<'_>,
+    ) -> Result<EntriesDifference<'a, V>, Stopped> {
+        let (old, by_user) =
+            (&self.pages, self.order == OrderedBy::User || new.order == OrderedBy::User);
+        if by_user {
+            difference_in_user_order(old, &new.pages, steps)
+        } else {
+            difference_in_key_order(old, &new.pages, is_same, steps)
+        }
+    }
+
+    /// Returns the rows, for digests.
+    pub(super) fn pages(&self) -> &Pages<V> {
+        &self.pages
+    }
+
+    /// Returns the rows that find the keys of a user-ordered list.
+    pub(super) fn anchor_pages(&self) -> &Pages<Option<Key>> {
+        &self.anchors.by_key
+    }
+
+    /// Returns the anchor of each key.
+    #[cfg(test)]
+    pub(super) fn anchors_for_test(&self) -> Vec<(Key, Option<Key>)> {
+        self.anchors.iter().map(|(key, anchor)| (key.clone(), anchor.clone())).collect()
+    }
+
+    /// Passes to `take` each value that is not shared with another tree.
+    pub(super) fn take_apart(self, take: &mut dyn FnMut(V)) {
+        self.pages.take_apart(take);
+    }
+}
+
+/// Returns the position after the row at `steps`.
+fn one_further(mut steps: pages::RowPath) -> pages::RowPath {
+    if let Some(row) = steps.last_mut() {
+        *row += 1;
+    }
+    steps
+}
+
+impl super::ListEntries {
+    /// Returns the old and the new side of each entry that the two lists do not share.
+    pub fn unshared<'a>(
+        &'a self,
+        new: &'a Self,
+        steps: &Steps<'_>,
+    ) -> Result<Vec<[Option<&'a super::Container>; 2]>, Stopped> {
+        Ok(self
+            .difference(new, super::Container::same, steps)?
+            .entries
+            .into_iter()
+            .map(|it| [it.before, it.after])
+            .collect())
+    }
+}
+
+impl<V: Clone> Entries<V> {
+    /// Inserts an entry, or replaces the one with the same key. A new entry is put where its key
+    /// belongs, or at the end if the user orders the entries.
+    pub fn insert(&mut self, key: Key, value: V) {
+        match self.order {
+            OrderedBy::System => self.insert_by_key(key, value),
+            OrderedBy::User => match self.anchors.find(&self.pages, &key) {
+                Some(steps) => self.pages.replace(&steps, value),
+                None => self.anchors.insert(&mut self.pages, &InsertPosition::Last, (key, value)),
+            },
+        }
+    }
+
+    fn insert_by_key(&mut self, key: Key, value: V) {
+        let seed = self.anchors.seed();
+        match self.pages.search(&key) {
+            Ok(steps) => self.pages.replace(&steps, value),
+            Err(steps) if steps.iter().all(|step| *step == 0) => {
+                let second = self.pages.first_key().map_or(0, |second| level(seed, second));
+                self.pages.insert_first((key, value), second);
+            }
+            Err(steps) => {
+                let level = level(seed, &key);
+                self.pages.insert(&steps, (key, value), level);
+            }
+        }
+    }
+
+    /// Inserts an entry of a user-ordered list at `place`, or moves it there if it exists. Returns
+    /// `false` and changes nothing if the entry that `place` names does not exist or is the entry
+    /// itself, or if the user does not order the entries.
+    pub(crate) fn insert_at(&mut self, key: Key, value: V, place: InsertPosition<'_>) -> bool {
+        let fits = match place {
+            InsertPosition::First | InsertPosition::Last => true,
+            InsertPosition::Before(anchor) | InsertPosition::After(anchor) => {
+                *anchor != key && self.anchors.contains(anchor)
+            }
+        };
+        if fits && self.order == OrderedBy::User {
+            self.anchors.remove(&mut self.pages, &key);
+            self.anchors.insert(&mut self.pages, &place, (key, value));
+            return true;
+        }
+        false
+    }
+
+    /// Removes the entry with `key` and returns its value.
+    pub fn remove(&mut self, key: &Key) -> Option<V> {
+        if self.order == OrderedBy::User {
+            return self.anchors.remove(&mut self.pages, key);
+        }
+        let steps = self.pages.search(key).ok()?;
+        let row = if steps.iter().all(|step| *step == 0) {
+            self.pages.remove_first()
+        } else {
+            self.pages.remove(&steps, level(self.anchors.seed(), key)).0
+        };
+        row.map(|(_, value)| value)
+    }
+}
+
+/// A builder that creates entries in their order, in linear time.
+#[derive(Debug)]
+pub struct EntriesBuilder<V> {
+    order: OrderedBy,
+    seed: Seed,
+    pages: PagesBuilder<V>,
+    anchors: AnchorsBuilder,
+    /// The keys, if the user orders the entries.
+    keys: BTreeSet<Key>,
+}
+
+impl<V> EntriesBuilder<V> {
+    /// Creates a builder without entries.
+    pub fn new(order: OrderedBy, seed: Seed) -> Self {
+        let (pages, anchors) = (PagesBuilder::new(seed), AnchorsBuilder::default());
+        Self { order, seed, pages, anchors, keys: BTreeSet::new() }
+    }
+
+    /// Adds the next entry. Returns `false` and changes nothing if the key is not greater than the
+    /// previous one (ordered by system) or exists already (ordered by user).
+    pub fn push(&mut self, key: Key, value: V) -> bool {
+        match self.order {
+            OrderedBy::System => {
+                if self.pages.last().is_some_and(|(last, _)| *last >= key) {
+                    return false;
+                }
+                self.pages.push(key, value);
+            }
+            OrderedBy::User => {
+                if !self.keys.insert(key.clone()) {
+                    return false;
+                }
+                let level = self.pages.push(key.clone(), value);
+                self.anchors.push(key, level);
+            }
+        }
+        true
+    }
+
+    /// Returns the entries.
+    pub fn finish(self) -> Entries<V> {
+        drop(self.keys);
+        let anchors = self.anchors.finish(self.seed);
+        Entries { order: self.order, pages: self.pages.finish(), anchors }
+    }
+}

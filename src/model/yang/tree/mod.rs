@@ -1,0 +1,79 @@
+//! The data tree: immutable, persistent, typed by schema number, with canonical values.
+//!
+//! Cloning a tree copies only a pointer. Readers get references and do not see how rows are stored.
+//! Writers take an owned `Container`, change it and put it back. The tree does not know the schema,
+//! so the code that edits it must keep the invariants.
+
+mod apply;
+mod compare;
+pub(crate) mod container;
+pub(crate) mod decode;
+pub mod diff;
+mod diff_base;
+mod digest;
+pub(crate) mod encode;
+pub(crate) mod entries;
+#[cfg(test)]
+mod entries_tests;
+mod equal;
+mod input;
+pub(crate) mod key;
+pub(crate) mod keypath;
+#[cfg(test)]
+mod laws;
+mod leafs;
+#[cfg(test)]
+mod limits_tests;
+mod memory;
+#[cfg(test)]
+mod model_tests;
+pub(crate) mod names;
+mod order;
+mod pages;
+mod roots;
+mod sequence;
+mod union;
+
+pub use container::{Child, ChildRef, Container};
+pub use decode::{TreeDecoder, decode_diff};
+pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange};
+pub use diff::{Diff, diff, diff_within};
+pub use diff_base::DiffBase;
+pub use encode::{encode_diff, encode_diff_within, encode_tree, encode_tree_within};
+pub(crate) use entries::InsertPosition;
+pub use entries::{Entries, EntriesBuilder};
+pub use key::Key;
+pub use keypath::KeyPath;
+pub(crate) use names::DataKind;
+pub use names::NodeNames;
+
+/// A canonical value. Short values are stored inline, longer ones are shared.
+pub type Text = smol_str::SmolStr;
+
+/// The entries of a list. Each entry also contains its key leafs.
+pub type ListEntries = Entries<Container>;
+
+/// The entries of a leaf-list.
+pub type LeafListEntries = Entries<Text>;
+
+/// The seed that determines where the nodes of the B+trees begin (see `pages`). It is chosen at
+/// random when a cluster is created, and all trees of the cluster use it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
+pub struct Seed(pub u128);
+
+/// The content of a datastore.
+///
+/// Invariant: no list, leaf-list or non-presence container in it is empty, so that trees with equal
+/// content are equal.
+#[derive(Debug, Clone, Default)]
+pub struct Tree {
+    pub root: Container,
+    pub seed: Seed,
+}
+
+impl Tree {
+    /// Returns an empty tree.
+    pub fn empty(seed: Seed) -> Self {
+        Self { root: Container::default(), seed }
+    }
+}

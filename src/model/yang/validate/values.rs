@@ -1,0 +1,136 @@
+//! Checks the values and keys of data that were written under other models. Validation does not do
+//! this, because values are checked when they are read from a request.
+
+use crate::base::steps::{Steps, Stopped};
+use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::schema::{NodeId, Schema, Type};
+use crate::yang::tree::{ChildRef, Container, Text};
+use crate::yang::types::ModuleNames;
+
+/// The steps for one value. Patterns take the longest.
+const STEPS_PER_VALUE: usize = 16;
+
+/// Returns an error if a value, a key or the order of a list does not have the form that the schema
+/// gives it. The recursion is not deeper than the schema.
+pub fn check_values(
+    schema: &Schema,
+    container: &Container,
+    steps: &Steps<'_>,
+) -> Result<Result<(), DataError>, Stopped> {
+    for (id, child) in container.iter() {
+        steps.take_count(STEPS_PER_VALUE)?;
+        let node = schema.node(id);
+        let is_canonical = |value: &str| {
+            let prefixes = ModuleNames { schema, default: node.module };
+            match node.type_id().map(|type_id| schema.type_facts(type_id)) {
+                // The canonical value may belong to a later member type than the same text.
+                Some(Type::Union(_)) => schema.value_type(id, value).is_some(),
+                _ => schema.canonical(id, value, &prefixes).is_ok_and(|it| *it == *value),
+            }
+        };
+        let order = node.elements().map(|elements| elements.order);
+        let fits = match child {
+            ChildRef::Leaf(value) => is_canonical(value),
+            ChildRef::Container(inner) => {
+                if let Err(error) = check_values(schema, inner, steps)? {
+                    return Ok(Err(error));
+                }
+                true
+            }
+            ChildRef::List(entries) => {
+                for (key, entry) in entries.iter() {
+                    if let Err(error) = check_values(schema, entry, steps)? {
+                        return Ok(Err(error));
+                    }
+                    let values = key_values(schema, id, entry);
+                    if values.is_none_or(|values| schema.list_key(id, &values) != *key) {
+                        return Ok(Err(misfit(schema, id)));
+                    }
+                }
+                order == Some(entries.order())
+            }
+            ChildRef::LeafList(entries) => {
+                steps.take_count(entries.len().saturating_mul(STEPS_PER_VALUE))?;
+                order == Some(entries.order())
+                    && entries.iter().all(|(key, value)| {
+                        is_canonical(value) && schema.leaf_list_key(id, value) == *key
+                    })
+            }
+            ChildRef::Any(_) => true,
+        };
+        if !fits {
+            return Ok(Err(misfit(schema, id)));
+        }
+    }
+    Ok(Ok(()))
+}
+
+/// Returns the values of the keys of a list entry, if it has all of them.
+fn key_values(schema: &Schema, list: NodeId, entry: &Container) -> Option<Vec<Text>> {
+    let value = |key: &NodeId| match entry.get(*key)? {
+        ChildRef::Leaf(value) => Some(Text::new(value)),
+        ChildRef::Container(_) | ChildRef::List(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => {
+            None
+        }
+    };
+    schema.keys(list).iter().map(value).collect()
+}
+
+fn misfit(schema: &Schema, id: NodeId) -> DataError {
+    let name = &schema.node(id).name;
+    let message = format!(
+        "{name} was written under other YANG modules, in which it had another type, other keys or \
+         another order"
+    );
+    DataError::new(DataErrorKind::InvalidValue, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_values;
+    use crate::base::steps::{Steps, Stopped};
+    use crate::yang::libyang::compile_for_test;
+    use crate::yang::schema::Schema;
+    use crate::yang::tree::{Seed, Tree};
+    use std::sync::Arc;
+
+    const NODES: &str = r#"leaf a { type string; } leaf-list l { type uint16; }
+        list e { key k; leaf k { type string; } leaf v { type string; } }
+        leaf u { type union { type uint8; type string; } }"#;
+
+    fn schema(nodes: &str) -> Arc<Schema> {
+        let start = "module t { yang-version 1.1; namespace \"urn:t\"; prefix t;";
+        compile_for_test(&[("t", &format!("{start} {nodes} }}"))])
+    }
+
+    /// The nodes have the same numbers under both models.
+    fn check(before: &str, after: &str, steps: u64) -> Result<bool, Stopped> {
+        let text = "<data xmlns='urn:t'><a>7</a><l>5</l><e><k>1</k><v>2</v></e><u>07</u></data>";
+        let earlier = schema(NODES);
+        let edit = crate::document::read_document(text.as_bytes(), &earlier).unwrap();
+        let tree: Tree = crate::datastore::apply::tree_of(&earlier, Seed(1), &edit).unwrap();
+        let now = schema(&NODES.replacen(before, after, 1));
+        Ok(check_values(&now, &tree.root, &Steps::only(steps))?.is_ok())
+    }
+
+    #[test]
+    fn values_and_keys_must_have_the_form_of_the_current_models() {
+        for (before, after, fits) in [
+            ("", "", true),
+            ("leaf a { type string; }", "leaf a { type uint8; }", true),
+            ("leaf a { type string; }", "leaf a { type uint8 { range 8..9; } }", false),
+            ("{ type uint16; }", "{ type string; }", false),
+            ("{ type uint16; }", "{ type uint16; ordered-by user; }", false),
+            ("key k;", "key \"k v\";", false),
+            ("type uint8; type string;", "type string;", true),
+            ("type uint8; type string;", "type boolean; type uint8 { range 8..9; }", false),
+        ] {
+            assert_eq!(check(before, after, u64::MAX), Ok(fits), "{after}");
+        }
+    }
+
+    #[test]
+    fn the_check_ends_when_its_steps_are_used_up() {
+        assert_eq!(check("", "", 20), Err(Stopped));
+    }
+}

@@ -1,0 +1,470 @@
+//! Writes the notifications for the data at a path (2.1).
+//!
+//! Each update has its whole path, because pygnmi joins notifications and keeps only the last
+//! prefix. The elements of that path are encoded once for all leafs below them.
+
+mod printer;
+
+use self::printer::{LongJson, WalkProgress};
+use super::path::PatternStep;
+use super::proto::{Encoding, SubscribeResponse, subscribe_response};
+use super::values::{ALL_LEVELS, Halt, ValueWriter, entries_after};
+use super::wire::{self, begin_field, field_len, put_field, put_map_entry};
+use crate::limits::UPDATE_PIECE_BYTES;
+use crate::push::pieces::Pieces;
+use bytes::Bytes;
+use prost::Message;
+use prost::encoding::{message, uint32};
+use quorate_model::base::time::EventTime;
+use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::tree::{ChildRef, Container, Key, ListEntries};
+use std::borrow::Cow;
+
+/// Changed entries of a list that are looked up again for each piece. If there are more, all
+/// entries are visited.
+const UNSHARED_ENTRIES_MAX: usize = 1_024;
+
+/// The data that notifications contain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Extent {
+    /// One notification for a Get. In JSON, it has one value for each instance that the path
+    /// matches.
+    Get,
+    /// All leafs, and the deleted nodes. `duplicates` is the number of skipped samples.
+    Everything { duplicates: u32 },
+    /// The changed leafs, and the deleted nodes.
+    Changes,
+}
+
+/// Returns the nanoseconds of a time.
+pub(super) fn timestamp(time: EventTime) -> i64 {
+    i64::try_from(time.0).unwrap_or_default().saturating_mul(1000)
+}
+
+/// Returns the response that says that all data have been sent.
+pub fn sync_response() -> Bytes {
+    let response = Some(subscribe_response::Response::SyncResponse(true));
+    SubscribeResponse { response, extension: Vec::new() }.encode_to_vec().into()
+}
+
+/// Returns the field of a `GetResponse` for the pieces of `Extent::Get`.
+pub fn get_response_field(notification: Pieces) -> Pieces {
+    let mut head = Vec::new();
+    begin_field(wire::GET_RESPONSE_NOTIFICATION, notification.total_bytes(), &mut head);
+    notification.between(head, Vec::new())
+}
+
+/// Walks through the old and the new data, and writes one piece.
+///
+/// When the piece is full, each loop notes its position, and the next walk descends there. The
+/// recursion is as deep as the schema.
+struct UpdateWalk<'a> {
+    values: ValueWriter<'a>,
+    extent: Extent,
+    /// True if this walk writes only the deletes.
+    omits_updates: bool,
+    /// The encoded elements of the current path.
+    path: Vec<u8>,
+    /// The encoded updates and deletes of the current piece.
+    fields: Vec<u8>,
+    progress: &'a mut WalkProgress,
+}
+
+/// The item at which a loop of the walk continues in the next piece.
+enum WalkPosition {
+    Child(NodeId),
+    /// An index into the entries that the old and the new list do not share.
+    Unshared(usize),
+    /// `kept` of the entries before it are in the old list too.
+    NewEntry {
+        after: Option<Key>,
+        kept: usize,
+    },
+    OldEntry {
+        after: Option<Key>,
+    },
+}
+
+/// The data at one path before and after an update, as far as they exist.
+#[derive(Clone, Copy)]
+struct Sides<T> {
+    old: Option<T>,
+    new: Option<T>,
+}
+
+/// The data that the client wants below an instance.
+#[derive(Clone, Copy)]
+struct Wanted<'a> {
+    /// The steps that remain to the end of the client's path.
+    pattern: &'a [PatternStep],
+    /// The levels that are shown from the end of that path.
+    levels: u32,
+}
+
+impl UpdateWalk<'_> {
+    /// Visits the root, a container or an entry.
+    fn instance(
+        &mut self,
+        node: Option<NodeId>,
+        sides: Sides<&Container>,
+        wanted: Wanted<'_>,
+    ) -> Result<(), Halt> {
+        self.values.steps.take(1)?;
+        if self.extent == Extent::Changes
+            && let Sides { old: Some(old), new: Some(new) } = sides
+            && old.same(new)
+        {
+            return Ok(());
+        }
+
+        if let Some((step, pattern)) = wanted.pattern.split_first() {
+            if !self.values.shows(step.node, ALL_LEVELS) {
+                return Ok(());
+            }
+            let children = sides.and_then(|parent| parent.get(step.node));
+            let below = Wanted { pattern, ..wanted };
+            return self.child(step.node, step.name.as_deref(), children, below);
+        }
+
+        let Some(new) = sides.new else { return self.delete() };
+        if let Some(WalkPosition::Child(from)) = self.progress.positions.pop() {
+            return self.children(sides.old, new, from, wanted.levels);
+        }
+
+        if self.is_one_value(node, sides.old, new) {
+            self.update(node, ChildRef::Container(new), wanted.levels)?;
+
+            // In a subscription, the old children still need their deletes.
+            if self.extent == Extent::Get {
+                return Ok(());
+            }
+        }
+        self.children(sides.old, new, NodeId(0), wanted.levels)
+    }
+
+    /// Returns whether an instance is sent as one value, instead of leaf by leaf.
+    fn is_one_value(&self, node: Option<NodeId>, old: Option<&Container>, new: &Container) -> bool {
+        // An empty container has `presence`, and no leaf that would show it.
+        let is_bare = node.is_some() && new.is_empty();
+        let is_json = matches!(self.values.style.encoding, Encoding::Json | Encoding::JsonIetf);
+
+        match self.extent {
+            Extent::Get => is_bare || is_json,
+            Extent::Everything { .. } => is_bare,
+            Extent::Changes => is_bare && !old.is_some_and(Container::is_empty),
+        }
+    }
+
+    /// Visits the old and the new children in the order of the schema, beginning at `from`.
+    fn children(
+        &mut self,
+        old: Option<&Container>,
+        new: &Container,
+        from: NodeId,
+        levels: u32,
+    ) -> Result<(), Halt> {
+        let below = Wanted { pattern: &[], levels: levels.saturating_sub(1) };
+        let mut olds = old.into_iter().flat_map(|old| old.iter_from(from)).peekable();
+        let mut news = new.iter_from(from).peekable();
+
+        loop {
+            let heads = olds.peek().into_iter().chain(news.peek());
+            let Some(node) = heads.map(|(id, _)| *id).min() else { return Ok(()) };
+            let sides = Sides {
+                old: olds.next_if(|(id, _)| *id == node).map(|(_, child)| child),
+                new: news.next_if(|(id, _)| *id == node).map(|(_, child)| child),
+            };
+            if !self.values.shows(node, levels) {
+                continue;
+            }
+
+            let visited = self.check_room().and_then(|()| self.child(node, None, sides, below));
+            if let Err(halt) = visited {
+                self.progress.positions.push(WalkPosition::Child(node));
+                return Err(halt);
+            }
+        }
+    }
+
+    /// Visits a child. If the client has named it, the response repeats that spelling.
+    fn child(
+        &mut self,
+        node: NodeId,
+        written_name: Option<&str>,
+        sides: Sides<ChildRef<'_>>,
+        wanted: Wanted<'_>,
+    ) -> Result<(), Halt> {
+        let Some(data) = sides.latest() else { return Ok(()) };
+        let name = match written_name {
+            Some(name) => Cow::Borrowed(name),
+            None => self.values.name(node),
+        };
+
+        let parent_len = self.path.len();
+        match data {
+            ChildRef::Container(_) => {
+                self.enter(&name, &[]);
+                self.instance(Some(node), sides.containers(), wanted)?;
+            }
+            // No path can name an entry without keys, so such a list is one value.
+            ChildRef::List(_) if !self.values.schema.keys(node).is_empty() => {
+                self.entries(node, &name, sides.lists(), wanted)?;
+            }
+            _ if self.extent == Extent::Changes && sides.are_equal() => {
+                self.values.steps.take(1)?
+            }
+            _ => {
+                self.enter(&name, &[]);
+                match sides.new {
+                    Some(new) => self.update(Some(node), new, wanted.levels)?,
+                    None => self.delete()?,
+                }
+            }
+        }
+
+        self.path.truncate(parent_len);
+        Ok(())
+    }
+
+    /// Visits the entries of a list with keys.
+    fn entries(
+        &mut self,
+        node: NodeId,
+        name: &str,
+        lists: Sides<&ListEntries>,
+        wanted: Wanted<'_>,
+    ) -> Result<(), Halt> {
+        let values = self.values;
+        let extent = self.extent;
+        let parent_len = self.path.len();
+        let position = self.progress.positions.pop();
+
+        // A position may clone a key, so `here` makes it only when the piece is full.
+        let mut keys = Vec::new();
+        let mut visit = |entry: Sides<&Container>, here: &dyn Fn() -> WalkPosition| {
+            keys.clear();
+            put_keys(&values, node, entry, &mut keys);
+            self.path.truncate(parent_len);
+            self.enter(name, &keys);
+
+            let visited = self.check_room().and_then(|()| self.instance(Some(node), entry, wanted));
+            if visited.is_err() {
+                self.progress.positions.push(here());
+            }
+            visited
+        };
+
+        // A small change of a long list must not cost a visit of each entry.
+        if extent == Extent::Changes
+            && let Sides { old: Some(old), new: Some(new) } = lists
+            && let WalkPosition::Unshared(from) =
+                position.as_ref().unwrap_or(&WalkPosition::Unshared(0))
+        {
+            let unshared = old.unshared(new, values.steps)?;
+            if unshared.len() <= UNSHARED_ENTRIES_MAX {
+                for (index, [old, new]) in unshared.into_iter().enumerate().skip(*from) {
+                    visit(Sides { old, new }, &|| WalkPosition::Unshared(index))?;
+                }
+                return Ok(());
+            }
+        }
+
+        visit_all(lists, position, visit)
+    }
+
+    fn check_room(&self) -> Result<(), Halt> {
+        // The text of a long value must follow its update directly, so it also ends the piece.
+        if self.fields.len() >= UPDATE_PIECE_BYTES || self.progress.long.is_some() {
+            return Err(Halt::Full);
+        }
+        Ok(())
+    }
+
+    /// Appends a `PathElem` to the path. `keys` are encoded already.
+    fn enter(&mut self, name: &str, keys: &[u8]) {
+        begin_field(wire::PATH_ELEM, field_len(name.len()) + keys.len(), &mut self.path);
+        put_field(wire::PATH_ELEM_NAME, name.as_bytes(), &mut self.path);
+        self.path.extend_from_slice(keys);
+    }
+
+    /// Writes an update for the current path.
+    fn update(
+        &mut self,
+        node: Option<NodeId>,
+        data: ChildRef<'_>,
+        levels: u32,
+    ) -> Result<(), Halt> {
+        if self.omits_updates {
+            return Ok(self.values.steps.take(1)?);
+        }
+
+        // Each piece for a Subscribe is a whole message, so only a Get can divide a value.
+        let until = if self.extent == Extent::Get { UPDATE_PIECE_BYTES } else { usize::MAX };
+        let value = match self.values.value(node, data, levels, until) {
+            Ok(value) => value,
+            Err(Halt::Full) => return self.begin_long(LongJson::new(node, data, levels)),
+            Err(Halt::Stopped) => return Err(Halt::Stopped),
+        };
+        let duplicates = match self.extent {
+            Extent::Everything { duplicates } => duplicates,
+            Extent::Get | Extent::Changes => 0,
+        };
+
+        let mut len = field_len(self.path.len()) + message::encoded_len(wire::UPDATE_VAL, &value);
+        if duplicates > 0 {
+            len += uint32::encoded_len(wire::UPDATE_DUPLICATES, &duplicates);
+        }
+
+        begin_field(wire::NOTIFICATION_UPDATE, len, &mut self.fields);
+        put_field(wire::UPDATE_PATH, &self.path, &mut self.fields);
+        message::encode(wire::UPDATE_VAL, &value, &mut self.fields);
+        if duplicates > 0 {
+            uint32::encode(wire::UPDATE_DUPLICATES, &duplicates, &mut self.fields);
+        }
+        Ok(self.values.steps.take_count(len)?)
+    }
+
+    /// Writes an update up to the text of its value, which follows in further pieces.
+    fn begin_long(&mut self, json: LongJson) -> Result<(), Halt> {
+        let text_len = self.progress.begin_long(json, &self.values)?;
+        let value_len = field_len(text_len);
+        let update_len = field_len(self.path.len()) + field_len(value_len);
+        let text_field = match self.values.style.encoding {
+            Encoding::Json => wire::TYPED_VALUE_JSON,
+            _ => wire::TYPED_VALUE_JSON_IETF,
+        };
+
+        begin_field(wire::NOTIFICATION_UPDATE, update_len, &mut self.fields);
+        put_field(wire::UPDATE_PATH, &self.path, &mut self.fields);
+        begin_field(wire::UPDATE_VAL, value_len, &mut self.fields);
+        begin_field(text_field, text_len, &mut self.fields);
+        Ok(self.values.steps.take_count(self.path.len())?)
+    }
+
+    /// Writes a delete for the current path.
+    fn delete(&mut self) -> Result<(), Halt> {
+        put_field(wire::NOTIFICATION_DELETE, &self.path, &mut self.fields);
+        Ok(self.values.steps.take_count(self.path.len())?)
+    }
+}
+
+impl<T> Sides<T> {
+    /// Returns the new data, or the old ones if they were deleted.
+    fn latest(self) -> Option<T> {
+        self.new.or(self.old)
+    }
+
+    fn and_then<U>(self, part_of: impl Fn(T) -> Option<U>) -> Sides<U> {
+        Sides { old: self.old.and_then(&part_of), new: self.new.and_then(&part_of) }
+    }
+}
+
+impl<'a> Sides<ChildRef<'a>> {
+    fn containers(self) -> Sides<&'a Container> {
+        self.and_then(|child| match child {
+            ChildRef::Container(container) => Some(container),
+            _ => None,
+        })
+    }
+
+    fn lists(self) -> Sides<&'a ListEntries> {
+        self.and_then(|child| match child {
+            ChildRef::List(list) => Some(list),
+            _ => None,
+        })
+    }
+
+    /// Compares data that are sent as one value.
+    fn are_equal(self) -> bool {
+        let Self { old: Some(old), new: Some(new) } = self else { return false };
+
+        match (old, new) {
+            (ChildRef::Leaf(old), ChildRef::Leaf(new)) => old == new,
+            (ChildRef::Any(old), ChildRef::Any(new)) => old == new,
+            (ChildRef::LeafList(old), ChildRef::LeafList(new)) => {
+                old.known_equal(new) || old.iter().eq(new.iter())
+            }
+            (ChildRef::List(old), ChildRef::List(new)) => {
+                old.known_equal(new) || old.iter().eq(new.iter())
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Appends the keys of an entry of `list`, as fields of a `PathElem`.
+fn put_keys(values: &ValueWriter<'_>, list: NodeId, entry: Sides<&Container>, out: &mut Vec<u8>) {
+    for key in values.schema.keys(list) {
+        let name = &values.schema.node(*key).name;
+        let value = entry.latest().and_then(|entry| entry.leaf(*key)).unwrap_or_default();
+        put_map_entry(wire::PATH_ELEM_KEY, name, values.text(*key, value), out);
+    }
+}
+
+/// Visits the entries of the new list, and then those that only the old list has. With a
+/// `position`, it continues there.
+fn visit_all(
+    lists: Sides<&ListEntries>,
+    position: Option<WalkPosition>,
+    mut visit: impl FnMut(Sides<&Container>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+) -> Result<(), Halt> {
+    let kept = match position {
+        Some(WalkPosition::OldEntry { after }) => {
+            return visit_deleted(lists, after.as_ref(), visit);
+        }
+        Some(WalkPosition::NewEntry { after, kept }) => {
+            visit_new(lists, after.as_ref(), kept, &mut visit)?
+        }
+        _ => visit_new(lists, None, 0, &mut visit)?,
+    };
+
+    // If all old entries were kept, there is no need to look for deleted ones.
+    if lists.old.is_some_and(|old| old.len() > kept) {
+        visit_deleted(lists, None, visit)?;
+    }
+    Ok(())
+}
+
+/// Visits the entries of the new list after `last`. Counts in `kept` those that the old list has
+/// too, and returns that number.
+fn visit_new<'a>(
+    lists: Sides<&'a ListEntries>,
+    mut last: Option<&'a Key>,
+    mut kept: usize,
+    mut visit: impl FnMut(Sides<&Container>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+) -> Result<usize, Halt> {
+    let Some(new) = lists.new else { return Ok(kept) };
+    let mut olds = lists.old.map(|old| entries_after(old, last)).into_iter().flatten();
+
+    for (key, entry) in entries_after(new, last) {
+        // Most samples have the entries of the last one in the same order, which saves a lookup.
+        let old = match olds.next() {
+            Some((old_key, old_entry)) if old_key == key => Some(old_entry),
+            _ => lists.old.and_then(|old| old.get(key)),
+        };
+
+        let here = || WalkPosition::NewEntry { after: last.cloned(), kept };
+        visit(Sides { old, new: Some(entry) }, &here)?;
+        kept += usize::from(old.is_some());
+        last = Some(key);
+    }
+    Ok(kept)
+}
+
+/// Visits the entries after `last` that only the old list has.
+fn visit_deleted<'a>(
+    lists: Sides<&'a ListEntries>,
+    mut last: Option<&'a Key>,
+    mut visit: impl FnMut(Sides<&Container>, &dyn Fn() -> WalkPosition) -> Result<(), Halt>,
+) -> Result<(), Halt> {
+    let Some(old) = lists.old else { return Ok(()) };
+
+    for (key, entry) in entries_after(old, last) {
+        if lists.new.and_then(|new| new.get(key)).is_none() {
+            let here = || WalkPosition::OldEntry { after: last.cloned() };
+            visit(Sides { old: Some(entry), new: None }, &here)?;
+        }
+        last = Some(key);
+    }
+    Ok(())
+}

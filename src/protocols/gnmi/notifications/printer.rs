@@ -1,0 +1,225 @@
+//! Divides the notifications for one path into pieces.
+
+use super::{Extent, Sides, UpdateWalk, WalkPosition, Wanted, timestamp};
+use crate::gnmi::proto::{Notification, Path};
+use crate::gnmi::query::Query;
+use crate::gnmi::values::{Halt, JsonNode, JsonText, ValueWriter};
+use crate::gnmi::wire::{SUBSCRIBE_RESPONSE_UPDATE, begin_field, field_len};
+use crate::limits::UPDATE_PIECE_BYTES;
+use crate::push::pieces::UpdatePrinter;
+use crate::push::selection::DataUpdate;
+use prost::Message;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Child, ChildRef, Container};
+use std::sync::Arc;
+
+/// Prints the notifications for one query. For a Subscribe, each piece is a response. For a Get,
+/// all pieces together are one `Notification`.
+pub struct NotificationPrinter {
+    query: Arc<Query>,
+    schema: Arc<Schema>,
+    update: Arc<DataUpdate>,
+    extent: Extent,
+    /// The fields with which the next piece begins.
+    head: Vec<u8>,
+    /// Each pattern of the path takes one walk in each pass.
+    finished_walks: usize,
+    progress: WalkProgress,
+}
+
+/// One pass over the data of an update.
+#[derive(Clone, Copy)]
+struct Pass<'a> {
+    extent: Extent,
+    roots: Sides<&'a Container>,
+}
+
+/// The state of a walk between two pieces.
+#[derive(Default)]
+pub(super) struct WalkProgress {
+    /// The position in each open loop, the outermost last.
+    pub(super) positions: Vec<WalkPosition>,
+    /// The value that must be written before the walk goes on.
+    pub(super) long: Option<LongJson>,
+    /// The bytes of each long value. A restarted printer need not count them again.
+    long_lens: Vec<usize>,
+    begun_longs: usize,
+}
+
+/// A value that takes several pieces.
+#[derive(Clone)]
+pub(super) struct LongJson {
+    node: JsonNode,
+    data: Child,
+    text: JsonText,
+    bytes_left: usize,
+}
+
+impl Query {
+    /// Returns a printer for the notifications about an update.
+    pub fn printer(
+        self: &Arc<Self>,
+        schema: &Arc<Schema>,
+        update: &Arc<DataUpdate>,
+        extent: Extent,
+    ) -> NotificationPrinter {
+        let has_prefix = self.path.prefix != Path::default();
+        let prefix = has_prefix.then(|| self.path.prefix.clone());
+        let head =
+            Notification { timestamp: timestamp(update.time), prefix, ..Notification::default() };
+
+        NotificationPrinter {
+            query: Arc::clone(self),
+            schema: Arc::clone(schema),
+            update: Arc::clone(update),
+            extent,
+            head: head.encode_to_vec(),
+            finished_walks: 0,
+            progress: WalkProgress::default(),
+        }
+    }
+}
+
+impl NotificationPrinter {
+    /// Returns the next updates and deletes.
+    fn walk(&mut self, steps: &Steps<'_>) -> Result<Vec<u8>, Stopped> {
+        let Query { path, style, .. } = &*self.query;
+        let mut walk = UpdateWalk {
+            values: ValueWriter { schema: &self.schema, style, steps },
+            extent: self.extent,
+            omits_updates: false,
+            path: Vec::new(),
+            fields: Vec::new(),
+            progress: &mut self.progress,
+        };
+        let walks = passes(&self.update, self.extent)
+            .into_iter()
+            .flat_map(|pass| path.patterns.iter().map(move |pattern| (pass, pattern)));
+
+        for (pass, pattern) in walks.skip(self.finished_walks) {
+            walk.extent = pass.extent;
+            walk.omits_updates = pass.extent != self.extent;
+
+            let wanted = Wanted { pattern, levels: style.levels };
+            match walk.check_room().and_then(|()| walk.instance(None, pass.roots, wanted)) {
+                Ok(()) => self.finished_walks += 1,
+                Err(Halt::Full) => break,
+                Err(Halt::Stopped) => return Err(Stopped),
+            }
+        }
+        Ok(walk.fields)
+    }
+}
+
+impl UpdatePrinter for NotificationPrinter {
+    fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped> {
+        if let Some(mut long) = self.progress.long.take() {
+            let values = ValueWriter { schema: &self.schema, style: &self.query.style, steps };
+            let piece = long.next(&values)?;
+
+            long.bytes_left -= piece.len();
+            if long.text.is_unfinished() {
+                self.progress.long = Some(long);
+            }
+            return Ok(Some(piece));
+        }
+
+        let fields = self.walk(steps)?;
+        if fields.is_empty() {
+            return Ok(None);
+        }
+
+        // A Get has only one notification, so only its first piece has the head.
+        if self.extent == Extent::Get {
+            return Ok(Some([std::mem::take(&mut self.head), fields].concat()));
+        }
+
+        let len = self.head.len() + fields.len();
+        let mut response = Vec::with_capacity(field_len(len));
+        begin_field(SUBSCRIBE_RESPONSE_UPDATE, len, &mut response);
+        response.extend_from_slice(&self.head);
+        response.extend_from_slice(&fields);
+        Ok(Some(response))
+    }
+
+    fn skip(&mut self, steps: &Steps<'_>) -> Result<Option<usize>, Stopped> {
+        match self.progress.long.take() {
+            Some(long) => Ok(Some(long.bytes_left)),
+            None => Ok(self.next(steps)?.map(|piece| piece.len())),
+        }
+    }
+
+    fn restarted(&self) -> Box<dyn UpdatePrinter> {
+        let mut printer = self.query.printer(&self.schema, &self.update, self.extent);
+        printer.progress.long_lens.clone_from(&self.progress.long_lens);
+        Box::new(printer)
+    }
+}
+
+impl WalkProgress {
+    /// Lets a value follow the current piece. Returns its bytes, which the wire needs first.
+    pub(super) fn begin_long(
+        &mut self,
+        json: LongJson,
+        values: &ValueWriter<'_>,
+    ) -> Result<usize, Stopped> {
+        let len = match self.long_lens.get(self.begun_longs) {
+            Some(len) => *len,
+            None => {
+                let len = json.clone().count_bytes(values)?;
+                self.long_lens.push(len);
+                len
+            }
+        };
+
+        self.begun_longs += 1;
+        self.long = Some(LongJson { bytes_left: len, ..json });
+        Ok(len)
+    }
+}
+
+impl LongJson {
+    pub(super) fn new(node: Option<NodeId>, data: ChildRef<'_>, levels: u32) -> Self {
+        Self {
+            node: JsonNode::outermost(node, levels),
+            data: data.to_owned(),
+            text: JsonText::up_to(UPDATE_PIECE_BYTES),
+            bytes_left: 0,
+        }
+    }
+
+    fn next(&mut self, values: &ValueWriter<'_>) -> Result<Vec<u8>, Stopped> {
+        match values.json(self.node, self.data.as_ref(), &mut self.text) {
+            Ok(()) | Err(Halt::Full) => Ok(std::mem::take(&mut self.text.bytes)),
+            Err(Halt::Stopped) => Err(Stopped),
+        }
+    }
+
+    fn count_bytes(mut self, values: &ValueWriter<'_>) -> Result<usize, Stopped> {
+        let mut total = 0;
+        loop {
+            let len = self.next(values)?.len();
+            values.steps.take_count(len)?;
+            total += len;
+
+            if !self.text.is_unfinished() {
+                return Ok(total);
+            }
+        }
+    }
+}
+
+fn passes(update: &DataUpdate, extent: Extent) -> Vec<Pass<'_>> {
+    let roots = Sides { old: Some(&update.before.root), new: Some(&update.after.root) };
+
+    match (&update.current, extent) {
+        // The data of a failed provider are neither deleted nor repeated. So the first pass finds
+        // the deletes with these data, and the second one writes the updates without them.
+        (Some(current), Extent::Everything { .. }) => vec![
+            Pass { extent: Extent::Changes, roots },
+            Pass { extent, roots: Sides { old: None, new: Some(&current.root) } },
+        ],
+        _ => vec![Pass { extent, roots }],
+    }
+}

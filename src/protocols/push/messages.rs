@@ -1,0 +1,162 @@
+//! The notifications of dynamic subscriptions, in XML and JSON. Equal subscriptions share the data
+//! in them.
+
+mod printer;
+
+use self::printer::TreePrinter;
+use super::parameters::Parameters;
+use super::pieces::Pieces;
+use super::selection::DataUpdate;
+use bytes::Bytes;
+use quorate_model::base::time::EventTime;
+use quorate_model::document::filter::PUSH_NAMESPACE;
+use quorate_model::management::notification::{NAMESPACE, notification_at};
+use quorate_model::yang::schema::{Schema, YANG_PUSH};
+use quorate_model::yang::tree::{Child, Container};
+use std::sync::Arc;
+
+/// The encoding of notifications.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PushEncoding {
+    Xml,
+    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only RESTCONF has it"))]
+    Json,
+}
+
+/// A notification.
+pub struct PushMessage(pub Pieces);
+
+/// The notification that carries an update (RFC 8641, 3.7).
+#[derive(Debug, Clone, Copy)]
+pub enum UpdateKind {
+    /// A `push-update`, with the output of `PushEncoding::contents`.
+    Contents,
+    /// A `push-change-update`, with the output of `PushEncoding::changes`.
+    Changes { patch_id: u32 },
+}
+
+/// The text before and after some content.
+#[derive(Default)]
+struct Envelope {
+    head: String,
+    tail: String,
+}
+
+impl PushEncoding {
+    /// Returns the value of the parameter `encoding`.
+    pub(super) fn identity(self) -> &'static str {
+        match self {
+            Self::Xml => "ietf-subscribed-notifications:encode-xml",
+            Self::Json => "ietf-subscribed-notifications:encode-json",
+        }
+    }
+
+    /// Returns the notification for an update of the subscription `id`. If the update was too big
+    /// to print, `data` is `None`, and the notification says that it is incomplete.
+    pub fn update(
+        self,
+        id: u32,
+        kind: UpdateKind,
+        update: &DataUpdate,
+        data: Option<Pieces>,
+    ) -> PushMessage {
+        let Envelope { head, mut tail } = self.data_envelope(kind);
+        if update.is_incomplete || update.churn.is_incomplete || data.is_none() {
+            tail.push_str(match self {
+                Self::Xml => "<incomplete-update/>",
+                Self::Json => r#","incomplete-update":[null]"#,
+            });
+        }
+
+        let name = match kind {
+            UpdateKind::Contents => "push-update",
+            UpdateKind::Changes { .. } => "push-change-update",
+        };
+        let inner = match self {
+            Self::Xml => Envelope {
+                head: format!(r#"<{name} xmlns="{PUSH_NAMESPACE}"><id>{id}</id>{head}"#),
+                tail: format!("{tail}</{name}>"),
+            },
+            Self::Json => Envelope {
+                head: format!(r#""{YANG_PUSH}:{name}":{{"id":{id},{head}"#),
+                tail: format!("{tail}}}"),
+            },
+        };
+
+        let envelope = self.notification_envelope(update.time, inner);
+        PushMessage(data.unwrap_or_default().between(envelope.head.into(), envelope.tail.into()))
+    }
+
+    /// Returns the whole message for a tree with one notification.
+    pub fn event(self, schema: &Arc<Schema>, time: EventTime, root: Container) -> Vec<u8> {
+        let mut printed = Vec::new();
+        TreePrinter::new(self, schema, root).fill(&mut printed, usize::MAX);
+
+        let content = match self {
+            Self::Xml => printed.as_slice(),
+            // The notification shares its object with `eventTime`, so it loses its own braces.
+            Self::Json => printed.get(1..printed.len() - 1).unwrap_or_default(),
+        };
+
+        let envelope = self.notification_envelope(time, Envelope::default());
+        [envelope.head.as_bytes(), content, envelope.tail.as_bytes()].concat()
+    }
+
+    /// Returns the notification at `path`, with the content that `fill` gives it. Returns `None`
+    /// if the models lack this notification.
+    pub fn notice(
+        self,
+        schema: &Arc<Schema>,
+        time: EventTime,
+        path: &str,
+        fill: impl FnOnce(Parameters) -> Parameters,
+    ) -> Option<PushMessage> {
+        let (_, node) = notification_at(schema, path)?;
+        let parameters = fill(Parameters::empty(schema, node));
+
+        let mut root = Container::default();
+        root.set(node, Child::Container(parameters.content));
+        Some(PushMessage(Bytes::from(self.event(schema, time, root)).into()))
+    }
+
+    fn data_envelope(self, kind: UpdateKind) -> Envelope {
+        match (self, kind) {
+            (Self::Xml, UpdateKind::Contents) => Envelope {
+                head: "<datastore-contents>".to_owned(),
+                tail: "</datastore-contents>".to_owned(),
+            },
+            (Self::Json, UpdateKind::Contents) => {
+                Envelope { head: r#""datastore-contents":"#.to_owned(), tail: String::new() }
+            }
+            (Self::Xml, UpdateKind::Changes { patch_id }) => Envelope {
+                head: format!("<datastore-changes><yang-patch><patch-id>{patch_id}</patch-id>"),
+                tail: "</yang-patch></datastore-changes>".to_owned(),
+            },
+            (Self::Json, UpdateKind::Changes { patch_id }) => Envelope {
+                head: format!(
+                    r#""datastore-changes":{{"yang-patch":{{"patch-id":"{patch_id}","edit":["#
+                ),
+                tail: "]}}".to_owned(),
+            },
+        }
+    }
+
+    /// Puts `inner` into the envelope of every notification (RFC 5277, 4; RFC 8040, 6.4).
+    fn notification_envelope(self, time: EventTime, inner: Envelope) -> Envelope {
+        let time = time.date_and_time();
+        let Envelope { head, tail } = inner;
+
+        match self {
+            Self::Xml => Envelope {
+                head: format!(
+                    r#"<notification xmlns="{NAMESPACE}"><eventTime>{time}</eventTime>{head}"#
+                ),
+                tail: tail + "</notification>",
+            },
+            Self::Json => Envelope {
+                head: format!(r#"{{"ietf-restconf:notification":{{"eventTime":"{time}",{head}"#),
+                tail: tail + "}}",
+            },
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Subscriptions to data: which data they select, which changes concern them, and the messages of
+//! YANG push.
+
+pub mod index;
+pub mod messages;
+pub mod operation;
+pub mod parameters;
+pub mod patch;
+pub mod pieces;
+pub mod refusal;
+pub mod selection;
+pub mod state;
+pub mod terms;
+#[cfg(test)]
+mod tests;
+pub mod touched;
+
+/// RFC 8641 states all periods in centiseconds.
+const MS_PER_CENTISECOND: u64 = 10;

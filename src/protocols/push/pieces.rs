@@ -1,0 +1,115 @@
+//! Updates that are printed while they are sent, so that a stalled reader holds only a few pieces.
+
+use crate::limits::UPDATE_PIECE_BYTES;
+use bytes::Bytes;
+use quorate_model::base::steps::{Steps, Stopped};
+use std::collections::VecDeque;
+
+/// The rest of an update or of a notification. Pieces of text end between characters.
+#[derive(Clone, Default)]
+pub struct Pieces {
+    parts: VecDeque<PiecesPart>,
+    /// The bytes of all pieces, including those that were taken.
+    total_bytes: usize,
+}
+
+/// One piece, or the source of many.
+pub enum PiecesPart {
+    Printed(Bytes),
+    Unprinted(Box<dyn UpdatePrinter>),
+}
+
+/// Prints an update in pieces of about `UPDATE_PIECE_BYTES`. Each byte is a step.
+pub trait UpdatePrinter: Send + Sync {
+    /// Returns the next piece, which is not empty.
+    fn next(&mut self, steps: &Steps<'_>) -> Result<Option<Vec<u8>>, Stopped>;
+
+    /// Passes over at least one piece, and returns the number of bytes.
+    fn skip(&mut self, steps: &Steps<'_>) -> Result<Option<usize>, Stopped> {
+        Ok(self.next(steps)?.map(|piece| piece.len()))
+    }
+
+    /// Returns a printer for the same bytes, from their beginning.
+    fn restarted(&self) -> Box<dyn UpdatePrinter>;
+}
+
+impl Pieces {
+    /// Runs a printer to its end, because the size of an update must be known before it is sent.
+    ///
+    /// `keep` gets each piece with the size so far. If it refuses one, no piece is kept, and each
+    /// reader prints the update again.
+    pub fn measure(
+        printer: &mut dyn UpdatePrinter,
+        steps: &Steps<'_>,
+        keep: &dyn Fn(Vec<u8>, usize) -> Option<Bytes>,
+    ) -> Result<Self, Stopped> {
+        let mut all = Self::default();
+        while let Some(piece) = printer.next(steps)? {
+            all.total_bytes += piece.len();
+            if let Some(kept) = keep(piece, all.total_bytes) {
+                all.parts.push_back(PiecesPart::Printed(kept));
+                continue;
+            }
+
+            all.parts.clear();
+            while let Some(len) = printer.skip(steps)? {
+                all.total_bytes += len;
+            }
+            all.parts.push_back(PiecesPart::Unprinted(printer.restarted()));
+            break;
+        }
+        Ok(all)
+    }
+
+    /// Returns the bytes of all pieces, including those that were taken.
+    #[cfg(feature = "gnmi")]
+    pub fn total_bytes(&self) -> usize {
+        self.total_bytes
+    }
+
+    /// Returns whether nothing is left. After `between`, the last piece makes this true.
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Returns the pieces with bytes before and after them.
+    pub(crate) fn between(mut self, head: Vec<u8>, tail: Vec<u8>) -> Self {
+        // A short update is copied, so that it is sent in one piece.
+        if let [PiecesPart::Printed(only)] = &*self.parts.make_contiguous()
+            && only.len() <= UPDATE_PIECE_BYTES
+        {
+            return Bytes::from([head.as_slice(), only, &tail].concat()).into();
+        }
+
+        self.total_bytes += head.len() + tail.len();
+        self.parts.push_front(PiecesPart::Printed(head.into()));
+        self.parts.push_back(PiecesPart::Printed(tail.into()));
+        self
+    }
+
+    /// Removes the first part.
+    pub fn take(&mut self) -> Option<PiecesPart> {
+        self.parts.pop_front()
+    }
+
+    /// Puts back a printer from `take` that may have more pieces.
+    pub fn put_back(&mut self, printer: Box<dyn UpdatePrinter>) {
+        self.parts.push_front(PiecesPart::Unprinted(printer));
+    }
+}
+
+impl From<Bytes> for Pieces {
+    fn from(only: Bytes) -> Self {
+        Self { total_bytes: only.len(), parts: [PiecesPart::Printed(only)].into() }
+    }
+}
+
+/// The clone of a printer starts from the beginning, so clone pieces only before taking one.
+impl Clone for PiecesPart {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Printed(piece) => Self::Printed(piece.clone()),
+            Self::Unprinted(printer) => Self::Unprinted(printer.restarted()),
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! Parses the input of `establish-subscription` and `modify-subscription` (RFC 8639, 2.4;
+//! RFC 8641, 4.4).
+
+use super::messages::PushEncoding;
+use super::parameters::Parameters;
+use super::refusal::{NO_NAMED_FILTERS, Reason, TargetKind, bad_filter, bad_period, refusal};
+use super::selection::Selection;
+use crate::limits::{DAMPENING_MS_MAX, SUBSCRIPTION_BYTES_MAX};
+use quorate_model::base::time::EventTime;
+use quorate_model::document::filter::{self, FilterTarget};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::filter::Filter;
+use quorate_model::management::filter::event::EventFilter;
+use quorate_model::management::filter::xpath::Xpath;
+use quorate_model::management::input::{invalid_value, missing_element, required};
+use quorate_model::management::notification::Subscribe;
+use quorate_model::management::read::DataSource;
+use quorate_model::management::request::Datastore;
+use quorate_model::management::server::Server;
+use quorate_model::xml::{Reader, Scope};
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::Text;
+use quorate_model::yang::xpath::Origins;
+use std::sync::Arc;
+
+/// The terms of a dynamic subscription.
+#[derive(Clone)]
+pub struct Terms {
+    /// The parameters from which the other fields were parsed.
+    pub input: Parameters,
+    pub stop: Option<EventTime>,
+    pub encoding: PushEncoding,
+    pub target: Target,
+}
+
+/// The events or data that a subscription sends.
+#[derive(Clone)]
+pub enum Target {
+    Stream(Box<Subscribe>),
+    Data { selection: Arc<Selection>, trigger: Trigger },
+}
+
+/// Says when a subscription to a datastore sends updates (RFC 8641, 3.1).
+#[derive(Clone)]
+pub enum Trigger {
+    Periodic { period_ms: u64, anchor: Option<EventTime> },
+    OnChange { dampening_ms: u64, sync_on_start: bool, excluded: Vec<Text> },
+}
+
+/// The filter of a request.
+struct ParsedFilter {
+    filter: EventFilter,
+    /// Identifies the filter, so that equal subscriptions can share their updates.
+    text: String,
+}
+
+impl Terms {
+    /// Parses the input of `establish-subscription`. `encodings` are those of the transport, and
+    /// the first one is the default.
+    pub fn parse(
+        server: &Server,
+        input: Parameters,
+        encodings: &[PushEncoding],
+        now: EventTime,
+    ) -> Result<Self, RequestError> {
+        let encoding = choose_encoding(&input, encodings)?;
+
+        let start = input.time("replay-start-time");
+        let stop = input.time("stop-time");
+        let earliest = start.unwrap_or(now);
+        if stop.is_some_and(|stop| stop <= earliest) {
+            let message = format!("stop-time must be later than {}", earliest.date_and_time());
+            return Err(invalid_value(message));
+        }
+
+        let trigger = parse_trigger(&input)?;
+        let target = match (input.text("stream"), input.text("datastore"), trigger) {
+            (Some(name), _, None) => {
+                let stream = Some(name.to_owned());
+                let filter = parse_stream_filter(&input)?;
+                Target::Stream(Box::new(Subscribe { stream, filter, start, stop }))
+            }
+            (_, Some(identity), Some(trigger)) => {
+                let source = data_source(server, identity, &trigger)?;
+                let selection = Arc::new(parse_selection(&input, source)?);
+                Target::Data { selection, trigger }
+            }
+            (_, None, Some(_)) => return Err(missing_element("datastore")),
+            (None, Some(_), None) => return Err(missing_both("periodic", "on-change")),
+            (None, None, None) => return Err(missing_both("stream", "datastore")),
+        };
+
+        // `/subscriptions` shows the encoding even if the request has left it out.
+        let input = input.with("encoding", encoding.identity());
+        Ok(Self { input, stop, encoding, target })
+    }
+
+    /// Returns the selection, if the trigger is on-change.
+    pub fn on_change_selection(&self) -> Option<Arc<Selection>> {
+        match &self.target {
+            Target::Data { selection, trigger: Trigger::OnChange { .. } } => {
+                Some(Arc::clone(selection))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl ParsedFilter {
+    /// Returns the filter for this kind of target, if the request has one.
+    fn of(input: &Parameters, target: TargetKind) -> Result<Option<Self>, RequestError> {
+        if input.text("stream-filter-name").or(input.text("selection-filter-ref")).is_some() {
+            return Err(bad_filter(target, NO_NAMED_FILTERS));
+        }
+
+        let (xpath_name, subtree_name) = match target {
+            TargetKind::Stream => ("stream-xpath-filter", "stream-subtree-filter"),
+            TargetKind::Datastore => ("datastore-xpath-filter", "datastore-subtree-filter"),
+        };
+        let xpath = input.text(xpath_name);
+        let Some(text) = xpath.or(input.text(subtree_name)) else { return Ok(None) };
+        if text.len() > SUBSCRIPTION_BYTES_MAX {
+            let cause = format!("it has more than {SUBSCRIPTION_BYTES_MAX} bytes");
+            return Err(bad_filter(target, cause));
+        }
+
+        if xpath.is_some() {
+            Self::xpath(&input.schema, text, target).map(Some)
+        } else {
+            Self::subtree(&input.schema, text, target).map(Some)
+        }
+    }
+
+    fn xpath(schema: &Schema, text: &str, target: TargetKind) -> Result<Self, RequestError> {
+        // The scope is empty, because the parser of the request has replaced each known prefix by
+        // the name of its module.
+        let expression = filter::xpath(text, &Scope::default(), schema).map_err(|error| {
+            bad_filter(target, error.to_string().replace("is not declared", "names no module"))
+        })?;
+
+        Ok(Self { filter: EventFilter::Xpath(expression), text: text.to_owned() })
+    }
+
+    fn subtree(schema: &Schema, text: &str, target: TargetKind) -> Result<Self, RequestError> {
+        let filtered = match target {
+            TargetKind::Stream => FilterTarget::Events,
+            TargetKind::Datastore => FilterTarget::Data,
+        };
+
+        // The text may have several elements, and the parser expects to be inside their parent.
+        let document = format!("<filter>{text}</filter>");
+        let parsed = Reader::new(document.as_bytes()).and_then(|mut reader| {
+            reader.next()?;
+            filter::subtree(&mut reader, schema, filtered)
+        });
+
+        let subtree = parsed.map_err(|error| bad_filter(target, error))?;
+        Ok(Self { filter: EventFilter::Subtree(subtree), text: document })
+    }
+}
+
+fn choose_encoding(
+    input: &Parameters,
+    encodings: &[PushEncoding],
+) -> Result<PushEncoding, RequestError> {
+    let chosen = match input.text("encoding") {
+        Some(identity) => encodings.iter().find(|encoding| encoding.identity() == identity),
+        None => encodings.first(),
+    };
+
+    // RESTCONF has both encodings.
+    chosen
+        .copied()
+        .ok_or_else(|| refusal(Reason::EncodingUnsupported, "NETCONF has only encode-xml"))
+}
+
+fn parse_trigger(input: &Parameters) -> Result<Option<Trigger>, RequestError> {
+    if let Some(periodic) = input.container("periodic") {
+        return Ok(Some(Trigger::Periodic {
+            period_ms: required(periodic.milliseconds("period"), "period")?,
+            anchor: periodic.time("anchor-time"),
+        }));
+    }
+
+    let Some(on_change) = input.container("on-change") else { return Ok(None) };
+    let dampening_ms = on_change.milliseconds("dampening-period").unwrap_or_default();
+    if dampening_ms > DAMPENING_MS_MAX {
+        let message = format!("the longest dampening period is {} s", DAMPENING_MS_MAX / 1000);
+        return Err(bad_period(message, DAMPENING_MS_MAX));
+    }
+
+    Ok(Some(Trigger::OnChange {
+        dampening_ms,
+        sync_on_start: on_change.text("sync-on-start") != Some("false"),
+        excluded: on_change.leaf_list("excluded-change"),
+    }))
+}
+
+fn parse_stream_filter(input: &Parameters) -> Result<Option<EventFilter>, RequestError> {
+    let Some(parsed) = ParsedFilter::of(input, TargetKind::Stream)? else { return Ok(None) };
+
+    if parsed.filter.tops(&input.schema).is_some_and(|tops| tops.is_empty()) {
+        return Err(bad_filter(
+            TargetKind::Stream,
+            "it names no top-level node: begin with the notification, or with the data above it",
+        ));
+    }
+    Ok(Some(parsed.filter))
+}
+
+fn parse_selection(input: &Parameters, source: DataSource) -> Result<Selection, RequestError> {
+    let schema = &*input.schema;
+    let selection = match ParsedFilter::of(input, TargetKind::Datastore)? {
+        Some(ParsedFilter { filter, text }) => {
+            Selection::new(schema, source, Some(data_filter(schema, filter)?), &text)
+        }
+        None => Selection::new(schema, source, None, ""),
+    };
+
+    // A filter that can never match is a mistake, and the subscriber would wait in vain.
+    let selected = &selection.demand.selected;
+    if selected.is_empty() {
+        let cause = "it names no node of the models: check its names and namespaces";
+        return Err(bad_filter(TargetKind::Datastore, cause));
+    }
+
+    let is_state = |node: NodeId| !schema.node(node).config;
+    if !source.has_state() && selected.iter().all(|node| node.is_some_and(is_state)) {
+        let cause = "it selects only state: subscribe to the datastore operational";
+        return Err(bad_filter(TargetKind::Datastore, cause));
+    }
+    Ok(selection)
+}
+
+fn data_filter(schema: &Schema, filter: EventFilter) -> Result<Filter, RequestError> {
+    match filter {
+        EventFilter::Subtree(subtree) => Ok(Filter::Subtree(subtree)),
+        EventFilter::Xpath(expression) => {
+            let xpath = Xpath::new(expression, schema).map_err(|error| {
+                bad_filter(TargetKind::Datastore, format!("{error}: write a key as [name='value']"))
+            })?;
+            Ok(Filter::Xpath(xpath))
+        }
+    }
+}
+
+fn data_source(
+    server: &Server,
+    identity: &str,
+    trigger: &Trigger,
+) -> Result<DataSource, RequestError> {
+    match (identity.strip_prefix("ietf-datastores:"), trigger) {
+        (Some("running" | "intended"), _) => Ok(DataSource::Configuration(Datastore::Running)),
+        (Some("operational"), _) => Ok(DataSource::Operational(Origins::Hidden)),
+        // The publisher does not follow the changes of the candidate.
+        (Some("candidate"), Trigger::Periodic { .. }) if server.features.candidate => {
+            Ok(DataSource::Configuration(Datastore::Candidate))
+        }
+        _ => Err(refusal(
+            Reason::DatastoreNotSubscribable,
+            "subscribe to operational, running or intended, or periodically to the candidate",
+        )),
+    }
+}
+
+/// Returns the error for a request that has neither of two alternatives.
+fn missing_both(first: &str, second: &str) -> RequestError {
+    RequestError { message: format!("{first} or {second} is missing"), ..missing_element(first) }
+}

@@ -1,0 +1,156 @@
+//! Pages of a list: the parameters `after`, `offset`, `limit`, `order` and `sublist-limit`.
+
+use super::fault::HttpFault;
+use super::query::Query;
+use super::uri::selector_of;
+use quorate_model::management::instances::in_natural_order;
+use quorate_model::management::path_edit::key_of;
+use quorate_model::yang::path::InstanceStep;
+use quorate_model::yang::print::LateDefaults;
+use quorate_model::yang::schema::{NodeId, OrderedBy, Schema};
+use quorate_model::yang::tree::{Child, ChildRef, Container, Entries, EntriesBuilder, Key, Seed};
+use std::num::NonZero;
+
+/// The part of a list that a client asks for.
+#[derive(Debug, Clone)]
+pub struct ListPage {
+    after: Option<Key>,
+    offset: usize,
+    limit: usize,
+    /// True if numbers inside keys are sorted by their value.
+    pub is_natural: bool,
+}
+
+/// The entries of a page.
+pub struct CutPage {
+    pub entries: Child,
+    /// The number of entries in the whole list.
+    pub count: usize,
+    pub has_more: bool,
+}
+
+impl ListPage {
+    /// Takes the parameters for the list `node`. Returns `None` if the whole list is wanted.
+    pub(super) fn parse(
+        schema: &Schema,
+        node: NodeId,
+        query: &mut Query,
+    ) -> Result<Option<Self>, HttpFault> {
+        let after = match query.text("after") {
+            Some(keys) => {
+                let selector = selector_of(schema, node, &keys)?;
+                key_of(schema, &InstanceStep { node, selector })
+            }
+            None => None,
+        };
+        let offset = query.number::<usize>("offset")?;
+        let limit = query.number("limit")?.map(NonZero::<usize>::get);
+
+        let is_natural = query.one_of("order", &[("natural", ())])?.is_some();
+        if is_natural && after.is_some() {
+            return Err(HttpFault::invalid("with order, use offset instead of after"));
+        }
+        if after.is_none() && offset.is_none() && limit.is_none() && !is_natural {
+            return Ok(None);
+        }
+
+        let offset = offset.unwrap_or(0);
+        Ok(Some(Self { after, offset, limit: limit.unwrap_or(usize::MAX), is_natural }))
+    }
+
+    /// Returns the offset of the next page.
+    pub fn end(&self) -> usize {
+        self.offset.saturating_add(self.limit)
+    }
+
+    /// Returns this page of a list or leaf-list. The time grows with `offset` and `limit`, and for the
+    /// natural order with the whole list.
+    pub fn cut(&self, schema: &Schema, node: NodeId, list: &Child) -> Result<CutPage, HttpFault> {
+        match list {
+            Child::List(entries) if self.is_natural => {
+                let sorted = in_natural_order(schema, node, entries);
+                Ok(self.page_of(sorted.into_iter(), entries.len(), OrderedBy::User, Child::List))
+            }
+            Child::List(entries) => self.cut_entries(entries, Child::List),
+            Child::LeafList(values) => self.cut_entries(values, Child::LeafList),
+            Child::Leaf(_) | Child::Container(_) | Child::Any(_) => {
+                unreachable!("only lists have pages")
+            }
+        }
+    }
+
+    fn cut_entries<V: Clone>(
+        &self,
+        list: &Entries<V>,
+        wrap: fn(Entries<V>) -> Child,
+    ) -> Result<CutPage, HttpFault> {
+        let following = match &self.after {
+            // Only in a sorted list does the key of a deleted entry still have a position.
+            Some(key) if list.order() == OrderedBy::User && list.get(key).is_none() => {
+                let message = "the entry in after no longer exists: begin with the first page";
+                return Err(HttpFault::invalid(message));
+            }
+            Some(key) => list.iter_after(key),
+            None => list.iter(),
+        };
+
+        Ok(self.page_of(following, list.len(), list.order(), wrap))
+    }
+
+    fn page_of<'a, V: Clone + 'a>(
+        &self,
+        following: impl Iterator<Item = (&'a Key, &'a V)>,
+        count: usize,
+        order: OrderedBy,
+        wrap: fn(Entries<V>) -> Child,
+    ) -> CutPage {
+        let mut rest = following.skip(self.offset);
+        let mut page = EntriesBuilder::new(order, Seed::default());
+        for (key, value) in rest.by_ref().take(self.limit) {
+            // The keys come from one list, so none is repeated.
+            _ = page.push(key.clone(), value.clone());
+        }
+
+        CutPage { entries: wrap(page.finish()), count, has_more: rest.next().is_some() }
+    }
+}
+
+/// Returns data in which each list inside has at most `limit` entries. If `data` is a list itself, it
+/// keeps all of its entries. The recursion is as deep as the schema.
+pub fn with_short_sublists(data: ChildRef<'_>, limit: usize, late: &mut LateDefaults) -> Child {
+    shortened(data, usize::MAX, limit, late)
+}
+
+fn shortened(data: ChildRef<'_>, own_limit: usize, limit: usize, late: &mut LateDefaults) -> Child {
+    match data {
+        ChildRef::Container(content) => Child::Container(shortened_content(content, limit, late)),
+        ChildRef::List(whole) => {
+            let mut part = EntriesBuilder::new(whole.order(), Seed::default());
+            for (key, entry) in whole.iter().take(own_limit) {
+                _ = part.push(key.clone(), shortened_content(entry, limit, late));
+            }
+            let part = part.finish();
+            late.pass_on(whole, &part);
+            Child::List(part)
+        }
+        ChildRef::LeafList(whole) => {
+            let mut part = EntriesBuilder::new(whole.order(), Seed::default());
+            for (key, value) in whole.iter().take(own_limit) {
+                _ = part.push(key.clone(), value.clone());
+            }
+            Child::LeafList(part.finish())
+        }
+        ChildRef::Leaf(_) | ChildRef::Any(_) => data.to_owned(),
+    }
+}
+
+/// Does the same for the children of a container, an entry or a datastore.
+pub fn shortened_content(content: &Container, limit: usize, late: &mut LateDefaults) -> Container {
+    let mut short = content.clone();
+    for (node, child) in content.iter() {
+        if !matches!(child, ChildRef::Leaf(_) | ChildRef::Any(_)) {
+            short.set(node, shortened(child, limit, limit, late));
+        }
+    }
+    short
+}

@@ -1,0 +1,119 @@
+//! The words for schema nodes, values and paths, in both directions.
+
+use super::ShellFault;
+use super::words::quoted;
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
+use quorate_model::yang::types::short_values::short_value;
+use std::borrow::Cow;
+
+/// The modules whose operations have commands of their own, except for `kill-session`.
+const PROTOCOL_MODULES: [&str; 4] =
+    ["ietf-netconf", "ietf-netconf-monitoring", "ietf-netconf-nmda", "notifications"];
+
+/// The operations of the cluster that only the subcommands of `quorate` use safely, with their checks.
+const CONSOLE_OPERATIONS: [&str; 5] =
+    ["factory-reset", "fall-back", "rejoin", "take-over", "take-snapshot"];
+
+/// The nodes that a path may contain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    Configuration,
+    /// Configuration and state, or the input of an operation.
+    Everything,
+    /// Operations, and the nodes on the way to an action.
+    Operations,
+}
+
+/// Returns the nodes that can follow `parent` in a path. Keys are not among them, because they follow
+/// the name of their list.
+pub(super) fn children(schema: &Schema, parent: Option<NodeId>, reach: Reach) -> Vec<NodeId> {
+    let is_reached = |id: &NodeId| match reach {
+        Reach::Configuration => schema.node(*id).config,
+        Reach::Everything => true,
+        Reach::Operations => has_actions(schema, *id),
+    };
+    let data = schema.children(parent).iter().copied().filter(|id| !schema.node(*id).is_key());
+    let operations = match (reach, parent) {
+        (Reach::Operations, Some(parent)) => &schema.node(parent).actions[..],
+        (Reach::Operations, None) => &schema.names.rpcs,
+        (Reach::Configuration | Reach::Everything, _) => &[],
+    };
+    let operations = operations.iter().copied().filter(|id| is_offered(schema, *id));
+    data.filter(is_reached).chain(operations).collect()
+}
+
+/// The recursion is as deep as the schema.
+fn has_actions(schema: &Schema, id: NodeId) -> bool {
+    let node = schema.node(id);
+    !node.actions.is_empty() || node.children.iter().any(|child| has_actions(schema, *child))
+}
+
+fn is_offered(schema: &Schema, operation: NodeId) -> bool {
+    match (&*schema.module_of(operation).name, &*schema.node(operation).name) {
+        ("ietf-netconf", "kill-session") => true,
+        (SUBSCRIPTIONS | YANG_PUSH, name) => name == "kill-subscription",
+        ("quorate-cluster", name) => !CONSOLE_OPERATIONS.contains(&name),
+        (module, _) => !PROTOCOL_MODULES.contains(&module),
+    }
+}
+
+pub(super) fn is_operation(schema: &Schema, id: NodeId) -> bool {
+    matches!(schema.node(id).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+}
+
+/// Returns the name of a node. It has the name of its module only if a sibling has the same name.
+pub(super) fn name(schema: &Schema, id: NodeId) -> Cow<'_, str> {
+    let node = schema.node(id);
+    let siblings = match node.parent {
+        _ if !is_operation(schema, id) => schema.meant_by(node.parent, &node.name),
+        Some(parent) => &schema.node(parent).actions,
+        None => &schema.names.rpcs,
+    };
+    let is_namesake = |other: &NodeId| {
+        schema.node(*other).name == node.name && schema.node(*other).module != node.module
+    };
+    if siblings.iter().any(is_namesake) {
+        Cow::Owned(full_name(schema, id))
+    } else {
+        Cow::Borrowed(&node.name)
+    }
+}
+
+pub(super) fn full_name(schema: &Schema, id: NodeId) -> String {
+    format!("{}:{}", schema.module_of(id).name, schema.node(id).name)
+}
+
+/// Returns the words of one step: the name, and the keys or the value.
+pub(super) fn step_text(schema: &Schema, InstanceStep { node, selector }: &InstanceStep) -> String {
+    let mut text = name(schema, *node).into_owned();
+    let mut add = |node, value: &str| text.extend([" ", &quoted(short_value(schema, node, value))]);
+    match selector {
+        Selector::Keys(values) => {
+            schema.keys(*node).iter().zip(values).for_each(|(key, value)| add(*key, value))
+        }
+        Selector::Value(value) => add(*node, value),
+        Selector::None | Selector::Position(_) => {}
+    }
+    text
+}
+
+/// Returns the words of a path.
+pub fn path_text(schema: &Schema, path: &InstancePath) -> String {
+    path.0.iter().map(|step| step_text(schema, step)).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the errors of a request in the terms of the command line.
+pub fn fault_of(schema: &Schema, errors: &[RequestError]) -> ShellFault {
+    let describe = |RequestError { path, message, app_tag, .. }: &RequestError| {
+        let path = path.as_ref().map(|path| path_text(schema, path)).filter(|it| !it.is_empty());
+        let tag = app_tag.as_ref().filter(|tag| !tag.starts_with("quorate:"));
+        let place = path.map(|path| path + ": ").unwrap_or_default();
+        let message =
+            message.replace("<kill-session> ends", "`request kill-session session-id ID` ends");
+        format!("{place}{message}{}", tag.map(|tag| format!(" [{tag}]")).unwrap_or_default())
+    };
+    ShellFault { at: None, messages: errors.iter().map(describe).collect() }
+}

@@ -1,0 +1,442 @@
+//! Reads the words of a command one after the other. When they run out, the parser notes what it could
+//! have read. So one grammar serves for commands, completion and help.
+
+use super::ShellFault;
+use super::names::{Reach, children, full_name, is_operation, name};
+use super::words::{Word, quoted};
+use quorate_model::datastore::edit::EditOperation;
+use quorate_model::management::path_edit::{PathEdit, creation};
+use quorate_model::xml::{Event, Reader};
+use quorate_model::yang::build::add_value;
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::schema::SUBSCRIPTIONS;
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type};
+use quorate_model::yang::tree::{Child, Seed, Text};
+use quorate_model::yang::types::short_values::parse_value;
+use quorate_model::yang::types::words::type_text;
+
+/// A keyword, its help, and its meaning.
+pub(super) struct Keyword<T>(pub(super) &'static str, pub(super) &'static str, pub(super) T);
+
+/// Something that may follow the last word.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum NextWord {
+    /// A keyword, with its help.
+    Keyword(&'static str, &'static str),
+    /// A text that the user chooses: its name, and its help.
+    Free(&'static str, &'static str),
+    Children(Option<NodeId>, Reach),
+    /// A value of `node`. It is a key, a leaf or a leaf-list at the end of `path`, whose last selector
+    /// has the keys before it.
+    Value {
+        node: NodeId,
+        path: InstancePath,
+    },
+}
+
+pub(super) type WordResult<T> = Result<T, ShellFault>;
+
+/// The words that are left of one command.
+pub(super) struct WordParser<'a> {
+    pub(super) schema: &'a Schema,
+    words: &'a [Word],
+    /// The byte of the line after the last word.
+    end: usize,
+    pub(super) expected: Vec<NextWord>,
+}
+
+impl<'a> WordParser<'a> {
+    pub(super) fn new(schema: &'a Schema, words: &'a [Word]) -> Self {
+        Self { schema, words, end: words.last().map_or(0, |last| last.end), expected: Vec::new() }
+    }
+
+    /// Returns an error at the next word.
+    pub(super) fn fault(&self, message: impl Into<String>) -> ShellFault {
+        ShellFault::at(self.words.first().map_or(self.end, |word| word.start), message)
+    }
+
+    /// Returns the next word without taking it, unless it is a separator.
+    fn peek(&mut self, expected: impl FnOnce() -> NextWord) -> Option<&'a Word> {
+        self.expected.extend(self.words.is_empty().then(expected));
+        self.words.first().filter(|word| !word.is_separator())
+    }
+
+    fn advance(&mut self) {
+        self.words = self.words.get(1..).unwrap_or_default();
+    }
+
+    /// Takes the next word if it is exactly this sign or keyword.
+    pub(super) fn sign(&mut self, sign: &'static str, help: &'static str) -> bool {
+        self.peek(|| NextWord::Keyword(sign, help));
+        let is_next = self.words.first().is_some_and(|word| word.is(sign));
+        is_next.then(|| self.advance()).is_some()
+    }
+
+    /// Takes the next word if it is exactly this one, which completion and help do not offer.
+    pub(super) fn unlisted(&mut self, keyword: &str) -> bool {
+        self.words.first().is_some_and(|word| word.is(keyword)).then(|| self.advance()).is_some()
+    }
+
+    /// Returns the words that are left, as a line that has the same meaning.
+    pub(super) fn rest(&self) -> String {
+        let text = |word: &Word| match quoted(&word.text) {
+            _ if !word.is_quoted => word.text.clone(),
+            plain if plain == word.text => format!("\"{plain}\""),
+            escaped => escaped.into_owned(),
+        };
+        self.words.iter().map(text).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Checks that no word is left.
+    pub(super) fn finish(&mut self) -> WordResult<()> {
+        self.peek(|| NextWord::Free("<Enter>", "Carry out the command."));
+        self.words.first().map_or(Ok(()), |word| {
+            Err(self.fault(format!("\"{}\" is not expected here", word.text)))
+        })
+    }
+
+    /// Takes the next word if it is one of the keywords, or the beginning of only one.
+    pub(super) fn maybe_keyword<T: Copy>(
+        &mut self,
+        keywords: &[Keyword<T>],
+    ) -> WordResult<Option<T>> {
+        for Keyword(name, help, _) in keywords {
+            self.peek(|| NextWord::Keyword(name, help));
+        }
+        let Some(word) = self.words.first().filter(|word| !word.is_quoted) else { return Ok(None) };
+        let found = matching(keywords, &word.text, |keyword| keyword.0);
+        match *found {
+            [] => Ok(None),
+            [Keyword(_, _, meaning)] => {
+                self.advance();
+                Ok(Some(*meaning))
+            }
+            _ => Err(self.ambiguous(word, found.iter().map(|keyword| keyword.0.to_owned()))),
+        }
+    }
+
+    pub(super) fn keyword<T: Copy>(&mut self, keywords: &[Keyword<T>]) -> WordResult<T> {
+        self.maybe_keyword(keywords)?.ok_or_else(|| {
+            let names: Vec<&str> = keywords.iter().map(|keyword| keyword.0).collect();
+            self.fault(format!("expected one of: {}", names.join(", ")))
+        })
+    }
+
+    fn ambiguous(&self, word: &Word, meanings: impl Iterator<Item = String>) -> ShellFault {
+        self.fault(format!(
+            "\"{}\" can mean {}",
+            word.text,
+            meanings.collect::<Vec<_>>().join(" or ")
+        ))
+    }
+
+    /// Takes the next word if `convert` accepts it.
+    pub(super) fn maybe_free<T>(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        convert: impl FnOnce(&str) -> Option<T>,
+    ) -> Option<T> {
+        let value = convert(&self.peek(|| NextWord::Free(name, help))?.text)?;
+        self.advance();
+        Some(value)
+    }
+
+    pub(super) fn free<T>(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        convert: impl FnOnce(&str) -> Option<T>,
+    ) -> WordResult<T> {
+        self.maybe_free(name, help, convert)
+            .ok_or_else(|| self.fault(format!("expected {name}. {help}")))
+    }
+
+    /// Takes the name of a child of `parent`, if there is a word.
+    pub(super) fn node(
+        &mut self,
+        parent: Option<NodeId>,
+        reach: Reach,
+    ) -> WordResult<Option<NodeId>> {
+        let Some(word) = self.peek(|| NextWord::Children(parent, reach)) else { return Ok(None) };
+        let schema = self.schema;
+        let (module, wanted) = word.text.split_once(':').unwrap_or(("", &word.text));
+        let mut nodes = children(schema, parent, reach);
+        nodes.retain(|id| module.is_empty() || *schema.module_of(*id).name == *module);
+        // The name of a key or of state must not count as the abbreviation of something else.
+        let excluded = schema.children_named(parent, wanted).first().filter(|_| module.is_empty());
+        nodes.retain(|id| excluded.is_none() || *schema.node(*id).name == *wanted);
+        let mut found = matching(&nodes, wanted, |id| &schema.node(*id).name);
+        // The nodes about subscriptions take no name and no abbreviation from others.
+        let is_other = |id: &NodeId| {
+            ![SUBSCRIPTIONS, "ietf-system-capabilities"].contains(&&*schema.module_of(*id).name)
+        };
+        if found.iter().any(|id| is_other(id)) {
+            found.retain(|id| is_other(id));
+        }
+        let all = found.clone();
+        let yields_to = |id: NodeId, other: NodeId| {
+            schema.node(other).name == schema.node(id).name && schema.is_preferred(other)
+        };
+        found.retain(|id| {
+            schema.is_preferred(**id) || !all.iter().any(|other| yields_to(**id, **other))
+        });
+        let reason = match (&*found, excluded.map(|id| schema.node(*id))) {
+            ([id], _) => {
+                self.advance();
+                return Ok(Some(**id));
+            }
+            ([_, ..], _) => {
+                let meaning = |id: &&NodeId| {
+                    if *schema.node(**id).name == *wanted {
+                        full_name(schema, **id)
+                    } else {
+                        name(schema, **id).into_owned()
+                    }
+                };
+                return Err(self.ambiguous(word, found.iter().map(meaning)));
+            }
+            ([], Some(node)) if node.is_key() => "is a key: its value follows the name of the list",
+            ([], Some(_)) if reach == Reach::Configuration => "is state: see `show state`",
+            ([], None) => {
+                let hint = schema.why_no_node(parent, wanted).map(|why| format!(": {why}"));
+                &format!("is not known here{}", hint.unwrap_or_default())
+            }
+            ([], _) => "is not known here",
+        };
+        Err(self.fault(format!("\"{}\" {reason}", word.text)))
+    }
+
+    /// Takes a value of `node`, if there is a word.
+    fn value(&mut self, node: NodeId, path: &InstancePath) -> WordResult<Option<Text>> {
+        let Some(word) = self.peek(|| NextWord::Value { node, path: path.clone() }) else {
+            return Ok(None);
+        };
+        self.value_in_word(node, &word.text).map(Some)
+    }
+
+    /// Takes the next word, which has this text for a value of `node`.
+    fn value_in_word(&mut self, node: NodeId, text: &str) -> WordResult<Text> {
+        let schema = self.schema;
+        let value = parse_value(schema, node, text).map_err(|error| {
+            let values = schema.type_of(node).map(|it| type_text(schema, it)).unwrap_or_default();
+            let hint = if values.contains("identity") {
+                ", from a module in the setting `modules`"
+            } else {
+                ""
+            };
+            self.fault(format!("{} ({}: {values}{hint})", error.message, schema.node(node).name))
+        })?;
+        self.advance();
+        Ok(value)
+    }
+
+    /// Takes the keys or the value that select an entry of `node`, if there are words.
+    pub(super) fn selector(&mut self, parent: &InstancePath, node: NodeId) -> WordResult<Selector> {
+        let schema = self.schema;
+        if matches!(schema.node(node).kind, NodeKind::LeafList(_)) {
+            let value = self.value(node, &parent.child(node, Selector::None))?;
+            return Ok(value.map_or(Selector::None, Selector::Value));
+        }
+        let mut values = Vec::new();
+        for key in schema.keys(node) {
+            match self.value(*key, &parent.child(node, Selector::Keys(values.clone())))? {
+                Some(value) => values.push(value),
+                None if values.is_empty() => break,
+                None => return Err(self.missing(*key)),
+            }
+        }
+        Ok(if values.is_empty() { Selector::None } else { Selector::Keys(values) })
+    }
+
+    /// Skips the name of a list if all its keys follow it.
+    pub(super) fn skip_before_keys(&mut self, list: NodeId) {
+        let is_named = self.words.first().is_some_and(|word| word.is(&name(self.schema, list)));
+        if is_named && self.words.len() > self.schema.keys(list).len().max(1) {
+            self.advance();
+        }
+    }
+
+    fn missing(&self, node: NodeId) -> ShellFault {
+        self.fault(format!("the value of {} is missing", self.schema.node(node).name))
+    }
+
+    /// Returns whether the last step of a path has children that a path can name.
+    pub(super) fn leads_on(&self, path: &InstancePath) -> bool {
+        path.0.last().is_none_or(|InstanceStep { node, selector }| {
+            matches!(selector, Selector::Keys(_))
+                || matches!(self.schema.node(*node).kind, NodeKind::Container { .. })
+        })
+    }
+
+    /// Takes one more step of a path. Returns false if there is none.
+    pub(super) fn step(&mut self, path: &mut InstancePath, reach: Reach) -> WordResult<bool> {
+        if !self.leads_on(path) {
+            return Ok(false);
+        }
+        let Some(node) = self.node(last_node(path), reach)? else { return Ok(false) };
+        let selector = self.selector(path, node)?;
+        path.0.push(InstanceStep { node, selector });
+        Ok(true)
+    }
+
+    /// Takes a path below `level`, which may be empty.
+    pub(super) fn path(&mut self, level: &InstancePath, reach: Reach) -> WordResult<InstancePath> {
+        let mut path = level.clone();
+        while self.step(&mut path, reach)? {}
+        Ok(path)
+    }
+
+    /// Takes a path that goes beyond `level`.
+    pub(super) fn longer_path(&mut self, level: &InstancePath) -> WordResult<InstancePath> {
+        let path = self.path(level, Reach::Configuration)?;
+        if path == *level { Err(self.fault("a path is missing")) } else { Ok(path) }
+    }
+
+    /// Takes a path below `level` with values. More paths with values can follow a value: they begin at
+    /// its parent. Returns the edits that merge them.
+    pub(super) fn assignments(
+        &mut self,
+        level: &InstancePath,
+        reach: Reach,
+    ) -> WordResult<Vec<PathEdit>> {
+        let (mut parent, mut edits) = (level.clone(), Vec::new());
+        let (mut ends_with_value, mut follows_password) = (false, false);
+        while let Some(node) =
+            self.assigned_node(level, &mut parent, reach, &mut edits).map_err(|fault| {
+                match follows_password {
+                    // The usual error would repeat the second word of the password.
+                    true => self.fault("a password with spaces needs double quotes"),
+                    false => fault,
+                }
+            })?
+        {
+            let schema_node = self.schema.node(node);
+            follows_password = self.schema.takes_secret_text(node)
+                || schema_node.type_id().is_some_and(|it| self.schema.may_hold_passwords(it));
+            ends_with_value = schema_node.list().is_none()
+                && !matches!(schema_node.kind, NodeKind::Container { .. });
+            if ends_with_value {
+                edits.extend(self.values(&parent, node)?);
+                continue;
+            }
+            let selector = self.selector(&parent, node)?;
+            parent.0.push(InstanceStep { node, selector });
+            if !self.leads_on(&parent) {
+                return Err(
+                    self.fault(format!("the keys of an entry of {} are missing", schema_node.name))
+                );
+            }
+        }
+        if !ends_with_value && parent != *level {
+            edits.extend(creation(self.schema, parent, EditOperation::Merge));
+        }
+        Ok(edits)
+    }
+
+    /// Takes the name of a child of `parent`. The whole input of an operation is one line, so there a name
+    /// may also be in an ancestor up to `level`, which then becomes the parent.
+    fn assigned_node(
+        &mut self,
+        level: &InstancePath,
+        parent: &mut InstancePath,
+        reach: Reach,
+        edits: &mut Vec<PathEdit>,
+    ) -> WordResult<Option<NodeId>> {
+        let found = self.node(last_node(parent), reach);
+        if found.is_ok() || reach == Reach::Configuration || parent == level {
+            return found;
+        }
+        edits.extend(creation(self.schema, parent.clone(), EditOperation::Merge));
+        parent.0.pop();
+        self.assigned_node(level, parent, reach, edits).or(found)
+    }
+
+    /// Takes the value of a leaf, or one value of a leaf-list, or several between `[` and `]`.
+    fn values(&mut self, parent: &InstancePath, node: NodeId) -> WordResult<Option<PathEdit>> {
+        let (schema, path) = (self.schema, parent.child(node, Selector::None));
+        let required = |this: &mut Self| this.value(node, &path)?.ok_or_else(|| this.missing(node));
+        let mut data = None;
+        match schema.type_of(node).map(|id| schema.type_facts(id)) {
+            None => {
+                let xml =
+                    self.free("<xml>", "The content as XML, in double quotes.", any_content)?;
+                data = Some(Child::Any(xml.into()));
+            }
+            Some(_) if matches!(schema.node(node).kind, NodeKind::LeafList(_)) => {
+                let values = match self.bracketed_values(node, &path)? {
+                    Some(values) => values,
+                    None => vec![required(self)?],
+                };
+                for value in values {
+                    add_value(schema, Seed::default(), node, &mut data, value)
+                        .map_err(|it| self.fault(it.message))?;
+                }
+            }
+            Some(Type::Empty) => data = Some(Child::Leaf(Text::default())),
+            Some(_) => data = Some(Child::Leaf(required(self)?)),
+        }
+        Ok(data.and_then(|data| PathEdit::at(path, EditOperation::Merge, Some(data))))
+    }
+
+    /// Takes the values between `[` and `]`, if they follow. The brackets need no spaces. A word with
+    /// further brackets, such as `[::1]:80`, is a value as a whole.
+    fn bracketed_values(
+        &mut self,
+        node: NodeId,
+        path: &InstancePath,
+    ) -> WordResult<Option<Vec<Text>>> {
+        let is_plain = |text: &str| !text.strip_suffix(']').unwrap_or(text).contains(['[', ']']);
+        let mut first = None;
+        if !self.sign("[", "Begin several values.") {
+            let word = self.words.first().filter(|word| !word.is_quoted);
+            first = word.and_then(|word| word.text.strip_prefix('[')).filter(|it| is_plain(it));
+            if first.is_none() {
+                return Ok(None);
+            }
+        }
+        let mut values = Vec::new();
+        while !self.sign("]", "End the values.") {
+            let word = self.peek(|| NextWord::Value { node, path: path.clone() });
+            let word = word.ok_or_else(|| self.fault("the closing ] is missing"))?;
+            let text = first.take().unwrap_or(&word.text);
+            let last = text.strip_suffix(']').filter(|_| !word.is_quoted && is_plain(text));
+            match last {
+                Some("") => self.advance(),
+                _ => values.push(self.value_in_word(node, last.unwrap_or(text))?),
+            }
+            if last.is_some() {
+                break;
+            }
+        }
+        Ok(Some(values))
+    }
+
+    /// Takes the path of an rpc or action.
+    pub(super) fn operation(&mut self) -> WordResult<InstancePath> {
+        let path = self.path(&InstancePath::default(), Reach::Operations)?;
+        let is_complete = last_node(&path).is_some_and(|node| is_operation(self.schema, node));
+        if is_complete { Ok(path) } else { Err(self.fault("the name of an operation is missing")) }
+    }
+}
+
+/// Returns the content of an anydata or anyxml node, if `xml` is well-formed.
+fn any_content(xml: &str) -> Option<String> {
+    let element = format!("<any>{xml}</any>");
+    let mut reader = Reader::new(element.as_bytes()).ok()?;
+    reader.next().ok()?;
+    reader.copy_content().ok().filter(|_| reader.next() == Ok(Event::Eof))
+}
+
+pub(super) fn last_node(path: &InstancePath) -> Option<NodeId> {
+    path.0.last().map(|step| step.node)
+}
+
+/// Returns the items with exactly this name or, if there are none, those whose names begin with it.
+fn matching<'i, 'n, T>(items: &'i [T], wanted: &str, name: impl Fn(&T) -> &'n str) -> Vec<&'i T> {
+    let is_exact = wanted.is_empty() || items.iter().any(|item| name(item) == wanted);
+    items
+        .iter()
+        .filter(|item| if is_exact { name(item) == wanted } else { name(item).starts_with(wanted) })
+        .collect()
+}

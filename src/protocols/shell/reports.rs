@@ -1,0 +1,262 @@
+//! The output that is not a tree of data: tables, the schema, and help from the models.
+
+use super::names::name;
+use super::show::Lines;
+use super::words::printable;
+use quorate_model::base::table::Table;
+use quorate_model::management::operational::ietf_alarms::OWN_TYPE;
+use quorate_model::management::pair::{failover_line, role_line};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::tree::Container;
+use quorate_model::yang::types::words::type_text;
+use std::sync::Arc;
+
+/// A table from the operational state of the agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StateReport {
+    Cluster,
+    History,
+    Sessions,
+}
+
+/// A container or an entry, whose children are found by their names.
+#[derive(Clone, Copy)]
+struct NamedData<'a> {
+    schema: &'a Schema,
+    node: Option<NodeId>,
+    content: &'a Container,
+}
+
+impl<'a> NamedData<'a> {
+    /// Returns the children with this name, of any module.
+    fn named(self, name: &str) -> impl Iterator<Item = NodeId> + use<'a> {
+        self.schema.children_named(self.node, name).iter().copied()
+    }
+
+    fn container(self, name: &str) -> Option<Self> {
+        self.named(name).find_map(|id| {
+            Some(Self { node: Some(id), content: self.content.container(id)?, ..self })
+        })
+    }
+
+    fn leaf(self, name: &str) -> Option<&'a str> {
+        self.named(name).find_map(|id| self.content.leaf(id))
+    }
+
+    fn entries(self, name: &str) -> Vec<Self> {
+        let lists = self.named(name).filter_map(|id| Some((id, self.content.list(id)?)));
+        lists
+            .flat_map(|(id, list)| {
+                list.iter().map(move |(_, content)| Self { node: Some(id), content, ..self })
+            })
+            .collect()
+    }
+}
+
+impl StateReport {
+    /// Returns the path of the state that the report shows.
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Cluster => "/quorate-cluster:cluster-state",
+            Self::History => "/quorate-cluster:commit-history",
+            Self::Sessions => "/ietf-netconf-monitoring:netconf-state/sessions",
+        }
+    }
+
+    /// Returns the lines, from the part of that state which the user may read.
+    pub fn lines(self, schema: &Schema, content: &Container) -> Vec<String> {
+        let root = NamedData { schema, node: None, content };
+        let lines = match self {
+            Self::Cluster => root.container("cluster-state").map(cluster),
+            Self::History => root.container("commit-history").map(|history| {
+                let mut commits = history.entries("commit");
+                commits.reverse();
+                table(&commits, &["revision", "time", "user", "origin", "comment"])
+            }),
+            Self::Sessions => root
+                .container("netconf-state")
+                .and_then(|it| it.container("sessions"))
+                .map(|sessions| {
+                    table(
+                        &sessions.entries("session"),
+                        &["session-id", "username", "source-host", "transport", "login-time"],
+                    )
+                }),
+        };
+        lines.unwrap_or_default()
+    }
+}
+
+fn cluster(state: NamedData<'_>) -> Vec<String> {
+    let heading = [
+        ("Cluster", &["cluster-name"][..]),
+        ("Policy", &["policy"]),
+        ("Leader", &["leader"]),
+        ("Revision", &["revision"]),
+        ("This node", &["member-name", "role", "phase"]),
+        ("Address", &["virtual-addresses"]),
+    ];
+    let mut lines = Vec::new();
+    for (label, leafs) in heading {
+        let values: Vec<&str> = leafs.iter().filter_map(|leaf| state.leaf(leaf)).collect();
+        lines.extend((!values.is_empty()).then(|| format!("{label:11}{}", values.join(", "))));
+    }
+    if let Some(cards) = state.container("pair") {
+        lines.extend(pair(cards));
+    }
+    if let Some(pending) = state.container("confirmed-commit") {
+        let [user, since] =
+            ["user", "since"].map(|leaf| printable(pending.leaf(leaf).unwrap_or("?")));
+        lines.push(format!("Pending    a commit of {user} waits for confirmation since {since}"));
+    }
+    lines.push(String::new());
+    lines.extend(table(&state.entries("member"), &["name", "address", "voting", "active"]));
+    for alarm in [state.entries("alarm"), state.entries("member-alarm")].concat() {
+        let member = alarm.leaf("member").map(|name| format!("{name}: ")).unwrap_or_default();
+        let detail =
+            alarm.leaf("detail").map(|text| format!(" ({})", printable(text))).unwrap_or_default();
+        let cause = alarm.leaf("cause").unwrap_or_default();
+        lines.extend([String::new(), format!("! {member}{cause}{detail}")]);
+        lines.extend(
+            alarm.leaf("remedy").into_iter().flat_map(str::lines).map(|line| format!("  {line}")),
+        );
+    }
+    lines
+}
+
+/// The paths of the state that `alarm_lines` shows: that of the agent, and that of the device.
+pub const ALARM_PATHS: [&str; 2] =
+    ["/quorate-cluster:cluster-state", "/ietf-alarms:alarms/alarm-list"];
+
+/// Returns the alarms of all members and of the device that are not cleared, the worst first.
+pub fn alarm_lines(schema: &Schema, [of_agent, of_device]: &[Container; 2]) -> Vec<String> {
+    let root = |content| NamedData { schema, node: None, content };
+    let mut rows = Vec::new();
+
+    if let Some(state) = root(of_agent).container("cluster-state") {
+        for alarm in [state.entries("alarm"), state.entries("member-alarm")].concat() {
+            let text = |leaf| alarm.leaf(leaf).unwrap_or_default().to_owned();
+            let member = alarm.leaf("member").or(state.leaf("member-name")).unwrap_or_default();
+            let detail = alarm.leaf("detail").map(|detail| format!(" ({detail})"));
+            let cause = text("cause") + &detail.unwrap_or_default();
+            rows.push([
+                text("severity"),
+                text("since"),
+                member.to_owned(),
+                text("id"),
+                text("resource"),
+                cause,
+            ]);
+        }
+    }
+
+    let list =
+        root(of_device).container("alarms").and_then(|alarms| alarms.container("alarm-list"));
+    for alarm in list.map(|list| list.entries("alarm")).unwrap_or_default() {
+        let text = |leaf| alarm.leaf(leaf).unwrap_or_default().to_owned();
+        let kind = text("alarm-type-id");
+        if kind != OWN_TYPE && text("is-cleared") != "true" {
+            let name = kind.split_once(':').map_or(&*kind, |(_, name)| name);
+            let name = format!("{name} {}", text("alarm-type-qualifier")).trim_end().to_owned();
+            rows.push([
+                text("perceived-severity"),
+                text("last-raised"),
+                "device".to_owned(),
+                name,
+                text("resource"),
+                text("alarm-text"),
+            ]);
+        }
+    }
+    if rows.is_empty() {
+        return vec!["No alarms.".to_owned()];
+    }
+
+    let worst_first = ["critical", "major", "minor", "warning", "indeterminate", "info"];
+    rows.sort_by_key(|[severity, ..]| worst_first.iter().position(|name| name == severity));
+    let mut table = Table::new(&["SEVERITY", "SINCE", "SOURCE", "ALARM", "RESOURCE"]);
+    for [cells @ .., _] in &rows {
+        table.line(cells.each_ref().map(|cell| printable(cell).into_owned()));
+    }
+
+    // A text is too long for a column.
+    let table = table.to_string();
+    let texts =
+        std::iter::once(None).chain(rows.iter().map(|[.., text]| Some(format!("    {text}"))));
+    table
+        .lines()
+        .zip(texts)
+        .flat_map(|(line, text)| std::iter::once(line.to_owned()).chain(text))
+        .collect()
+}
+
+fn pair(state: NamedData<'_>) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(role) = state.leaf("role") {
+        lines.push(role_line(role, state.leaf("partner")));
+    }
+    if let Some(possible) = state.leaf("failover-possible") {
+        lines.push(failover_line(possible == "true", state.leaf("obstacle")));
+    }
+    lines
+}
+
+fn table(entries: &[NamedData<'_>], leafs: &[&str]) -> Vec<String> {
+    let heading: Vec<String> = leafs.iter().map(|leaf| leaf.to_uppercase()).collect();
+    let mut table = Table::new(&heading.iter().map(String::as_str).collect::<Vec<_>>());
+    for entry in entries {
+        let cell = |leaf: &&str| {
+            let value = entry.leaf(leaf).unwrap_or_default();
+            let identity = value.split_once(':').filter(|_| *leaf == "transport");
+            printable(identity.map_or(value, |(_, name)| name)).into_owned()
+        };
+        table.line(leafs.iter().map(cell).collect::<Vec<_>>());
+    }
+    table.to_string().lines().map(str::to_owned).collect()
+}
+
+/// Returns the description of a node, and then one line for it and for each node below it.
+pub fn schema_lines(schema: &Arc<Schema>, node: Option<NodeId>) -> Lines {
+    let description = node.map(|id| schema.libyang.description(id)).unwrap_or_default();
+    let description: Vec<String> =
+        description.lines().map(|line| format!("# {line}").trim_end().to_owned()).collect();
+    let first = node.map_or_else(|| schema.top.clone(), |id| vec![id]);
+    let mut pending: Vec<(usize, NodeId)> = first.into_iter().rev().map(|id| (0, id)).collect();
+    let schema = Arc::clone(schema);
+    Box::new(description.into_iter().chain(std::iter::from_fn(move || {
+        let (depth, id) = pending.pop()?;
+        let node = schema.node(id);
+        let children = node.children.iter().filter(|child| !schema.node(**child).is_key());
+        pending.extend(children.rev().map(|child| (depth + 1, *child)));
+        let keys: String =
+            schema.keys(id).iter().map(|key| format!(" <{}>", schema.node(*key).name)).collect();
+        let facts = [
+            node.type_id().map(|it| type_text(&schema, it)),
+            matches!(node.kind, NodeKind::LeafList(_)).then(|| "several".to_owned()),
+            matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.mandatory)
+                .then(|| "mandatory".to_owned()),
+            node.defaults().first().map(|default| format!("default {default}")),
+            (!node.config).then(|| "state".to_owned()),
+        ];
+        let facts = facts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        Some(
+            format!("{}{}{keys}   {facts}", "    ".repeat(depth), name(&schema, id))
+                .trim_end()
+                .to_owned(),
+        )
+    })))
+}
+
+/// Returns the first sentence of the description of a node, and its default.
+pub(super) fn summary(schema: &Schema, id: NodeId) -> String {
+    let description = schema.libyang.description(id);
+    let mut words = Vec::new();
+    for word in description.split_whitespace() {
+        words.push(word);
+        if word.ends_with('.') && !["e.g.", "i.e."].iter().any(|short| word.ends_with(short)) {
+            break;
+        }
+    }
+    let default = schema.node(id).defaults().first().map(|default| format!("Default: {default}."));
+    words.into_iter().chain(default.as_deref()).collect::<Vec<_>>().join(" ")
+}

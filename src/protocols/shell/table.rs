@@ -1,0 +1,225 @@
+//! Shows the entries of a list as a table. Its columns are the leafs that have data.
+
+use super::ShellFault;
+use super::line::width;
+use super::show::Lines;
+use super::words::printable;
+use quorate_model::management::instances::{content_at, in_natural_order};
+use quorate_model::yang::path::{InstancePath, Selector};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::tree::{ChildRef, Container};
+use quorate_model::yang::types::short_values::short_value;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The number of entries from which the columns and their widths follow.
+const SAMPLE_ENTRIES: usize = 1000;
+
+/// The number of entries of an inner list that a cell names.
+const NAMED_ENTRIES_MAX: usize = 3;
+
+const GAP: &str = "  ";
+
+/// A leaf, leaf-list or list in the entries.
+struct Column {
+    /// The containers on the way from an entry, and the node itself.
+    path: Vec<NodeId>,
+    heading: String,
+    width: usize,
+}
+
+/// Returns the list that a table would show for a path: its end, or the only child there.
+pub(super) fn listed_node(schema: &Schema, path: &InstancePath) -> Option<NodeId> {
+    let step = path.0.last().filter(|step| step.selector == Selector::None)?;
+    let node = schema.node(step.node);
+    match (&node.kind, &*node.children) {
+        (NodeKind::List(_), _) => Some(step.node),
+        (NodeKind::Container { .. }, [only]) => schema.node(*only).list().map(|_| *only),
+        _ => None,
+    }
+}
+
+/// Returns the table for the list at `path`. Without `wanted` columns, it has those that fit the screen.
+///
+/// # Errors
+/// No entry has one of the wanted columns.
+pub fn table_lines(
+    schema: &Arc<Schema>,
+    root: &Container,
+    path: &InstancePath,
+    wanted: &[String],
+    screen_columns: usize,
+) -> Result<Lines, ShellFault> {
+    let Some(node) = listed_node(schema, path) else { return Ok(Box::new(std::iter::empty())) };
+    let above = path
+        .0
+        .split_last()
+        .filter(|(last, _)| last.node == node)
+        .map_or(&*path.0, |(_, above)| above);
+    let Some(list) = content_at(schema, root, above).and_then(|parent| parent.list(node)) else {
+        return Ok(Box::new(std::iter::empty()));
+    };
+
+    let sorted = in_natural_order(schema, node, list);
+    let entries: Vec<Container> = sorted.into_iter().map(|(_, entry)| entry.clone()).collect();
+    let sample = entries.get(..SAMPLE_ENTRIES).unwrap_or(&entries);
+
+    let keys = schema.keys(node);
+    let mut columns = measured(schema, chosen_paths(schema, keys, sample, wanted)?, sample);
+    let mut note = None;
+    if wanted.is_empty() {
+        let left_out = columns
+            .split_off(fitting(&columns, screen_columns).max(keys.len()).max(1).min(columns.len()));
+        let names: Vec<&str> = left_out.iter().map(|column| &*column.heading).collect();
+        note = (!names.is_empty())
+            .then(|| format!("# More with `| display table LEAF...`: {}", names.join(" ")));
+    }
+
+    let heading = line(&columns, |column| column.heading.to_uppercase());
+    let schema = Arc::clone(schema);
+    let rows = entries
+        .into_iter()
+        .map(move |entry| line(&columns, |column| cell(&schema, &entry, &column.path)));
+    Ok(Box::new(std::iter::once(heading).chain(rows).chain(note)))
+}
+
+/// Returns the keys, and then the wanted or all other nodes with data.
+fn chosen_paths(
+    schema: &Schema,
+    keys: &[NodeId],
+    sample: &[Container],
+    wanted: &[String],
+) -> Result<Vec<Vec<NodeId>>, ShellFault> {
+    let mut with_data = BTreeSet::new();
+    for entry in sample {
+        collect_paths(entry, &mut Vec::new(), &mut with_data);
+    }
+
+    let mut paths: Vec<Vec<NodeId>> = keys.iter().map(|key| vec![*key]).collect();
+    let mut candidates = Vec::new();
+    for name in wanted {
+        let ending = format!("/{name}");
+        let count = candidates.len();
+        candidates.extend(
+            with_data
+                .iter()
+                .filter(|path| format!("/{}", text_of(schema, path)).ends_with(&ending)),
+        );
+        if candidates.len() == count {
+            return Err(ShellFault::new(format!("no entry has data in \"{name}\"")));
+        }
+    }
+    if wanted.is_empty() {
+        // Inner lists, such as addresses, come before counters and other leafs in containers.
+        let is_leaf_below =
+            |path: &[NodeId]| matches!(path, [_, .., last] if schema.node(*last).list().is_none());
+        candidates.extend(&with_data);
+        candidates.sort_by_key(|path| is_leaf_below(path).then_some(path.len()));
+    }
+
+    // OpenConfig has each leaf in `config` and in `state`, and each key a third time.
+    let name_of = |path: &[NodeId]| path.last().map(|node| &schema.node(*node).name);
+    for path in candidates {
+        let is_copy_of = |other: &Vec<NodeId>| {
+            name_of(other) == name_of(path)
+                && sample
+                    .iter()
+                    .all(|entry| cell(schema, entry, other) == cell(schema, entry, path))
+        };
+        if !paths.iter().any(is_copy_of) {
+            paths.push(path.clone());
+        }
+    }
+    Ok(paths)
+}
+
+/// The recursion is as deep as the schema.
+fn collect_paths(content: &Container, path: &mut Vec<NodeId>, found: &mut BTreeSet<Vec<NodeId>>) {
+    for (node, child) in content.iter() {
+        path.push(node);
+        match child {
+            ChildRef::Container(inner) if !inner.is_empty() => collect_paths(inner, path, found),
+            ChildRef::Any(_) => {}
+            _ if found.contains(path) => {}
+            _ => drop(found.insert(path.clone())),
+        }
+        path.pop();
+    }
+}
+
+/// Gives each column the shortest heading that tells it from the others, and its width.
+fn measured(schema: &Schema, paths: Vec<Vec<NodeId>>, sample: &[Container]) -> Vec<Column> {
+    let ending = |path: &[NodeId], steps: usize| {
+        text_of(schema, path.get(path.len().saturating_sub(steps)..).unwrap_or_default())
+    };
+
+    let mut columns = Vec::new();
+    for path in &paths {
+        let is_unique = |steps: &usize| {
+            paths.iter().all(|other| other == path || ending(other, *steps) != ending(path, *steps))
+        };
+        let heading = ending(path, (1..path.len()).find(is_unique).unwrap_or(path.len()));
+        let cells = sample.iter().map(|entry| width(&cell(schema, entry, path)));
+        let width = cells.fold(heading.len(), usize::max);
+        columns.push(Column { path: path.clone(), heading, width });
+    }
+    columns
+}
+
+/// Returns how many of the columns fit.
+fn fitting(columns: &[Column], screen_columns: usize) -> usize {
+    let mut used = 0;
+    let fits = |column: &&Column| {
+        used += column.width + GAP.len();
+        used - GAP.len() < screen_columns
+    };
+    columns.iter().take_while(fits).count()
+}
+
+fn text_of(schema: &Schema, path: &[NodeId]) -> String {
+    path.iter().map(|node| &*schema.node(*node).name).collect::<Vec<_>>().join("/")
+}
+
+fn line(columns: &[Column], text_of: impl Fn(&Column) -> String) -> String {
+    let mut line = String::new();
+    for column in columns {
+        let text = text_of(column);
+        let padding = " ".repeat(column.width.saturating_sub(width(&text)));
+        line.extend([&text, &padding, GAP]);
+    }
+    line.trim_end().to_owned()
+}
+
+fn cell(schema: &Schema, entry: &Container, path: &[NodeId]) -> String {
+    let Some((&node, above)) = path.split_last() else { return String::new() };
+    let parent = above.iter().try_fold(entry, |content, node| content.container(*node));
+
+    let text = match parent.and_then(|parent| parent.get(node)) {
+        Some(ChildRef::Leaf("") | ChildRef::Container(_)) => "yes".to_owned(),
+        Some(ChildRef::Leaf(value)) => short_value(schema, node, value).to_owned(),
+        Some(ChildRef::LeafList(values)) => first_names(
+            values.iter().map(|(_, value)| short_value(schema, node, value).to_owned()),
+            values.len(),
+        ),
+        Some(ChildRef::List(entries)) if schema.keys(node).is_empty() => {
+            format!("{} entries", entries.len())
+        }
+        Some(ChildRef::List(entries)) => {
+            let keys_of = |entry: &Container| {
+                let values = schema.keys(node).iter().filter_map(|key| entry.leaf(*key));
+                values.collect::<Vec<_>>().join(" ")
+            };
+            first_names(entries.iter().map(|(_, entry)| keys_of(entry)), entries.len())
+        }
+        Some(ChildRef::Any(_)) | None => "-".to_owned(),
+    };
+    printable(&text).into_owned()
+}
+
+fn first_names(names: impl Iterator<Item = String>, count: usize) -> String {
+    let mut names: Vec<String> = names.take(NAMED_ENTRIES_MAX).collect();
+    if count > names.len() {
+        names.push(format!("+{}", count - names.len()));
+    }
+    names.join(",")
+}

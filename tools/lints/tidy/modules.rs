@@ -1,0 +1,215 @@
+//! The top-level modules of our crates, and the dependencies that each may have.
+
+/// The folders of `src` that are crates of their own.
+pub(crate) const CRATES: &[&str] = &["model", "cluster", "protocols"];
+
+/// Small modules that any other one may use, if its crate has access to them.
+pub(crate) const COMMON: &[&str] = &["level", "limits", "logging", "rules", "shelf"];
+
+/// The kind of a module.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Makes decisions. Uses no clock, random numbers, sockets, files, or order of a hash table.
+    Pure,
+    /// Does I/O, and decides as little as possible.
+    Shell,
+}
+
+/// A module, with the modules on which it may depend.
+pub(crate) struct Module {
+    pub(crate) name: &'static str,
+    pub(crate) kind: Kind,
+    pub(crate) dependencies: &'static [&'static str],
+}
+
+const fn pure(name: &'static str, dependencies: &'static [&'static str]) -> Module {
+    Module { name, kind: Kind::Pure, dependencies }
+}
+
+const fn shell(name: &'static str, dependencies: &'static [&'static str]) -> Module {
+    Module { name, kind: Kind::Shell, dependencies }
+}
+
+pub(crate) const MODULES: &[Module] = &[
+    pure("base", &[]),
+    pure("admission", &["base"]),
+    pure("attend", &["base"]),
+    pure("xml", &["base"]),
+    pure("yang", &["base", "xml"]),
+    pure("datastore", &["base", "yang"]),
+    pure("nacm", &["base", "yang", "datastore"]),
+    pure("management", &["base", "attend", "yang", "datastore", "nacm"]),
+    pure("document", &["base", "xml", "yang", "datastore", "management"]),
+    pure("netconf", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
+    pure("restconf", &["base", "xml", "yang", "datastore", "management", "document"]),
+    pure("push", &["base", "xml", "yang", "datastore", "nacm", "management", "document"]),
+    pure("gnmi", &["base", "yang", "datastore", "management", "push"]),
+    pure("level", &[]),
+    pure("limits", &["base"]),
+    pure("logging", &[]),
+    pure("rules", &["datastore"]),
+    pure("shelf", &[]),
+    pure("misfits", &["base", "yang", "datastore", "document", "api"]),
+    pure("raft", &["base"]),
+    pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
+    pure("notification", &["base", "yang", "datastore", "nacm", "management", "replication"]),
+    pure("storage", &["base", "raft"]),
+    pure("api", &["base", "yang", "datastore"]),
+    pure(
+        "application",
+        &[
+            "base",
+            "xml",
+            "yang",
+            "datastore",
+            "nacm",
+            "management",
+            "document",
+            "notification",
+            "api",
+        ],
+    ),
+    pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
+    pure(
+        "agent",
+        &[
+            "base",
+            "attend",
+            "yang",
+            "datastore",
+            "nacm",
+            "management",
+            "raft",
+            "replication",
+            "notification",
+            "api",
+        ],
+    ),
+    pure(
+        "sim",
+        &[
+            "base",
+            "attend",
+            "yang",
+            "datastore",
+            "management",
+            "document",
+            "raft",
+            "replication",
+            "notification",
+            "storage",
+            "api",
+            "agent",
+        ],
+    ),
+    // Only for the repetition of recordings.
+    pure("replay", &["base", "yang", "agent"]),
+    // Programs that do not use the library.
+    shell("bin", &["base"]),
+    // Only for measurements.
+    shell("measure", &["base", "yang"]),
+    // Only for tests.
+    shell("fuzz", &["yang", "datastore", "management", "document", "netconf"]),
+    shell("runtime", &["base", "admission", "management", "notification", "storage", "agent"]),
+    shell(
+        "peer",
+        &[
+            "base",
+            "admission",
+            "yang",
+            "management",
+            "raft",
+            "replication",
+            "storage",
+            "agent",
+            "runtime",
+        ],
+    ),
+    shell(
+        "service",
+        &[
+            "base",
+            "admission",
+            "attend",
+            "xml",
+            "yang",
+            "datastore",
+            "nacm",
+            "management",
+            "document",
+            "push",
+            "replication",
+            "notification",
+            "storage",
+            "api",
+            "application",
+            "shell",
+            "agent",
+            "runtime",
+            "peer",
+        ],
+    ),
+    shell("transport", &["base", "admission", "yang", "management", "agent", "runtime", "service"]),
+    shell(
+        "frontend",
+        &[
+            "base",
+            "attend",
+            "yang",
+            "datastore",
+            "management",
+            "document",
+            "netconf",
+            "restconf",
+            "push",
+            "gnmi",
+            "notification",
+            "application",
+            "shell",
+            "agent",
+            "runtime",
+            "service",
+        ],
+    ),
+    shell(
+        "daemon",
+        &[
+            "base",
+            "admission",
+            "xml",
+            "yang",
+            "datastore",
+            "nacm",
+            "management",
+            "netconf",
+            "raft",
+            "replication",
+            "notification",
+            "storage",
+            "api",
+            "application",
+            "agent",
+            "document",
+            "runtime",
+            "peer",
+            "service",
+            "misfits",
+            "transport",
+            "frontend",
+        ],
+    ),
+    shell(
+        "cli",
+        &[
+            "base",
+            "attend",
+            "shell",
+            "xml",
+            "management",
+            "netconf",
+            "runtime",
+            "service",
+            "daemon",
+        ],
+    ),
+];

@@ -27,6 +27,7 @@ and the exit status is 1.
   --trace         print all events
   --digests       print the digest of the trace of each cluster. Sorted, these lines stay the same
                   if a change of the code changes no behaviour
+  --optimized     as the first option: build for some minutes longer, to simulate many clusters
   --replay FILE   as the first option: instead of simulated clusters, repeat what
                   `quorate run --record FILE` has recorded. The exit status is 1 if the agent panics
                   or does something else. With --trace after FILE, print all events

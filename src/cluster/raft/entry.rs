@@ -96,10 +96,10 @@ pub struct SnapshotMeta {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LogWrite {
     /// The new hard state, if it changed.
-    pub(crate) hard_state: Option<HardState>,
+    pub hard_state: Option<HardState>,
     /// The position of a snapshot that replaces the log. Everything before this write is void, and
     /// the next entry follows this position.
-    pub(crate) reset: Option<LogPosition>,
+    pub reset: Option<LogPosition>,
     /// New entries. The first one replaces the entry at its index and all later ones.
     pub entries: Vec<LogEntry>,
 }

@@ -9,7 +9,7 @@ use quorate_cluster::storage::{Disk, DiskError, Reserve, replace_file};
 use quorate_model::base::ids::Digest;
 use quorate_model::yang::libyang::ModelTexts;
 use quorate_model::yang::schema::Schema;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::sync::Arc;
 
 const PREFIX: &str = "models-";
@@ -68,15 +68,13 @@ fn save_texts_with(
 ) -> anyhow::Result<()> {
     let file = file_of(schema.schema_id);
     let models = ModelTexts::of(schema);
-    let mut expected = BufWriter::new(Checksum::default());
-    serde_json::to_writer(&mut expected, &models)?;
-    expected.flush()?;
-    let expected = expected.get_ref();
+    let mut expected = Checksum::default();
+    models.write_json(&mut expected)?;
     if disk.list()?.contains(&file) && expected.is_of(disk, &file)? {
         return Ok(());
     }
     let mut texts = Vec::with_capacity(expected.length);
-    serde_json::to_writer(&mut texts, &models)?;
+    models.write_json(&mut texts)?;
     match write(disk, &file, &texts) {
         Err(error) if error.is_no_space() => {
             tracing::error!(
@@ -143,7 +141,7 @@ fn load_except(disk: &dyn Disk, known: &[Digest]) -> anyhow::Result<Vec<Arc<Sche
 
 /// Reads the texts in a file.
 pub(in crate::daemon) fn read(disk: &dyn Disk, file: &str) -> anyhow::Result<ModelTexts> {
-    Ok(serde_json::from_slice(&disk.read(file, 0, usize::try_from(disk.size(file)?)?)?)?)
+    Ok(ModelTexts::from_json(&disk.read(file, 0, usize::try_from(disk.size(file)?)?)?)?)
 }
 
 /// Deletes the texts of models that are no longer needed to read the data.

@@ -17,7 +17,7 @@ use quorate_model::yang::libyang::{
 };
 use rustix::process::Signal;
 use std::fs::OpenOptions;
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
@@ -113,9 +113,8 @@ fn compile_in_child(mut child: Command, options: &CompileOptions) -> anyhow::Res
         .stderr(Stdio::null())
         .spawn()
         .context("cannot start a child process")?;
-    let mut input = BufWriter::new(child.stdin.take().context("it has no standard input")?);
-    let written = serde_json::to_writer(&mut input, options).map_err(std::io::Error::from);
-    written.and_then(|()| input.flush()).context("cannot write to its standard input")?;
+    let mut input = child.stdin.take().context("it has no standard input")?;
+    options.write_json(&mut input).context("cannot write to its standard input")?;
     drop(input);
     let output = child.wait_with_output().context("cannot read its output")?;
     Ok(match output.status {
@@ -237,7 +236,7 @@ fn crashing_module(
 /// # Errors
 /// If the models are not valid.
 pub(crate) fn run_child() -> anyhow::Result<()> {
-    let options: CompileOptions = serde_json::from_reader(std::io::stdin().lock())?;
+    let options = CompileOptions::from_json(std::io::read_to_string(std::io::stdin())?.as_bytes())?;
     let compiled = compile_and_record(&options)?;
     std::io::stdout().write_all(&serde_json::to_vec(&compiled)?)?;
     Ok(())

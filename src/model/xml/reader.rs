@@ -154,6 +154,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the next event.
+    #[expect(clippy::should_implement_trait, reason = "the end of the document is an event, too")]
     pub fn next(&mut self) -> Result<Event, XmlError> {
         if let Some(failure) = &self.failure {
             return Err(failure.clone());

@@ -9,7 +9,7 @@ use russh::{Channel, ChannelId, ChannelMsg, server};
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 
-/// The size of a chunk, the same as in `src/model/base/limits.rs`.
+/// The size of a chunk, the same as in `src/protocols/limits.rs`.
 const CHUNK: usize = 64 << 10;
 
 /// Listens on this port of the loopback interface until the process ends. Accepts every client,

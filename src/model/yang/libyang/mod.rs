@@ -5,6 +5,7 @@
 //! canonical values of some types and, in tests, validates whole configurations.
 #![allow(unsafe_code, reason = "libyang is C; every block says why it is sound")]
 
+mod as_json;
 mod catalog;
 mod circles;
 mod compile;

@@ -7,7 +7,6 @@ use quorate_model::base::limits::{
 };
 use quorate_model::base::policy::Policy;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::input::cluster::is_peer_address;
 use quorate_model::management::operational::cluster::NAMESPACE;
 use quorate_model::management::request::{ClusterRequest, TransactionName};
 use quorate_model::management::test_server::{ALL_FEATURES, schema};
@@ -174,7 +173,12 @@ fn values_are_checked_as_the_yang_module_requires() {
         check_error("cluster-init", &inner, ErrorTag::InvalidValue, None);
     }
     for address in ["192.0.2.1:1", "n-1.example:65535", "[::1]:8830"] {
-        assert!(is_peer_address(address), "{address}");
+        let inner = format!("<name>a</name><address>{address}</address>");
+        check(
+            "cluster-init",
+            &inner,
+            ClusterRequest::Init { name: "a".into(), address: address.into() },
+        );
     }
     let many = "é".repeat(TRANSACTION_ID_CHARS_MAX);
     let inner = format!("<client-transaction-id>{many}</client-transaction-id>");

@@ -84,8 +84,8 @@ pub(crate) const READ_INDEX_AGAIN_MS: u64 = 250;
 /// Requests for a read index that are on their way at the same time. More reads wait for the next
 /// one.
 pub(crate) const READ_INDEX_QUESTIONS_MAX: u64 = 8;
-/// Ticks between two beats of an idle leader.
-pub(crate) const BEAT_TICKS: u64 = KEEPALIVE_MS / TICK_MS;
+/// Ticks between two heartbeats of an idle leader.
+pub(crate) const IDLE_HEARTBEAT_TICKS: u64 = KEEPALIVE_MS / TICK_MS;
 /// Missed ticks that Raft gets at once. After a pause, a member must not stand for election before
 /// it could receive the messages of a leader.
 pub(crate) const TICKS_AT_ONCE: u64 = 8;

@@ -293,7 +293,7 @@ impl Engine {
             self.peers.work().set_leading(self.agent.is_leader());
             self.pulse.rests();
             let batch = self.next_batch(&sleeper, &mut inbox);
-            let is_idle = self.agent.is_calm() && !batch.has_work();
+            let is_idle = self.agent.is_idle() && !batch.has_work();
             let has_only_messages = batch.requests.is_empty();
             if !is_idle {
                 self.peers.work().stirs();

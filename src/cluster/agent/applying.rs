@@ -1,10 +1,12 @@
 //! The order in which the roles handle a committed entry or a snapshot (PROTOCOL N1 to N3).
 
 use crate::agent::Agent;
+use crate::agent::context::Phase;
 use crate::agent::evaluated::ReadEntry;
 use crate::agent::member::applied::AppliedEntry;
+use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
 use crate::replication::apply::{Effect, Position};
@@ -47,7 +49,7 @@ impl Agent {
             CommittedEntry::Membership(change) => {
                 apply_role_changes(&mut self.around, change);
                 self.apply_entry(position, change.context(), None);
-                self.around.members_changed();
+                self.around.peers.members_changed(&mut self.around.context, &mut self.around.pair);
             }
             // The rank of the served models rises (PROTOCOL K4).
             CommittedEntry::Empty => self.around.view_is_stale = true,
@@ -84,7 +86,7 @@ impl Agent {
     /// committed, answers them.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) {
         // The entries that it replaces may have taken the vote of this card for a while.
-        self.around.disarm();
+        self.around.pair.disarm();
 
         let was_diverged = self.around.is_diverged;
         let Some(previous) = self.member.replace_state(&mut self.around, meta) else {
@@ -229,7 +231,9 @@ impl Agent {
                 );
                 self.announce();
             }
-            Body::NodeUp { incarnation, .. } => self.around.begin_contact(*incarnation),
+            Body::NodeUp { incarnation, .. } => {
+                self.around.peers.begin_contact(&self.around.context, *incarnation)
+            }
             Body::NodeDown { incarnation, .. } | Body::SessionIds { incarnation, .. } => {
                 logging::debug!(member = incarnation.0, "member is down or has new session-ids");
             }
@@ -255,7 +259,7 @@ impl Agent {
 
     fn look_after_seats(&mut self, body: &Body) {
         if let Body::Seat { change, .. } = body {
-            self.around.arm_by(change);
+            self.around.pair.arm_by(&self.around.context, change);
         }
 
         if let Body::Seat { change: Seat::Joined { .. }, .. } = body
@@ -266,7 +270,7 @@ impl Agent {
 
         let Body::Seat { change: Seat::Removed { incarnation }, .. } = body else {
             if let Body::NodeUp { .. } | Body::Level { .. } = body {
-                self.around.members_changed();
+                self.around.peers.members_changed(&mut self.around.context, &mut self.around.pair);
             }
             return;
         };
@@ -276,7 +280,7 @@ impl Agent {
 
         self.member.hurry_commit_index();
         if self.around.node.is_leader() {
-            self.around.say_goodbye(*incarnation);
+            Peers::say_goodbye(&mut self.around.context, *incarnation);
         }
         self.around.peers.forget_peer(self.around.now, *incarnation);
     }

@@ -1,11 +1,11 @@
 //! Passes the events of sessions and of participants to the roles.
 
 use crate::agent::asked::RequestContent;
+use crate::agent::context::Phase;
 use crate::agent::event::{Answer, ReplyTo, Sender, SessionEvent};
 use crate::agent::fault::QUARANTINED;
 use crate::agent::origin::Order;
 use crate::agent::sharing::ShareEvent;
-use crate::agent::surroundings::Phase;
 use crate::agent::{Agent, fault};
 use crate::logging;
 use crate::replication::entry::Task;
@@ -58,7 +58,12 @@ impl Agent {
             SessionEvent::Initial { user, edit } => {
                 self.session.first_configuration(&mut self.around, reply, user, edit)
             }
-            SessionEvent::Attend(report) => self.around.attend(reply, report),
+            SessionEvent::Attend(report) => self.around.peers.attend(
+                &mut self.around.context,
+                &mut self.around.pair,
+                reply,
+                report,
+            ),
             SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
             SessionEvent::Logins(change) => {
                 self.session.change_logins(&mut self.around, reply, change)
@@ -83,7 +88,14 @@ impl Agent {
                 self.session.forget_session(&mut self.around, session.id);
                 Answer::Ok
             }
-            SessionEvent::Attend(report) => return self.around.attend(reply, report),
+            SessionEvent::Attend(report) => {
+                return self.around.peers.attend(
+                    &mut self.around.context,
+                    &mut self.around.pair,
+                    reply,
+                    report,
+                );
+            }
             SessionEvent::Cluster {
                 session, request: ClusterRequest::Rejoin { is_test }, ..
             } if self.session.identity_of(session).recovery => {
@@ -126,7 +138,10 @@ impl Agent {
             self.pass_on();
         }
 
-        self.around.evaluations.stop_candidate_edit(&mut self.around.effects, session);
+        self.around
+            .context
+            .evaluations
+            .stop_candidate_edit(&mut self.around.context.effects, session);
 
         let holds = self.around.state.holders().any(|holder| holder == session);
         let needs_entry = holds || self.session.has_open_request(session);

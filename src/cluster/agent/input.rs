@@ -5,6 +5,7 @@ use crate::agent::effects::ModelsNote;
 use crate::agent::event::{ReplyTo, SessionEvent};
 use crate::agent::member::overload::Measured;
 use crate::agent::member::start::Conversion;
+use crate::agent::peers::Peers;
 use crate::agent::{Agent, Parameters};
 use crate::raft::{Delivery, RaftConfig, ReadyNumber, RecoveredLog, SnapshotMeta};
 use crate::replication::fork::Fork;
@@ -102,15 +103,19 @@ impl Agent {
             Input::Peer(from, message) => self.peer(now, from, message),
             Input::PeerConnected(peer) => self.peer_connected(now, peer),
             Input::PeerLost(peer) => self.peer_lost(now, peer),
-            Input::PeerRefused { peer, why } => self.around.peer_refused(peer, why),
+            Input::PeerRefused { peer, why } => {
+                Peers::peer_refused(&mut self.around.context, peer, why)
+            }
             Input::TakenOver { by, fork, side } => self.was_taken_over(by, fork, side),
             Input::OtherModels(models) => {
                 self.serve_other_models(ModelsNote { models, ..ModelsNote::default() })
             }
             Input::DryRun(result) => self.around.switchover.dry_run_ended(now.monotonic, result),
             Input::ForeignMember(address, side) => self.met_foreign_member(address, side),
-            Input::SessionlessRead => self.around.note_sessionless_read(),
-            Input::Stranger(peer) => self.around.stranger_came(peer),
+            Input::SessionlessRead => self.around.peers.note_sessionless_read(&self.around.context),
+            Input::Stranger(peer) => {
+                self.around.peers.stranger_came(&mut self.around.context, peer)
+            }
             Input::SnapshotSent(to, delivery) => self.snapshot_sent(now, to, delivery),
             Input::SnapshotProgress { arrived, of } => self.around.snapshot_progress(arrived, of),
             Input::SnapshotWritten(meta) => self.snapshot_written(meta),
@@ -133,6 +138,7 @@ impl Agent {
 #[cfg(any(test, feature = "testing"))]
 impl AgentStart {
     /// Returns the first start of a member in a cluster of these voters, without any data.
+    #[allow(clippy::unwrap_used, reason = "only tests call this function")]
     pub fn for_test(schema: &Arc<Schema>, id: u64, voters: &[u64]) -> Self {
         use quorate_model::base::ids::{Boot, ClusterId, Digest, Lineage};
         use quorate_model::datastore::store::{Datastores, Presence, RunningAccess};

@@ -38,7 +38,7 @@ impl Agent {
         format!(
             "now {:?}, tick {:?}, rollback {:?}, slot {:?}, participant {:?}, pending {:?}, ack {:?}",
             now.monotonic,
-            self.around.tick_due(),
+            self.around.peers.tick_due(&self.around.context),
             rollback_due(&self.around, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
@@ -66,7 +66,8 @@ impl Agent {
     /// Handles a proposal of an earlier leader as if the `raft` crate had forwarded it
     /// (`Rule::ProposalsStay`).
     pub(crate) fn forwarded(&mut self, entry: Vec<u8>) {
-        if let Err(error) = self.around.node.propose(self.around.node.term(), entry) {
+        if let Err(error) = self.around.context.node.propose(self.around.context.node.term(), entry)
+        {
             logging::debug!(%error, "the forwarded proposal was dropped");
         }
     }
@@ -80,7 +81,7 @@ impl Agent {
             leads: self.around.node.is_leader().then(|| self.around.node.term()),
             seats: self.around.node.conf_state(),
             decides: self.around.head.state().is_some(),
-            is_armed: self.around.is_armed(),
+            is_armed: self.around.pair.is_armed(&self.around.context),
             asked_in: self.member.asked_in(),
             pending: self.session.pending_ids().len(),
             connected: self.around.peers.connected(),

@@ -22,11 +22,11 @@ impl Agent {
         let own = Some(self.around.parameters.incarnation);
         if previous.1 == own {
             self.stop_leading();
-            self.around.vacate_address();
+            self.around.peers.vacate_address(&mut self.around.context);
         }
 
         if seen.1 == own {
-            self.around.head.elected(self.around.now.monotonic);
+            self.around.context.head.elected(self.around.context.now.monotonic);
             self.leader.elected();
         }
 
@@ -53,7 +53,7 @@ impl Agent {
         self.around.view_is_stale = true;
         self.session.ask_reads_again();
         self.member.forget_long_entry();
-        self.around.end_contacts();
+        self.around.peers.end_contacts(&self.around.context);
         if seen.1.is_some() && seen.1 != own {
             self.session.give_all(&mut self.around);
             self.pass_on();
@@ -67,8 +67,8 @@ impl Agent {
     /// Begins to decide requests, because this node leads and has applied everything before its
     /// term (PROTOCOL L1).
     pub(super) fn begin_to_lead(&mut self) {
-        self.around.head.begin(self.around.state.clone());
-        self.around.begin_contacts();
+        self.around.context.head.begin(self.around.context.state.clone());
+        self.around.peers.begin_contacts(&self.around.context);
         if self.around.state.schema_id != self.around.schema.schema_id {
             let Some(body) = self.member.entry_for_own_models(&mut self.around) else { return };
             propose_own(&mut self.around, body);
@@ -117,12 +117,13 @@ impl Agent {
     /// Returns whether the process can end without a transfer of leadership: this node does not
     /// lead, or no other voter can take over.
     pub fn may_end(&self) -> bool {
-        self.member.may_end(&self.around) && !self.around.owes_vote()
+        self.member.may_end(&self.around)
+            && !self.around.pair.owes_vote(&self.around.context, &self.around.peers)
     }
 
     /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
     pub fn is_card_of_pair(&self) -> bool {
-        self.around.partner_in_pair().is_some()
+        self.around.pair.partner_in_pair(&self.around.context).is_some()
     }
 }
 
@@ -130,8 +131,8 @@ impl Surroundings {
     /// Elects this node if it is the only member, or the only voter of a pair. An entry that was just
     /// applied may have made it so.
     pub(super) fn lead_alone(&mut self) {
-        let is_alone =
-            self.peers.alone || self.partner_in_pair().is_some() && self.node.is_only_voter();
+        let is_alone = self.peers.alone
+            || self.pair.partner_in_pair(self).is_some() && self.node.is_only_voter();
         if is_alone && self.node.leader().is_none() && self.takes_part() {
             self.node.campaign();
         }

@@ -1,13 +1,15 @@
 //! Passes the messages and the connections of other members to the roles.
 
 use crate::agent::asked::{Ack, Conclusion};
+use crate::agent::context::Context;
+use crate::agent::context::Phase;
 use crate::agent::input::SnapshotContent;
 use crate::agent::member::long_entries::RaftFrame;
 use crate::agent::member::quarantine::prepare_rejoin;
+use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
 use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::sharing::ShareEvent;
-use crate::agent::surroundings::{Phase, Surroundings};
 use crate::agent::{Agent, fault};
 use crate::limits::ACK_TIMEOUT_MS;
 use crate::logging;
@@ -38,19 +40,22 @@ impl Agent {
             return;
         }
 
-        if self.around.is_removed_member(from) && self.around.rules.hold(Rule::SeatsSpeak) {
+        if Peers::is_removed_member(&self.around.context, from)
+            && self.around.rules.hold(Rule::SeatsSpeak)
+        {
             logging::debug!(%from, "dropped a message of a removed member");
             // Tell it again, because it may not have got the first message about its removal.
-            return self.around.say_goodbye(from);
+            return Peers::say_goodbye(&mut self.around.context, from);
         }
 
-        if !self.around.admits_in_pair(from, &message) {
+        if !self.around.pair.admits(&self.around.context, from, &message) {
             return;
         }
 
-        self.around.wake_up(self.member.condition(&self.around), from);
+        let own = self.member.condition(&self.around);
+        self.around.peers.wake_up(&mut self.around.context, own, from);
         self.dispatch_peer(from, message);
-        self.around.watch_rival();
+        self.around.peers.watch_rival(&self.around.context, &self.around.pair);
         self.pass_on();
         self.look_around();
     }
@@ -64,24 +69,24 @@ impl Agent {
             }
             PeerMessage::Hello { boot, last, you_acked } => {
                 around.peers.logs.insert(from, last);
-                around.heard_hello(from, boot, you_acked)
+                around.peers.heard_hello(&mut around.context, from, boot, you_acked)
             }
             PeerMessage::Keepalive(keepalive) => self.heard_keepalive(from, &keepalive),
             PeerMessage::KeepaliveOk(ok) => {
-                around.support_ungated(&ok);
-                around.heard_keepalive_ok(&ok);
+                around.peers.support_ungated(&around.context, &ok);
+                around.peers.heard_keepalive_ok(&mut around.context, &ok);
             }
             PeerMessage::GatedKeepaliveOk { ok, is_cleared } => {
-                around.support_gated(&ok, is_cleared);
-                around.heard_keepalive_ok(&ok);
+                around.peers.support_gated(&around.context, &ok, is_cleared);
+                around.peers.heard_keepalive_ok(&mut around.context, &ok);
             }
             PeerMessage::Applied { index } => {
-                if around.heard_applied(from, index) {
+                if around.peers.heard_applied(&around.context, from, index) {
                     self.leader.look_after_acks(around);
                 }
             }
             PeerMessage::Received(last) => {
-                if around.heard_receipt(from, last) {
+                if around.peers.heard_receipt(&around.context, from, last) {
                     self.leader.look_after_acks(around);
                 }
             }
@@ -138,11 +143,15 @@ impl Agent {
                 self.heard_divergence(from, Claim { index, found });
             }
             PeerMessage::Rebuild { index } => self.member.may_rebuild(around, from, index),
-            PeerMessage::Restored => around.accused(RESTORED),
+            PeerMessage::Restored => Peers::accused(&mut around.context, RESTORED),
             PeerMessage::Quarantined { token } => self.session.replace_member(around, from, token),
-            PeerMessage::Vacated { term } => around.heard_vacated(term),
-            PeerMessage::ExpiryQuery { term } => around.expiry_queried(from, term),
-            PeerMessage::ExpiryIs { term, within_ms } => around.heard_expiry(from, term, within_ms),
+            PeerMessage::Vacated { term } => around.peers.heard_vacated(term),
+            PeerMessage::ExpiryQuery { term } => {
+                around.peers.expiry_queried(&mut around.context, from, term)
+            }
+            PeerMessage::ExpiryIs { term, within_ms } => {
+                around.peers.heard_expiry(&around.context, from, term, within_ms)
+            }
             PeerMessage::Settings(settings) => around.peers.settings.heard(from, settings),
             PeerMessage::Offer { boot, offer } => {
                 around.view_is_stale |= around.switchover.hear(from, boot, offer)
@@ -155,9 +164,11 @@ impl Agent {
             PeerMessage::Prefers(preference) => {
                 around.peers.preferences.heard(around.now.monotonic, from, preference)
             }
-            PeerMessage::Pair(report) => around.heard_pair_report(from, report),
+            PeerMessage::Pair(report) => around.pair.heard_report(&around.context, from, report),
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
-            PeerMessage::SwitchModels(order) => around.switchover.obey(around.now.monotonic, order),
+            PeerMessage::SwitchModels(order) => {
+                around.context.switchover.obey(around.context.now.monotonic, order)
+            }
             PeerMessage::Reaches(members) => around.peers.links.heard(around.now, from, members),
         }
     }
@@ -170,12 +181,12 @@ impl Agent {
         let is_member = |incarnation| self.around.state.member(incarnation).is_some();
         let had_a_seat = peer.0 < self.around.state.next_incarnation;
         if is_member(self.around.parameters.incarnation) && had_a_seat && !is_member(peer) {
-            self.around.say_goodbye(peer);
+            Peers::say_goodbye(&mut self.around.context, peer);
         }
 
-        self.around.greet(peer);
-        if let Some(member) = self.around.state.member(peer) {
-            self.around.facts.foreign.forget(&member.address);
+        self.around.peers.greet(&mut self.around.context, &mut self.around.pair, peer);
+        if let Some(member) = self.around.context.state.member(peer) {
+            self.around.context.facts.foreign.forget(&member.address);
         }
 
         // Send again what may have been lost.
@@ -195,12 +206,13 @@ impl Agent {
         self.around.now = now;
         // A new leader does not wait for its predecessor, because that would delay every failover.
         // Nor does it wait for a card that has said that it leaves.
-        let is_expected = self.around.node.leader() != Some(peer) && !self.around.partner_yields();
+        let is_expected = self.around.node.leader() != Some(peer)
+            && !self.around.pair.partner_yields(&self.around.context, &self.around.peers);
         if self.around.peers.connected().contains(&peer) && is_expected {
             self.leader.await_reconnect(&mut self.around, peer);
         }
 
-        self.around.lose(peer);
+        self.around.peers.lose(&mut self.around.context, &mut self.around.pair, peer);
         self.session.audit_for(&mut self.around, peer, 0);
 
         self.leader.ask_again_without(&mut self.around, peer);
@@ -220,12 +232,19 @@ impl Agent {
             self.member.may_give_leadership_away(&self.around);
         }
 
-        if !self.around.note_keepalive(from, keepalive) {
+        if !self.around.peers.note_keepalive(&mut self.around.context, from, keepalive) {
             return;
         }
 
-        let delays_commits = self.leader.delays_ack(self.around.now, self.around.shown_by(from));
-        self.around.answer_keepalive(from, keepalive, delays_commits);
+        let delays_commits = self
+            .leader
+            .delays_ack(self.around.now, self.around.peers.shown_by(&self.around.context, from));
+        self.around.peers.answer_keepalive(
+            &mut self.around.context,
+            from,
+            keepalive,
+            delays_commits,
+        );
         self.leader.look_after_acks(&mut self.around);
     }
 
@@ -239,7 +258,9 @@ impl Agent {
         frame: &[u8],
     ) {
         self.around.now = now;
-        if self.around.keeps_silence() || !self.around.accepts_leader() {
+        if self.around.pair.keeps_silence(&self.around.context)
+            || !self.around.pair.accepts_leader(&self.around.context)
+        {
             return;
         }
 
@@ -274,7 +295,7 @@ impl Agent {
 
         self.member.abort_prepared(&mut self.around);
         self.around.stop_deciding();
-        self.around.disarm();
+        self.around.pair.disarm();
         self.around.phase = Phase::Quarantined;
         self.around.view_is_stale = true;
         self.session.answer_open_requests(&mut self.around);
@@ -286,7 +307,7 @@ impl Agent {
     }
 }
 
-impl Surroundings {
+impl Context {
     /// Notes how many bytes of a snapshot have arrived, for the status.
     pub(super) fn snapshot_progress(&mut self, arrived: u64, of: u64) {
         self.facts.join_progress = Some(JoinProgress { received_bytes: arrived, size_bytes: of });

@@ -16,6 +16,7 @@ mod access;
 mod applying;
 mod asked;
 mod clients;
+mod context;
 mod disk;
 mod evaluated;
 pub mod evaluation;
@@ -132,7 +133,8 @@ impl Agent {
         self.pass_on();
 
         self.around.look_after_witnesses();
-        self.around.pass_time(self.member.condition(&self.around));
+        let own = self.member.condition(&self.around);
+        self.around.peers.pass_time(&mut self.around.context, own);
         self.leader.slot_deadline(&mut self.around);
         self.pass_on();
 
@@ -153,7 +155,8 @@ impl Agent {
         self.session.look_after_reads(&mut self.around);
         self.look_after_divergence();
         self.member.look_after_shortage(&mut self.around);
-        if let Some(silent) = self.around.look_after_links(self.member.condition(&self.around)) {
+        let own = self.member.condition(&self.around);
+        if let Some(silent) = self.around.peers.poll_links(&mut self.around.context, own) {
             self.leader.note_silent(now.monotonic, silent.into_iter());
         }
 
@@ -170,13 +173,13 @@ impl Agent {
         }
 
         let due = [
-            self.around.tick_due(),
+            self.around.peers.tick_due(&self.around.context),
             rollback_due(&self.around, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
             self.session.pending_due(&self.around),
             self.ack_due(now),
-            self.around.deferred_commit_due(),
+            self.around.peers.deferred_commit_due(),
             self.session.kill_due(),
             self.session.reads_due(),
             self.member.opening_due(&self.around),
@@ -188,8 +191,8 @@ impl Agent {
     }
 
     /// Returns whether this member had nothing to do after its last step.
-    pub fn is_calm(&self) -> bool {
-        self.around.peers.is_calm
+    pub fn is_idle(&self) -> bool {
+        self.around.peers.is_idle
     }
 
     /// Returns whether this member is the leader.
@@ -200,7 +203,7 @@ impl Agent {
     /// Returns whether this is an idle leader whose next `tick` is not due yet.
     pub fn awaits_beat(&self, now: Now) -> bool {
         let is_early = || self.wake_at(now).is_some_and(|due| now.monotonic < due);
-        self.is_calm() && self.around.node.is_leader() && is_early()
+        self.is_idle() && self.around.node.is_leader() && is_early()
     }
 
     /// Returns the effects of all events since the last call.
@@ -209,7 +212,8 @@ impl Agent {
         debug_assert!(self.around.notices.is_empty(), "each input passes its notices on");
         self.wait_for_leader_after_replay();
         if self.around.parameters.seeds.is_pair() {
-            self.around.look_after_pair(self.member.condition(&self.around));
+            let own = self.member.condition(&self.around);
+            self.around.pair.poll(&mut self.around.context, &mut self.around.peers, own);
             self.look_around();
         }
         self.go_on_after_events();
@@ -239,7 +243,7 @@ impl Agent {
             self.around.effects.snapshot_wanted = true;
         }
 
-        self.around.update_pair_state();
+        self.around.pair.update_state(&mut self.around.context, &self.around.peers);
         if self.around.view_is_stale {
             self.around.measure_running();
             self.around.effects.view = Some(Arc::new(self.view()));
@@ -247,9 +251,10 @@ impl Agent {
         }
 
         self.member.preview_entries(&mut self.around);
-        self.around.keep_up_peers(self.member.condition(&self.around));
+        let own = self.member.condition(&self.around);
+        self.around.peers.publish(&mut self.around.context, &self.around.pair, own);
         self.member.say_quarantined(&mut self.around);
-        self.around.speak_to_partner();
+        self.around.pair.speak_to_partner(&mut self.around.context, &self.around.peers);
         self.member.take_finished_effects(&mut self.around)
     }
 
@@ -282,7 +287,7 @@ impl Agent {
     fn take_ready(&mut self, ready: Ready) {
         let Ready { number, sync, persist, messages, persisted_messages, .. } = ready;
         for message in messages {
-            self.around.consensus(message, true);
+            self.around.peers.consensus(&mut self.around.context, message, true);
         }
 
         let persist = Persist {
@@ -351,7 +356,7 @@ impl Agent {
             Outcome::Errors(vec![fault::operation_failed("the evaluation of the change failed")])
         });
 
-        match self.around.evaluations.end(&mut self.around.effects, id) {
+        match self.around.context.evaluations.end(&mut self.around.context.effects, id) {
             Some(EvaluationPurpose::Leader(purpose)) => {
                 self.leader.evaluation_ended(&mut self.around, id, purpose, outcome)
             }

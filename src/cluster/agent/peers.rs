@@ -2,10 +2,10 @@
 //! (PROTOCOL M2, ACK, F20).
 
 mod address;
-mod beat;
 pub(in crate::agent) mod claims;
 mod contacts;
 mod disks;
+mod idle;
 mod leases;
 mod links;
 mod preference;
@@ -14,9 +14,10 @@ mod refusals;
 mod settings;
 
 use crate::agent::access::UnloggedChanges;
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
+use crate::agent::pair::Pairing;
 use crate::agent::peers::claims::Heard;
-use crate::agent::surroundings::{Phase, Surroundings};
 use crate::limits::{KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
 use crate::raft::{LogPosition, MessageKind, Outgoing};
@@ -31,8 +32,8 @@ pub(in crate::agent) struct Peers {
     /// True if there is no other member. Then nothing is sent, and Raft gets no ticks.
     pub(in crate::agent) alone: bool,
     ticked: Timestamp,
-    /// True if this member may sleep until the next beat.
-    pub(in crate::agent) is_calm: bool,
+    /// True if this member may sleep until the next heartbeat.
+    pub(in crate::agent) is_idle: bool,
     connected: BTreeSet<Incarnation>,
     /// The boot counters of the connected members that have sent their `Hello`.
     boots: BTreeMap<Incarnation, u64>,
@@ -114,7 +115,7 @@ struct Contact {
     room: Room,
     /// The latest end of its last lease.
     lease_end: Timestamp,
-    /// The times of sending and of arrival of a keepalive whose answer waits for the next beat.
+    /// The times of sending and of arrival of a keepalive whose answer waits for the next heartbeat.
     waiting: Option<(Timestamp, Timestamp)>,
 }
 
@@ -124,7 +125,7 @@ impl Peers {
         Self {
             alone: true,
             ticked: Timestamp::default(),
-            is_calm: false,
+            is_idle: false,
             connected: BTreeSet::new(),
             links: links::KnownLinks::default(),
             address: address::AddressState::new(vacated),
@@ -181,7 +182,7 @@ impl Peers {
         self.missed.is_some()
     }
 
-    pub(super) fn stranger_came(&mut self) {
+    pub(super) fn note_stranger(&mut self) {
         self.strangers = true;
     }
 
@@ -232,77 +233,86 @@ fn lease_is_over_at(leased: Timestamp) -> Timestamp {
     leased.plus_ms(LEASE_MS.saturating_add(LEASE_MS / 100 + 1))
 }
 
-impl Surroundings {
+impl Peers {
     /// Sends a Raft message.
-    pub(super) fn consensus(&mut self, outgoing: Outgoing, early: bool) {
+    pub(super) fn consensus(&mut self, context: &mut Context, outgoing: Outgoing, early: bool) {
         let Outgoing { to, kind, frame, large } = outgoing;
         let lane = match kind {
             MessageKind::Snapshot(index) => {
                 let send = crate::agent::effects::SendSnapshot { to, index, frame };
-                return self.effects.snapshots.push(send);
+                return context.effects.snapshots.push(send);
             }
             // Answers must not wait behind the bulk data that this member sends.
             MessageKind::Heartbeat | MessageKind::Election | MessageKind::Other => Lane::Prompt,
-            MessageKind::Append if !self.peers.has_room_for(to, &large) => return,
+            MessageKind::Append if !self.has_room_for(to, &large) => return,
             MessageKind::Append | MessageKind::Commit => Lane::Bulk,
         };
         let message = PeerMessage::Consensus { frame, lane, large };
         if kind == MessageKind::Commit && self.has_receipt_of(to) {
-            return self.defer_commit(to, message);
+            return self.defer_commit(context, to, message);
         }
         if kind == MessageKind::Append {
-            self.peers.receipts.entries_go_to(to);
+            self.receipts.entries_go_to(to);
         }
 
-        let queue = if early { &mut self.effects.early } else { &mut self.effects.sends };
+        let queue = if early { &mut context.effects.early } else { &mut context.effects.sends };
         queue.push(ToPeer { to, message });
     }
 
     /// Begins a new connection with `Hello`.
-    pub(super) fn greet(&mut self, peer: Incarnation) {
-        self.peers.connected.insert(peer);
-        self.meet_partner();
-        if self.rules.hold(Rule::SettingsAgain) {
-            self.peers.settings.tell_again(peer);
+    pub(super) fn greet(&mut self, context: &mut Context, pair: &mut Pairing, peer: Incarnation) {
+        self.connected.insert(peer);
+        pair.meet_partner(context);
+        if context.rules.hold(Rule::SettingsAgain) {
+            self.settings.tell_again(peer);
         }
-        self.facts.refused.remove(&peer);
-        self.peers.strangers = false;
-        self.view_is_stale = true;
-        self.say_hello(peer);
-        let has_majority = self.node.conf_state().is_majority(|voter| self.reaches(voter));
-        if self.switchover.is_eager(&self.state, self.node.leader().is_some()) && has_majority {
-            self.node.hurry();
+        context.facts.refused.remove(&peer);
+        self.strangers = false;
+        context.view_is_stale = true;
+        Self::say_hello(context, peer);
+        let has_majority =
+            context.node.conf_state().is_majority(|voter| self.reaches(context, voter));
+        if context.switchover.is_eager(&context.state, context.node.leader().is_some())
+            && has_majority
+        {
+            context.node.hurry();
         }
-        if self.node.leader() == Some(peer) {
-            self.peers.keepalive_at = self.now.monotonic;
+        if context.node.leader() == Some(peer) {
+            self.keepalive_at = context.now.monotonic;
         }
     }
 
-    fn say_hello(&mut self, to: Incarnation) {
-        let index = self.node.matched(to).unwrap_or_default();
+    fn say_hello(context: &mut Context, to: Incarnation) {
+        let index = context.node.matched(to).unwrap_or_default();
         let (last, you_acked) =
-            (self.node.last_position(), LogPosition { index, term: self.node.term() });
-        let message = PeerMessage::Hello { boot: self.parameters.boot, last, you_acked };
-        self.effects.sends.push(ToPeer { to, message });
+            (context.node.last_position(), LogPosition { index, term: context.node.term() });
+        let message = PeerMessage::Hello { boot: context.parameters.boot, last, you_acked };
+        context.effects.sends.push(ToPeer { to, message });
     }
 
     /// Handles a lost connection. This is a hint that a leader is gone, but never a proof.
-    pub(super) fn lose(&mut self, peer: Incarnation) {
-        self.note_stop_of(peer);
-        self.peers.connected.remove(&peer);
-        self.view_is_stale = true;
-        self.peers.boots.remove(&peer);
-        self.peers.preferences.forget(peer);
-        self.node.unreachable(peer);
-        if self.node.leader() == Some(peer) && !self.node.is_leader() {
-            self.node.forget_leader();
-            self.node.hurry();
+    pub(super) fn lose(&mut self, context: &mut Context, pair: &mut Pairing, peer: Incarnation) {
+        pair.note_stop_of(context, self, peer);
+        self.connected.remove(&peer);
+        context.view_is_stale = true;
+        self.boots.remove(&peer);
+        self.preferences.forget(peer);
+        context.node.unreachable(peer);
+        if context.node.leader() == Some(peer) && !context.node.is_leader() {
+            context.node.forget_leader();
+            context.node.hurry();
         }
     }
 
-    pub(super) fn heard_hello(&mut self, peer: Incarnation, boot: Boot, you_acked: LogPosition) {
-        self.peers.boots.insert(peer, boot.counter);
-        let known = self.state.member(peer).map(|member| member.boot);
+    pub(super) fn heard_hello(
+        &mut self,
+        context: &mut Context,
+        peer: Incarnation,
+        boot: Boot,
+        you_acked: LogPosition,
+    ) {
+        self.boots.insert(peer, boot.counter);
+        let known = context.state.member(peer).map(|member| member.boot);
         let restored = known.is_some_and(|known| {
             boot.counter < known.counter || boot.counter == known.counter && boot != known
         });
@@ -311,88 +321,91 @@ impl Surroundings {
                 peer = peer.0,
                 "a member runs from an older copy of its disk, so it is quarantined"
             );
-            self.peer_refused(peer, "its disk is an older copy".to_owned());
-            self.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
+            Self::peer_refused(context, peer, "its disk is an older copy".to_owned());
+            context.effects.sends.push(ToPeer { to: peer, message: PeerMessage::Restored });
         }
         // A position from an earlier term does not count: the leader of this term may have replaced
         // those entries.
-        let is_current = you_acked.term >= self.node.term();
-        if is_current && you_acked.index > self.node.last_index() {
-            let (acked, last) = (you_acked.index, self.node.last_index());
-            self.accused(&format!(
-                "this member has acknowledged log entry {acked}, but its log ends at {last}: \
+        let is_current = you_acked.term >= context.node.term();
+        if is_current && you_acked.index > context.node.last_index() {
+            let (acked, last) = (you_acked.index, context.node.last_index());
+            Self::accused(
+                context,
+                &format!(
+                    "this member has acknowledged log entry {acked}, but its log ends at {last}: \
                  its disk was replaced or restored"
-            ));
+                ),
+            );
         }
     }
 
     /// Publishes the results of a step: the applied entries to the leader, the lease to readers,
     /// and the members to the transport.
-    pub(super) fn keep_up_peers(&mut self, own: MemberCondition) {
-        if let Some(list) = &mut self.effects.peers {
-            list.at = self.applied;
+    pub(super) fn publish(&mut self, context: &mut Context, pair: &Pairing, own: MemberCondition) {
+        if let Some(list) = &mut context.effects.peers {
+            list.at = context.applied;
         }
-        self.peers.is_calm = self.is_calm(own);
-        self.keep_alive(own);
-        self.send_deferred_commits();
-        self.give_receipt(own);
-        let lease = self.lease(own);
-        if self.peers.shown_lease != Some(lease) {
-            self.peers.shown_lease = Some(lease);
-            self.effects.lease = Some(lease);
+        self.is_idle = Self::may_sleep(context, pair, own);
+        self.keep_alive(context, own);
+        self.send_deferred_commits(context);
+        self.give_receipt(context, own);
+        let lease = self.lease(context, own);
+        if self.shown_lease != Some(lease) {
+            self.shown_lease = Some(lease);
+            context.effects.lease = Some(lease);
         }
-        if !self.peers.shown_authority
-            && let Some(cluster_identity) = &self.state.cluster_identity
+        if !self.shown_authority
+            && let Some(cluster_identity) = &context.state.cluster_identity
         {
-            self.peers.shown_authority = true;
-            self.effects.authority = Some(cluster_identity.authority.clone());
+            self.shown_authority = true;
+            context.effects.authority = Some(cluster_identity.authority.clone());
         }
-        if self.peers.missed.take_if(|missed| self.applied >= *missed).is_some() {
-            self.view_is_stale = true;
+        if self.missed.take_if(|missed| context.applied >= *missed).is_some() {
+            context.view_is_stale = true;
         }
-        self.look_after_disks();
-        if self.peers.alone {
+        self.poll_disks(context);
+        if self.alone {
             return;
         }
-        if self.applied > self.peers.said_applied
-            && self.phase == Phase::Ready
-            && !self.node.is_leader()
-            && let Some(to) = self.node.leader()
+        if context.applied > self.said_applied
+            && context.phase == Phase::Ready
+            && !context.node.is_leader()
+            && let Some(to) = context.node.leader()
         {
-            self.peers.said_applied = self.applied;
-            let message = PeerMessage::Applied { index: self.applied };
-            self.effects.sends.push(ToPeer { to, message });
+            self.said_applied = context.applied;
+            let message = PeerMessage::Applied { index: context.applied };
+            context.effects.sends.push(ToPeer { to, message });
         }
     }
 
     /// Handles a change of the members or of the feature level: finds out whether there are others,
     /// and passes the new list to the transport.
-    pub(super) fn members_changed(&mut self) {
-        self.doubt_address_expiry();
-        let conf = self.node.conf_state();
-        let own = self.parameters.incarnation;
-        self.peers.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
-        self.follow_partner();
-        // `keep_up_peers` sets the index at the end of this step.
-        let mut list = MemberList::of(&self.state, LogIndex(0));
+    pub(super) fn members_changed(&mut self, context: &mut Context, pair: &mut Pairing) {
+        self.doubt_address_expiry(context);
+        let conf = context.node.conf_state();
+        let own = context.parameters.incarnation;
+        self.alone = conf.voters == [own] && conf.learners.is_empty() && !conf.is_joint();
+        pair.follow_partner(context);
+        // `publish` sets the index at the end of this step.
+        let mut list = MemberList::of(&context.state, LogIndex(0));
         list.learners.extend(conf.learners.iter().filter(|learner| **learner != own));
         // A new incarnation counts only when it has become a member.
         let shown = MemberList { next_incarnation: 0, ..list.clone() };
-        if shown != self.peers.shown_peers {
-            self.peers.shown_peers = shown;
-            self.effects.peers = Some(list);
+        if shown != self.shown_peers {
+            self.shown_peers = shown;
+            context.effects.peers = Some(list);
         }
     }
 
     /// Clears what belongs to the earlier leader, because there is another leader or none.
-    pub(super) fn end_contacts(&mut self) {
-        self.peers.contacts.clear();
-        self.peers.logs.clear();
-        self.peers.preferences = preference::Preferences::default();
-        self.peers.unlogged.clear();
-        self.peers.disks_full.clear();
-        self.peers.keepalive_at = self.now.monotonic;
-        self.peers.said_applied = LogIndex(0);
+    pub(super) fn end_contacts(&mut self, context: &Context) {
+        self.contacts.clear();
+        self.logs.clear();
+        self.preferences = preference::Preferences::default();
+        self.unlogged.clear();
+        self.disks_full.clear();
+        self.keepalive_at = context.now.monotonic;
+        self.said_applied = LogIndex(0);
     }
 }
 

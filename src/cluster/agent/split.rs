@@ -1,10 +1,11 @@
 //! A member that meets another lineage (PROTOCOL T8 to T11). It gives up its data by itself only if
 //! the other side has all its changes. Otherwise, it goes on until an operator chooses.
 
+use crate::agent::context::Phase;
 use crate::agent::effects::{NextStart, Rejoin, RejoinOrder};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::replay::replay;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::agent::{Agent, Parameters, fault};
 use crate::limits::{COMPARED_TAIL_BYTES_MAX, FOREIGN_MEMBER_MS, OTHER_SIDE_MS};
 use crate::replication::fork::{Fork, is_ahead};
@@ -83,7 +84,7 @@ impl Agent {
             return;
         }
 
-        around.facts.foreign.met(around.now.monotonic, address, side);
+        around.context.facts.foreign.met(around.context.now.monotonic, address, side);
         around.view_is_stale = true;
     }
 

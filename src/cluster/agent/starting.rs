@@ -3,9 +3,10 @@
 //! the initial configuration is committed.
 
 use crate::agent::asked::RequestContent;
+use crate::agent::context::Phase;
 use crate::agent::member::feed::feed;
 use crate::agent::origin::Order;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::agent::{Agent, asked};
 use crate::replication::entry::{Body, Task};
 use crate::replication::message::Control;
@@ -24,8 +25,9 @@ impl Agent {
         let applied = self.around.applied;
         feed(&mut self.around, applied, None);
         self.member.load_provisional(&mut self.around);
-        self.around.members_changed();
-        self.around.pass_time(self.member.condition(&self.around));
+        self.around.peers.members_changed(&mut self.around.context, &mut self.around.pair);
+        let own = self.member.condition(&self.around);
+        self.around.peers.pass_time(&mut self.around.context, own);
         self.around.leaderless_since = Some(now.monotonic);
         self.around.lead_alone();
         self.announce();
@@ -36,9 +38,9 @@ impl Agent {
     pub(super) fn wait_for_leader_after_replay(&mut self) {
         if std::mem::take(&mut self.has_replayed)
             && !self.around.is_open
-            && let Some(since) = &mut self.around.leaderless_since
+            && let Some(since) = &mut self.around.context.leaderless_since
         {
-            *since = self.around.now.monotonic;
+            *since = self.around.context.now.monotonic;
         }
     }
 

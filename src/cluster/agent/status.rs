@@ -2,11 +2,14 @@
 
 use crate::agent::Agent;
 use crate::agent::access::enforcement;
+use crate::agent::context::Context;
+use crate::agent::context::Phase;
 use crate::agent::member::overload::Slowness;
+use crate::agent::peers::Peers;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::sharing::KnownReports;
 use crate::agent::split::ForeignMembers;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::limits::{
     EMPTY_MEMBER_MS, EVENT_SKEW_MS_MAX, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS,
 };
@@ -164,7 +167,7 @@ impl Agent {
             heard: self.around.peers.heard_all(self.around.now),
             connected: self.around.peers.connected().clone(),
             broken_links: self.around.peers.links.broken().to_vec(),
-            disks_full: self.around.disks_full(),
+            disks_full: self.around.peers.disks_full(&self.around.context),
             differences: self.around.peers.settings.differences(),
             served_models: self.around.switchover.served(&self.around.state, self.around.applied),
             learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
@@ -178,11 +181,11 @@ impl Agent {
             before_unconfirmed: self.member.before_unconfirmed(&self.around),
             slowness: self.member.slowness(),
             running_bytes_max: parameters.memory.configuration(),
-            attend_trouble: self.around.attend_trouble(),
-            held_addresses: self.around.held_addresses(),
+            attend_trouble: self.around.peers.attend_trouble(&self.around.context),
+            held_addresses: self.around.peers.held_addresses(),
             address_claim: self.around.peers.address.claim(self.around.leading_term().is_some()),
             keeps_data: parameters.keeps_data,
-            pair: self.around.pair_state(),
+            pair: self.around.pair.pair_state(),
             locks: self.lock_states(),
         };
         let pair = snapshot.pair.clone();
@@ -191,7 +194,7 @@ impl Agent {
     }
 }
 
-impl Surroundings {
+impl Context {
     /// Replaces an estimate that says that running does not fit by its real size.
     pub(super) fn measure_running(&mut self) {
         let is_measured = self.facts.measured_bytes == self.state.memory_bound;
@@ -237,7 +240,7 @@ fn node_phase(around: &Surroundings) -> NodePhase {
         Phase::Starting => NodePhase::Subscribers,
         Phase::Unfounded => NodePhase::Unfounded,
         Phase::Ready if around.is_diverged => NodePhase::Diverged,
-        Phase::Ready if around.falls_behind() => NodePhase::Syncing,
+        Phase::Ready if Peers::falls_behind(around) => NodePhase::Syncing,
         Phase::Ready
             if !around.is_open
                 && around

@@ -11,8 +11,9 @@ mod offers;
 mod plan;
 
 use crate::agent::asked::LeaderRequest;
+use crate::agent::context::Phase;
 use crate::agent::effects::ModelsNote;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::agent::switchover::dry_runs::{DryRunFacts, DryRunSchedule};
 use crate::agent::switchover::lost_edits::LostEdits;
 use crate::agent::switchover::offers::OfferExchange;
@@ -230,7 +231,7 @@ impl Switchover {
 impl Agent {
     /// Makes the offer of this member, and takes the next step of a switch.
     pub(super) fn look_after_models(&mut self) {
-        self.around.switchover.others.keep_of(self.around.peers.boots());
+        self.around.context.switchover.others.keep_of(self.around.peers.boots());
         if let Some((order, until)) = self.around.switchover.ordered {
             if self.around.applied >= order.last.index || self.around.now.monotonic >= until {
                 self.switch_models(order, false);
@@ -253,7 +254,7 @@ impl Agent {
         KeptAcrossSwitch {
             copies: self.sharing.kept_copies(now),
             had_edits: is_modified || self.around.switchover.own_edits != LostEdits::None,
-            arming: self.around.kept_arming(now),
+            arming: self.around.pair.kept_arming(&self.around.context, now),
         }
     }
 
@@ -292,25 +293,30 @@ impl Agent {
 }
 
 fn make_offer(around: &mut Surroundings) {
-    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut around.switchover else {
+    let Switchover { offer: Some(offer), others, dry_runs, .. } = &mut around.context.switchover
+    else {
         unreachable!("this member has an offer")
     };
 
-    let is_manual = around.parameters.models.is_manual;
-    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(around.room) });
+    let is_manual = around.context.parameters.models.is_manual;
+    let prospect = Some(SwitchProspect { is_manual, ..dry_runs.prospect(around.context.room) });
     if offer.prospect != prospect {
         offer.prospect = prospect;
         others.tell_again();
-        around.view_is_stale = true;
+        around.context.view_is_stale = true;
     }
 
-    let boot = around.parameters.boot.counter;
-    let receivers = around.peers.with_offers(&around.state);
-    around.effects.sends.extend(others.tell(around.now.monotonic, (boot, offer), receivers));
+    let boot = around.context.parameters.boot.counter;
+    let receivers = around.peers.with_offers(&around.context.state);
+    around.context.effects.sends.extend(others.tell(
+        around.context.now.monotonic,
+        (boot, offer),
+        receivers,
+    ));
 }
 
 fn begin_dry_run_when_due(around: &mut Surroundings) {
-    let state = &around.state;
+    let state = &around.context.state;
     if !around.takes_part() || state.schema_id != around.schema.schema_id {
         return;
     }
@@ -323,7 +329,7 @@ fn begin_dry_run_when_due(around: &mut Surroundings) {
         expects_order: !around.parameters.models.is_manual
             && around.switchover.dissenter(state, |_| true).is_none(),
     };
-    if around.switchover.dry_runs.begin(around.now.monotonic, facts) {
+    if around.context.switchover.dry_runs.begin(around.context.now.monotonic, facts) {
         around.effects.dry_run = Some(Box::new(state.clone()));
     }
 }

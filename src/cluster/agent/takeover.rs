@@ -200,6 +200,7 @@ impl Agent {
 fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower> {
     let may_follow = around.state.level >= ONE_DEVICE && around.rules.hold(Rule::SurvivorsFollow);
     let connected = around
+        .context
         .state
         .members
         .iter()
@@ -211,6 +212,7 @@ fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower
             .finalize();
         let secret = hash.first_chunk().copied().unwrap_or_default();
         around
+            .context
             .effects
             .sends
             .push(ToPeer { to: member.incarnation, message: PeerMessage::Follow(secret) });
@@ -221,7 +223,8 @@ fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower
 
 /// Returns whether a member is connected, and can help to form a majority. One that is quarantined cannot.
 fn takes_part_here(around: &Surroundings, member: Incarnation) -> bool {
-    around.reaches(member) && around.facts.refusal_of(member, around.now.monotonic).is_none()
+    around.peers.reaches(around, member)
+        && around.facts.refusal_of(member, around.now.monotonic).is_none()
 }
 
 /// Checks that this member has sound data, and has heard neither a leader nor a majority for a while (T2).
@@ -249,7 +252,7 @@ fn may_go_on_alone(around: &Surroundings) -> Result<(), RequestError> {
 fn check_naming(around: &Surroundings, member: &Member, is_lost: bool) -> Result<(), String> {
     let (name, member) = (&member.name, member.incarnation);
     let flag = shell_flag("--lost", name);
-    match (around.reaches(member), is_lost, around.peers.links.reacher_of(member)) {
+    match (around.peers.reaches(around, member), is_lost, around.peers.links.reacher_of(member)) {
         (true, false, _) => Ok(()),
         (true, true, _) if !takes_part_here(around, member) => Ok(()),
         (true, true, _) => Err(format!("{name} is not lost: it is this node, or connected to it")),

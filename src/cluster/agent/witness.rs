@@ -4,12 +4,13 @@
 //! an acknowledged entry. Then it only passes its log on, and transfers leadership. If no other voter
 //! may lead, the setting has no effect, because nobody could decide anything.
 
+use crate::agent::context::Context;
 use crate::agent::surroundings::Surroundings;
 use crate::logging;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 
-impl Surroundings {
+impl Context {
     /// Returns whether a member leaves leadership to others. A restart without the setting has effect
     /// at once, so that an operator can get a leader in this way.
     pub(super) fn is_witness(&self, member: Incarnation) -> bool {
@@ -19,7 +20,9 @@ impl Surroundings {
         };
         is_witness(member) && !self.node.conf_state().voters.into_iter().all(is_witness)
     }
+}
 
+impl Surroundings {
     /// Lets this member take its part in elections.
     pub(super) fn look_after_witnesses(&mut self) {
         let members = self.state.members.iter().filter(|member| member.role.is_witness);
@@ -27,7 +30,9 @@ impl Surroundings {
             members.map(|member| member.incarnation).filter(|it| self.is_witness(*it)).collect();
         let is_witness = witnesses.contains(&self.parameters.incarnation);
         let is_fit = |voter| {
-            self.reaches(voter) && !witnesses.contains(&voter) && !self.peers.has_diverged(voter)
+            self.peers.reaches(self, voter)
+                && !witnesses.contains(&voter)
+                && !self.peers.has_diverged(voter)
         };
         let successor = is_witness.then(|| self.node.best_voter_of(is_fit)).flatten();
         // Without a successor, clients would wait for a leader that never decides.

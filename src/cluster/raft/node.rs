@@ -171,18 +171,18 @@ impl RaftNode {
     }
 
     /// Returns whether this many ticks can pass without an election.
-    pub(crate) fn is_patient_for(&self, ticks: u64) -> bool {
+    pub(crate) fn has_timeout_beyond(&self, ticks: u64) -> bool {
         let raft = &self.raw.raft;
         let left = self.timeouts.shortest().saturating_sub(raft.election_elapsed);
         u64::try_from(left).is_ok_and(|left| left > ticks)
     }
 
-    /// Returns the ticks until the next heartbeat, or until a multiple of `beat` since the last one.
-    pub(crate) fn ticks_to_beat(&self, beat: u64) -> u64 {
+    /// Returns the ticks until the next heartbeat, or until a multiple of `interval` since the last one.
+    pub(crate) fn ticks_to_heartbeat(&self, interval: u64) -> u64 {
         let raft = &self.raw.raft;
         let [elapsed, timeout] = [raft.heartbeat_elapsed(), raft.heartbeat_timeout()]
             .map(|ticks| u64::try_from(ticks).unwrap_or_default());
-        (beat - elapsed % beat).min(timeout.saturating_sub(elapsed)).max(1)
+        (interval - elapsed % interval).min(timeout.saturating_sub(elapsed)).max(1)
     }
 
     /// Starts an election now. The reason can be an operator, `init`, or a lost connection to the

@@ -1,11 +1,11 @@
 //! Runs long evaluations on threads of their own, so that nobody else has to wait for them.
 
+use crate::agent::context::Context;
 use crate::agent::effects::{Effects, StartedEvaluation};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::fault;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
 use crate::agent::views::Views;
 use crate::limits::{EVALUATIONS_MAX, TX_QUEUE_MAX};
 use quorate_model::base::ids::{Revision, SessionKey};
@@ -128,7 +128,7 @@ pub(in crate::agent) fn refused_outcome() -> Outcome {
     Outcome::Errors(vec![fault::queue_full()])
 }
 
-impl Surroundings {
+impl Context {
     /// Runs an evaluation on a thread of its own, at once or when a thread is free.
     pub(in crate::agent) fn evaluate_beside(
         &mut self,

@@ -89,14 +89,14 @@ impl LeaderRole {
     pub(in crate::agent) fn go_on_with_shared(&mut self, around: &mut Surroundings) {
         while let Some(asked) = self.next_on_candidate(&around.head) {
             let (Some(head), RequestContent::Shared(request)) =
-                (around.head.state(), asked.content.clone())
+                (around.context.head.state(), asked.content.clone())
             else {
                 continue;
             };
             if matches!(
                 request,
                 SharedRequest::Commit { confirms: false, .. } | SharedRequest::CopyToRunning
-            ) && let Err(error) = around.switchover.shared_edits.check_commit()
+            ) && let Err(error) = around.context.switchover.shared_edits.check_commit()
             {
                 self.abort(around, asked.txid(), vec![error]);
                 continue;
@@ -164,7 +164,7 @@ impl LeaderRole {
         outcome: Outcome,
     ) {
         // A leader that was quarantined during the evaluation has no head.
-        let Some(head) = around.head.state() else { return };
+        let Some(head) = around.context.head.state() else { return };
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
         let candidate = match (outcome, may_change(head, asked)) {
             (_, Err(error)) => return self.abort(around, asked.txid(), vec![error]),
@@ -173,10 +173,10 @@ impl LeaderRole {
                 return self.unchanged(around, asked.txid());
             }
             (Outcome::Candidate(candidate, rights), _) => {
-                around.rights.keep(
+                around.context.rights.keep(
                     &asked.identity,
                     rights.as_ref(),
-                    around.parameters.memory.rights(),
+                    around.context.parameters.memory.rights(),
                 );
                 *candidate
             }
@@ -199,9 +199,9 @@ impl LeaderRole {
             )
         });
         let bytes = step.as_ref().map(|it| u64::try_from(it.bytes()).unwrap_or(u64::MAX));
-        if bytes
-            .is_some_and(|bytes| !around.disks_have(|room| bytes < room.change.max(room.removal)))
-        {
+        if bytes.is_some_and(|bytes| {
+            !around.peers.disks_have(around, |room| bytes < room.change.max(room.removal))
+        }) {
             return self.abort(around, asked.txid(), vec![fault::storage_full()]);
         }
         self.propose_step(around, asked, step);

@@ -72,7 +72,7 @@ pub(super) fn has_space_for(
     let Difference { bytes, only_removes, .. } = &evaluated.difference;
     let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let is_enough = |room: Room| bytes < room.change || *only_removes && bytes < room.removal;
-    ends || asked.test_only || around.disks_have(is_enough)
+    ends || asked.test_only || around.peers.disks_have(around, is_enough)
 }
 
 /// Checks that ok is a true answer to a change without an effect.
@@ -110,7 +110,7 @@ pub(super) fn absent_member<'a>(around: &Surroundings, head: &'a State) -> Optio
     let own = around.parameters.incarnation;
     head.members.iter().find(|member| {
         // The connection to a fenced card may not have timed out yet.
-        let is_fenced = !member.up && around.partner_in_pair().is_some();
+        let is_fenced = !member.up && around.pair.partner_in_pair(around).is_some();
         member.incarnation != own
             && (!around.peers.contact_is_fresh(member.incarnation)
                 || around.peers.has_diverged(member.incarnation)

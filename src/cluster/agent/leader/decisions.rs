@@ -189,8 +189,8 @@ impl LeaderRole {
 
     /// Evaluates a request, unless the leader knows it already (PROTOCOL L2).
     pub(in crate::agent) fn lead(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
-        let Some(head) = around.head.state() else { return };
-        let Some(asked) = around.switchover.let_pass(asked) else { return };
+        let Some(head) = around.context.head.state() else { return };
+        let Some(asked) = around.context.switchover.let_pass(asked) else { return };
         let txid = asked.txid();
         if self.is_working_on(around, txid) {
             return;
@@ -345,7 +345,7 @@ impl LeaderRole {
             return;
         }
         while let Some(ack) = self.decisions.acks.first().copied()
-            && around.awaited_for(ack).next().is_none()
+            && around.peers.awaited_for(around, ack).next().is_none()
         {
             self.acknowledge(around, ack);
         }
@@ -366,7 +366,7 @@ impl LeaderRole {
     fn acknowledge(&mut self, around: &mut Surroundings, ack: Ack) {
         self.decisions.acks.remove(&ack);
         let txid = ack.txid;
-        let missing = around.awaited_for(ack).collect();
+        let missing = around.peers.awaited_for(around, ack).collect();
         let to = txid.incarnation;
         if to == around.parameters.incarnation {
             around.notices.push(Notice::Acknowledged { txid, missing });

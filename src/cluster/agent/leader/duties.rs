@@ -23,7 +23,7 @@ impl LeaderRole {
         roll_back_when_due(around);
         self.take_confirmations(around);
         self.adopt_marks(around);
-        for (incarnation, boot) in around.lost_members() {
+        for (incarnation, boot) in around.peers.lost_members(around) {
             let body = Body::NodeDown { incarnation, boot, at: around.now.wall };
             match propose(around, body) {
                 Ok(_) => logging::warn!(
@@ -59,7 +59,7 @@ pub(in crate::agent) fn rollback_due(around: &Surroundings, now: Now) -> Option<
     // If this node has just applied the commit, only others may know its age.
     let pending = around.head.state()?.confirmed.as_ref()?;
     let timeout_ms = u64::from(pending.timeout_s).saturating_mul(1000);
-    let age_ms = around.age_of_confirmed(now, pending.generation);
+    let age_ms = around.peers.age_of_confirmed(around, now, pending.generation);
     Some(now.monotonic.plus_ms(timeout_ms.saturating_sub(age_ms)))
 }
 
@@ -124,10 +124,10 @@ pub(in crate::agent) fn roll_back_when_due(around: &mut Surroundings) {
         RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
     };
     let asked = LeaderRequest {
-        head: around.request_head(
+        head: around.context.request_head(
             Author::Agent(Task::Rollback),
             SmolStr::default(),
-            around.now.wall,
+            around.context.now.wall,
         ),
         identity: Identity::default(),
         held: Vec::new(),

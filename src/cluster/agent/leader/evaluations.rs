@@ -123,10 +123,10 @@ impl LeaderRole {
         match outcome {
             Outcome::Errors(errors) => self.abort(around, attempt.asked.txid(), errors),
             Outcome::Change(evaluated) => {
-                around.rights.keep(
+                around.context.rights.keep(
                     &attempt.asked.identity,
                     evaluated.rights.as_ref(),
-                    around.parameters.memory.rights(),
+                    around.context.parameters.memory.rights(),
                 );
                 let times = attempt.times.saturating_add(1);
                 let earlier = Some(evaluated);

@@ -30,10 +30,10 @@ impl LeaderRole {
         let current = head.running.layout_paths();
         let paths = Layout::fitted(&around.schema, &current).paths().clone();
         self.decisions.has_marks = paths == current || {
-            let request = around.request_head(
+            let request = around.context.request_head(
                 Author::Agent(Task::Membership),
                 SmolStr::default(),
-                around.now.wall,
+                around.context.now.wall,
             );
             propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }).is_ok()
         };
@@ -67,7 +67,7 @@ pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), Requ
     }
 
     let author = Author::Agent(Task::Membership);
-    let request = around.request_head(author, SmolStr::default(), around.now.wall);
+    let request = around.context.request_head(author, SmolStr::default(), around.context.now.wall);
     match propose(around, Body::Layout { request, change: LayoutChange::Paths(paths) }) {
         Ok(_) => Ok(()),
         Err(error) => Err(fault::not_proposed(&error)),

@@ -100,7 +100,7 @@ fn may_vote(around: &Surroundings, learner: Incarnation) -> bool {
     member.is_some_and(|member| member.up)
         && !is_busy
         && around.peers.connected().contains(&learner)
-        && !around.withholds_vote()
+        && !around.pair.withholds_vote(around, &around.peers)
         && matched > 0
         && matched.saturating_add(CAUGHT_UP_ENTRIES) > around.node.last_index().0
         && last_keepalive.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
@@ -118,8 +118,11 @@ pub(super) fn propose_votes(
     change: impl FnOnce(Vec<u8>) -> MembershipChange,
     seat: Seat,
 ) {
-    let request =
-        around.request_head(Author::Agent(Task::Membership), SmolStr::default(), around.now.wall);
+    let request = around.context.request_head(
+        Author::Agent(Task::Membership),
+        SmolStr::default(),
+        around.context.now.wall,
+    );
     if let Err(error) = propose_membership(around, change, Body::Seat { request, change: seat }) {
         logging::debug!(%error, "could not propose a change of voters yet");
     }

@@ -89,7 +89,7 @@ fn locking_session<'a>(
     }
     // Space for removals is enough, because a client may lock the datastore before it removes
     // data.
-    if !around.disks_have(|room| room.removal > 0) {
+    if !around.peers.disks_have(around, |room| room.removal > 0) {
         return Err(fault::storage_full());
     }
     Ok((head, session))

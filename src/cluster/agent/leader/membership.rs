@@ -330,7 +330,7 @@ impl LeaderRole {
                 format!("{name} is a learner or a witness, so it cannot become the leader");
             return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
-        if !around.can_store(to) {
+        if !around.peers.can_store(around, to) {
             let message = "the disk of this member is full, so it cannot become the leader now";
             return self.abort(around, txid, vec![fault::operation_failed(message)]);
         }
@@ -433,7 +433,7 @@ fn majority_lost_without(around: &Surroundings, member: Incarnation) -> Option<R
         return None;
     }
     voters.retain(|voter| *voter != member);
-    let is_missing = |voter: &&Incarnation| !around.can_store(**voter);
+    let is_missing = |voter: &&Incarnation| !around.peers.can_store(around, **voter);
     let missing: Vec<Incarnation> = voters.iter().filter(is_missing).copied().collect();
     let is_majority = voters.is_empty() || missing.len() < voters.len().div_ceil(2);
     let name = |member: &Incarnation| {

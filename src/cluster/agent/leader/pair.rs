@@ -28,10 +28,10 @@ impl LeaderRole {
         release_partner(around);
         let Some(partner) = around.pair.partner() else { return };
 
-        around.arm_if_alone();
+        around.pair.arm_if_alone(&around.context);
         if around.node.is_only_voter() || around.node.has_pending_membership() {
             self.pairing = None;
-        } else if around.partner_yields() {
+        } else if around.pair.partner_yields(around, &around.peers) {
             let role = RoleChange::Learner(partner);
             let change = |context| MembershipChange::Simple { role, context };
             propose_votes(around, change, Seat::Yielded { incarnation: partner });
@@ -42,9 +42,9 @@ impl LeaderRole {
 
     /// Proposes `Paired`. Both vote, so the entry follows all that one card has committed alone.
     fn arm_both(&mut self, around: &mut Surroundings, partner: Incarnation) {
-        let Some(card) = around.partner_card() else { return };
+        let Some(card) = around.pair.partner_card(around, &around.peers) else { return };
         let is_wanted = around.parameters.seeds.is_pair() && !around.switchover.is_decided();
-        if !is_wanted || card.is_armed && around.is_armed() {
+        if !is_wanted || card.is_armed && around.pair.is_armed(around) {
             return;
         }
 
@@ -64,7 +64,8 @@ impl LeaderRole {
         }
 
         let author = Author::Agent(Task::Membership);
-        let request = around.request_head(author, SmolStr::default(), around.now.wall);
+        let request =
+            around.context.request_head(author, SmolStr::default(), around.context.now.wall);
         match propose(around, Body::Seat { request, change: Seat::Paired { boots } }) {
             Ok(index) => self.pairing = Some(ProposedPairing { boots, index, at: now }),
             Err(error) => logging::debug!(%error, "could not arm the pair yet"),
@@ -74,8 +75,8 @@ impl LeaderRole {
 
 /// Releases the locks of a partner that has ended, and takes its participants out of votes.
 pub(in crate::agent) fn release_partner(around: &mut Surroundings) {
-    around.finish_failover();
-    let Some((incarnation, boot)) = around.take_ended_boot() else { return };
+    around.pair.finish_failover(&around.context);
+    let Some((incarnation, boot)) = around.pair.take_ended_boot() else { return };
 
     // This has no effect if the session lease has ended before.
     let body = Body::NodeDown { incarnation, boot, at: around.now.wall };
@@ -87,7 +88,8 @@ pub(in crate::agent) fn release_partner(around: &mut Surroundings) {
 /// Checks that one more member would not be the third of a pair.
 pub(super) fn check_free_slot(around: &Surroundings) -> Result<(), RequestError> {
     let members = around.head.state().map_or(0, |head| head.members.len());
-    let is_pair = around.parameters.seeds.is_pair() || around.partner_card().is_some();
+    let is_pair = around.parameters.seeds.is_pair()
+        || around.pair.partner_card(around, &around.peers).is_some();
     if is_pair && members >= 2 {
         return Err(fault::operation_failed(
             "a pair takes no third member: remove a card, or start both without the setting `pair`",

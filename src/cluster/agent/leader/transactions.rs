@@ -76,10 +76,10 @@ impl LeaderRole {
             return self.place_change(around, attempt, earlier, step);
         }
         if let Some((stacked, below)) = self.votes.evaluate_on_newest_stack(around, &attempt) {
-            around.rights.keep(
+            around.context.rights.keep(
                 &attempt.asked.identity,
                 stacked.rights.as_ref(),
-                around.parameters.memory.rights(),
+                around.context.parameters.memory.rights(),
             );
             return self.votes.stack(around, attempt, stacked, below);
         }
@@ -92,10 +92,10 @@ impl LeaderRole {
         };
         match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
             Ok(Outcome::Change(evaluated)) => {
-                around.rights.keep(
+                around.context.rights.keep(
                     &attempt.asked.identity,
                     evaluated.rights.as_ref(),
-                    around.parameters.memory.rights(),
+                    around.context.parameters.memory.rights(),
                 );
                 self.place_change(around, attempt, evaluated, step);
             }

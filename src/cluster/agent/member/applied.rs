@@ -45,7 +45,7 @@ impl MemberRole {
                 around.peers.forget_peer(around.now, member.incarnation);
             }
         }
-        around.members_changed();
+        around.peers.members_changed(&mut around.context, &mut around.pair);
         Some(previous.revision)
     }
 

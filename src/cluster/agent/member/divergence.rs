@@ -299,7 +299,7 @@ impl MemberRole {
             *member == around.parameters.incarnation
                 || !heard.contains_key(member)
                     && !around.peers.has_diverged(*member)
-                    && around.shown_by(*member) >= index
+                    && around.peers.shown_by(around, *member) >= index
         };
         let agree: BTreeSet<Incarnation> = voters.iter().copied().filter(agrees).collect();
         let silent = voters.iter().any(|it| !agree.contains(it) && !claims.contains_key(it));

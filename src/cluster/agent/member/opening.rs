@@ -11,10 +11,11 @@
 //! not wait either: the log states for each participant whether it has started, and only those that
 //! have started are asked about changes.
 
+use crate::agent::context::Phase;
 use crate::agent::event::Answer;
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::limits::{PARTICIPANT_START_TIMEOUT_S, START_WAIT_MS};
 use crate::logging;
 use crate::rules::Rule;
@@ -147,8 +148,13 @@ impl MemberRole {
         {
             return;
         }
-        let are_connected = around.state.members.iter().all(|it| around.reaches(it.incarnation));
-        if around.switchover.delays_opening(around.now.monotonic, &around.state, are_connected) {
+        let are_connected =
+            around.state.members.iter().all(|it| around.peers.reaches(around, it.incarnation));
+        if around.context.switchover.delays_opening(
+            around.context.now.monotonic,
+            &around.context.state,
+            are_connected,
+        ) {
             return;
         }
         for participant in delivered.starting.values() {

@@ -145,11 +145,11 @@ impl MemberRole {
             Some("about to end")
         } else if around.is_witness(around.parameters.incarnation) {
             Some("a witness")
-        } else if around.attend_trouble().is_some() {
+        } else if around.peers.attend_trouble(around).is_some() {
             Some("not able to serve at the virtual addresses")
         } else if around.room.is_full() {
             Some("out of disk space")
-        } else if around.yield_reason().is_some() {
+        } else if around.pair.yield_reason(around, &around.peers).is_some() {
             Some("about to give up its vote")
         } else if self.overload.disk.is_over {
             Some("slow to write to its disk")
@@ -166,12 +166,16 @@ impl MemberRole {
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, around: &mut Surroundings) -> bool {
         let led_ms = around.now.monotonic.ms_since(around.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
-        let least_ms = around.attend_trouble().map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
-        let partner = around.successor_in_pair();
+        let least_ms =
+            around.peers.attend_trouble(around).map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
+        let partner = around.pair.successor(around, &around.peers);
         let is_urgent = self.overload.ends || partner.is_some();
         let is_new = led_ms < least_ms && !is_urgent && around.parameters.leads;
         let idle = around.peers.alone || !self.is_overloaded(around) || is_new;
-        if idle || around.node.transferring_to().is_some() || around.awaits_successor() {
+        if idle
+            || around.node.transferring_to().is_some()
+            || around.pair.awaits_successor(around, &around.peers)
+        {
             return false;
         }
         if self.overload.offered {
@@ -186,10 +190,13 @@ impl MemberRole {
         let is_fit = |voter| {
             around.peers.is_fit_to_lead(voter, since)
                 && !around.peers.has_diverged(voter)
-                && !around.partner_yields()
+                && !around.pair.partner_yields(around, &around.peers)
         };
-        let best =
-            around.node.best_voter_of(is_fit).or(partner).or_else(|| around.take_last_resort());
+        let best = around
+            .node
+            .best_voter_of(is_fit)
+            .or(partner)
+            .or_else(|| around.peers.take_last_resort(&around.context));
         let why = self.why_strained(around).unwrap_or_default();
         if let Some(best) = best
             && around.node.transfer_leader(best).is_ok()

@@ -2,6 +2,7 @@
 //! or back to an earlier revision (U5). Also checks whether the view of this member is valid (D4).
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent, decode_tree};
+use crate::agent::context::Phase;
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
@@ -10,7 +11,7 @@ use crate::agent::fault;
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::agent::views::Views;
 use crate::limits::OWN_DATA_RETRY_MS;
 use crate::logging;

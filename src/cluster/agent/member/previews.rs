@@ -57,7 +57,7 @@ impl MemberRole {
         if around.previews.last().is_some_and(is_replaced) {
             around.previews.clear();
         }
-        if !around.gives_receipts(self.condition(around)) {
+        if !around.peers.gives_receipts(around, self.condition(around)) {
             return;
         }
 

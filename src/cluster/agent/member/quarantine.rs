@@ -10,9 +10,10 @@
 //!
 //! A member that may have committed changes of its own is removed too, but joins only by a command.
 
+use crate::agent::context::Phase;
 use crate::agent::effects::{Rejoin, ToPeer};
 use crate::agent::member::MemberRole;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::limits::{QUARANTINED_AGAIN_MS, REJOIN_PAUSE_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
@@ -78,7 +79,7 @@ pub(in crate::agent) fn prepare_rejoin(around: &mut Surroundings, why: &str) -> 
             "quarantined: {why}. This node keeps its data, because the others may lack some of its \
              changes: see `quorate cluster status`"
         );
-    } else if around.partner_in_pair().is_some() {
+    } else if around.pair.partner_in_pair(around).is_some() {
         logging::error!(
             "quarantined: {why}. This card joins again by itself when its partner takes writes: \
              see `quorate cluster status` there"

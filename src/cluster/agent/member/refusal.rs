@@ -3,6 +3,7 @@
 
 use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
+use crate::agent::peers::Peers;
 use crate::agent::surroundings::Surroundings;
 use crate::logging;
 use crate::raft::{EntryPayload, StepError};
@@ -32,7 +33,7 @@ impl MemberRole {
                 around.notices.push(Notice::LogContradicts(error.to_string()));
             }
             Err(error @ StepError::OtherHistory { .. }) => {
-                around.peer_refused(from, error.to_string());
+                Peers::peer_refused(&mut around.context, from, error.to_string());
             }
             Err(StepError::Unreadable { from, index, reason }) => {
                 // The leader sends the entry again and again, but the refusal is logged only once.

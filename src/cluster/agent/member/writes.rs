@@ -59,7 +59,9 @@ impl MemberRole {
         };
         writes.promises.extend(promises.into_iter().map(|message| (number, message)));
         if is_flushed_first || !around.rules.hold(rule) {
-            writes.promises.drain(..).for_each(|(_, message)| around.consensus(message, false));
+            writes.promises.drain(..).for_each(|(_, message)| {
+                around.peers.consensus(&mut around.context, message, false)
+            });
         }
     }
 
@@ -72,7 +74,9 @@ impl MemberRole {
         let count = promises.partition_point(|(write, _)| around.node.is_persisted(*write));
         let kept = promises.drain(..count);
         if around.takes_part() {
-            kept.for_each(|(_, message)| around.consensus(message, false));
+            kept.for_each(|(_, message)| {
+                around.peers.consensus(&mut around.context, message, false)
+            });
         }
     }
 

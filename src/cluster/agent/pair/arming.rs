@@ -1,6 +1,8 @@
 //! Decides whether a card may fence its partner (PROTOCOL P2, P7).
 
-use crate::agent::surroundings::Surroundings;
+use crate::agent::context::Context;
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
 use crate::limits::SWITCH_SILENCE_MS;
 use crate::raft::MembershipChange;
 use crate::replication::entry::Seat;
@@ -17,7 +19,7 @@ pub(super) enum Arming {
     Armed,
     /// Both cards start again with new models, so the partner may be silent for this much longer.
     Switching {
-        patience_ms: u64,
+        extra_timeout_ms: u64,
     },
 }
 
@@ -28,102 +30,107 @@ pub(crate) struct KeptArming {
     ended_at: Timestamp,
 }
 
-impl Surroundings {
+impl Pairing {
     pub(in crate::agent) fn disarm(&mut self) {
-        self.pair.arming = Arming::Disarmed;
+        self.arming = Arming::Disarmed;
     }
 
     /// Arms this card, if the applied entry names its present boot (P2).
-    pub(in crate::agent) fn arm_by(&mut self, change: &Seat) {
-        let own = (self.parameters.incarnation, self.parameters.boot);
+    pub(in crate::agent) fn arm_by(&mut self, context: &Context, change: &Seat) {
+        let own = (context.parameters.incarnation, context.parameters.boot);
         let arms = match change {
             Seat::Paired { boots } => {
-                boots.contains(&own) || !self.rules.hold(Rule::ArmedForOneBoot)
+                boots.contains(&own) || !context.rules.hold(Rule::ArmedForOneBoot)
             }
-            Seat::Promoted { .. } if !self.rules.hold(Rule::ArmedByPaired) => {
-                let logged = self.state.member(self.parameters.incarnation);
-                logged.is_some_and(|member| member.boot == self.parameters.boot)
+            Seat::Promoted { .. } if !context.rules.hold(Rule::ArmedByPaired) => {
+                let logged = context.state.member(context.parameters.incarnation);
+                logged.is_some_and(|member| member.boot == context.parameters.boot)
             }
             _ => false,
         };
 
         if arms {
-            self.pair.arming = Arming::Armed;
+            self.arming = Arming::Armed;
         }
     }
 
     /// Arms a leader that is the only voter. It stays armed when it gives its partner a vote (P2).
-    pub(in crate::agent) fn arm_if_alone(&mut self) {
-        if self.decides_alone() {
-            self.pair.arming = Arming::Armed;
+    pub(in crate::agent) fn arm_if_alone(&mut self, context: &Context) {
+        if Self::decides_alone(context) {
+            self.arming = Arming::Armed;
         }
     }
 
     /// Returns whether this card fences after the usual silence (P2).
-    pub(in crate::agent) fn is_armed(&self) -> bool {
-        self.pair.arming == Arming::Armed && self.may_go_alone()
+    pub(in crate::agent) fn is_armed(&self, context: &Context) -> bool {
+        self.arming == Arming::Armed && self.may_go_alone(context)
     }
 
     /// Returns whether this card may go on alone after a fence (P2).
-    pub(super) fn may_go_alone(&self) -> bool {
-        let Some(partner) = self.partner_in_pair() else { return false };
-        let is_disarmed = self.pair.arming == Arming::Disarmed;
-        if is_disarmed || !self.takes_part() || self.node.pending_snapshot().is_some() {
+    pub(super) fn may_go_alone(&self, context: &Context) -> bool {
+        let Some(partner) = self.partner_in_pair(context) else { return false };
+        let is_disarmed = self.arming == Arming::Disarmed;
+        if is_disarmed || !context.takes_part() || context.node.pending_snapshot().is_some() {
             return false;
         }
 
         // The partner may have committed any entry of this log. If one takes the vote of this card,
         // or admits a third member, the partner may have committed more without this card.
         let is_about_partner = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if role.member() == partner);
-        self.node.unapplied_changes().iter().all(is_about_partner)
-            || !self.rules.hold(Rule::NoVoteDisarms)
+        context.node.unapplied_changes().iter().all(is_about_partner)
+            || !context.rules.hold(Rule::NoVoteDisarms)
     }
 
     /// Returns the further silence that a switch of models permits the partner.
-    pub(super) fn patience_ms(&self) -> u64 {
-        match self.pair.arming {
-            Arming::Switching { patience_ms } => patience_ms,
+    pub(super) fn extra_timeout_ms(&self) -> u64 {
+        match self.arming {
+            Arming::Switching { extra_timeout_ms } => extra_timeout_ms,
             Arming::Disarmed | Arming::Armed => 0,
         }
     }
 
-    /// Makes this card patient before and after the start with new models (P7).
-    pub(super) fn follow_switch(&mut self) {
-        let is_announced = self.pair.reports.last_card().is_some_and(|card| card.switches);
-        let is_near = is_announced || self.switchover.is_ordered();
-        if is_near && self.pair.arming == Arming::Armed && self.rules.hold(Rule::SwitchIsAwaited) {
-            self.pair.arming = Arming::Switching { patience_ms: SWITCH_SILENCE_MS };
+    /// Extends the timeout of this card before and after the start with new models (P7).
+    pub(super) fn follow_switch(&mut self, context: &mut Context) {
+        let is_announced = self.reports.last_card().is_some_and(|card| card.switches);
+        let is_near = is_announced || context.switchover.is_ordered();
+        if is_near && self.arming == Arming::Armed && context.rules.hold(Rule::SwitchIsAwaited) {
+            self.arming = Arming::Switching { extra_timeout_ms: SWITCH_SILENCE_MS };
         }
 
         // The card passes through earlier votes while it applies its log again.
-        let kept = &mut self.parameters.models.kept.arming;
-        let Some(kept) = kept.take_if(|kept| self.applied >= kept.applied) else { return };
-        if self.applied == kept.applied && self.rules.hold(Rule::ArmedAcrossSwitch) {
+        let kept = &mut context.parameters.models.kept.arming;
+        let Some(kept) = kept.take_if(|kept| context.applied >= kept.applied) else { return };
+        if context.applied == kept.applied && context.rules.hold(Rule::ArmedAcrossSwitch) {
             // The partner does the same work as this card.
-            let own_start_ms = self.now.monotonic.ms_since(kept.ended_at);
-            let patience_ms = SWITCH_SILENCE_MS.saturating_add(own_start_ms.saturating_mul(2));
-            self.pair.arming = Arming::Switching { patience_ms };
+            let own_start_ms = context.now.monotonic.ms_since(kept.ended_at);
+            let extra_timeout_ms = SWITCH_SILENCE_MS.saturating_add(own_start_ms.saturating_mul(2));
+            self.arming = Arming::Switching { extra_timeout_ms };
         }
     }
 
     /// Returns the arming for the next agent of this process. That agent has the same log, so it
     /// cannot have missed a change.
-    pub(in crate::agent) fn kept_arming(&self, now: Timestamp) -> Option<KeptArming> {
-        let is_armed = self.pair.arming != Arming::Disarmed;
-        let is_settled = self.node.pending_snapshot().is_none() && !self.is_diverged;
-        (is_armed && is_settled).then_some(KeptArming { applied: self.applied, ended_at: now })
+    pub(in crate::agent) fn kept_arming(
+        &self,
+        context: &Context,
+        now: Timestamp,
+    ) -> Option<KeptArming> {
+        let is_armed = self.arming != Arming::Disarmed;
+        let is_settled = context.node.pending_snapshot().is_none() && !context.is_diverged;
+        (is_armed && is_settled).then_some(KeptArming { applied: context.applied, ended_at: now })
     }
 
     /// Returns whether a connected partner is not armed yet, so that it would not survive a crash
     /// of this card during a switch of models.
-    pub(in crate::agent) fn awaits_arming(&self) -> bool {
-        let is_connected = self.partner_in_pair().is_some_and(|partner| self.reaches(partner));
-        is_connected && !self.partner_card().is_some_and(|card| card.is_armed)
+    pub(in crate::agent) fn awaits_arming(&self, context: &Context, peers: &Peers) -> bool {
+        let is_connected =
+            self.partner_in_pair(context).is_some_and(|partner| peers.reaches(context, partner));
+        is_connected && !self.partner_card(context, peers).is_some_and(|card| card.is_armed)
     }
 
     /// Returns whether a switch of models must wait, because the partner would fence this card (P7).
-    pub(in crate::agent) fn partner_would_fence(&self) -> bool {
-        self.partner_card().is_some_and(|card| card.is_armed)
-            && self.rules.hold(Rule::SwitchIsAwaited)
+    pub(in crate::agent) fn partner_would_fence(&self, context: &Context, peers: &Peers) -> bool {
+        self.partner_card(context, peers).is_some_and(|card| card.is_armed)
+            && context.rules.hold(Rule::SwitchIsAwaited)
     }
 }

@@ -1,7 +1,8 @@
 //! A card fences its silent partner, and goes on alone (PROTOCOL P3, P4).
 
-use crate::agent::peers::MemberCondition;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::context::Context;
+use crate::agent::pair::Pairing;
+use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, TICKS_AT_ONCE};
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
@@ -70,37 +71,41 @@ impl Failover {
     }
 }
 
-impl Surroundings {
+impl Pairing {
     /// Returns whether this card exchanges nothing with its partner. Otherwise, the partner could
     /// start again and be armed before the result of the fence arrives.
-    pub(in crate::agent) fn keeps_silence(&self) -> bool {
-        self.pair.failover.is_under_way() && self.rules.hold(Rule::FenceInSilence)
+    pub(in crate::agent) fn keeps_silence(&self, context: &Context) -> bool {
+        self.failover.is_under_way() && context.rules.hold(Rule::FenceInSilence)
     }
 
     /// Returns whether this card leads again soon, if its partner stays silent.
-    pub(in crate::agent) fn expects_failover(&self) -> bool {
-        let failover = &self.pair.failover;
-        let has_fence =
-            matches!(self.pair.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
-        self.may_go_alone() && self.is_sound() && has_fence && failover.failures == 0
+    pub(in crate::agent) fn expects_failover(&self, context: &Context) -> bool {
+        let failover = &self.failover;
+        let has_fence = matches!(self.fence.health(), FenceHealth::Ready | FenceHealth::Failed);
+        self.may_go_alone(context) && Self::is_sound(context) && has_fence && failover.failures == 0
     }
 
     /// Returns whether no fence is near.
-    pub(in crate::agent) fn is_pair_calm(&self) -> bool {
-        let failover = &self.pair.failover;
-        let is_silent = failover.silent_ms > PAIR_REPORT_MS && !self.node.is_only_voter();
-        let is_busy = is_silent || failover.is_under_way() || self.pair.test.is_some();
-        self.partner_in_pair().is_none() || !is_busy && !self.pair.stops
+    pub(in crate::agent) fn is_idle(&self, context: &Context) -> bool {
+        let failover = &self.failover;
+        let is_silent = failover.silent_ms > PAIR_REPORT_MS && !context.node.is_only_voter();
+        let is_busy = is_silent || failover.is_under_way() || self.test.is_some();
+        self.partner_in_pair(context).is_none() || !is_busy && !self.stops
     }
 
     /// Returns the boot of the partner that was fenced or has stopped, once.
     pub(in crate::agent) fn take_ended_boot(&mut self) -> Option<(Incarnation, u64)> {
-        self.pair.failover.lost.take()
+        self.failover.lost.take()
     }
 
-    pub(super) fn look_after_failover(&mut self, own: MemberCondition) {
-        let now = self.now.monotonic;
-        let failover = &mut self.pair.failover;
+    pub(super) fn poll_failover(
+        &mut self,
+        context: &mut Context,
+        peers: &mut Peers,
+        own: MemberCondition,
+    ) {
+        let now = context.now.monotonic;
+        let failover = &mut self.failover;
         let passed_ms = now.ms_since(std::mem::replace(&mut failover.looked_at, now));
 
         // Raft rests during a long write.
@@ -111,135 +116,138 @@ impl Surroundings {
 
         match failover.stage {
             FailoverStage::Watching => {
-                self.lead_until_fence();
-                self.fence_when_due();
+                self.lead_until_fence(context);
+                self.fence_when_due(context);
             }
-            FailoverStage::Fencing(began) => self.await_fence(began),
-            FailoverStage::Fenced => self.go_on_alone(),
-            FailoverStage::Applying(_) => self.finish_failover(),
+            FailoverStage::Fencing(began) => self.await_fence(context, peers, began),
+            FailoverStage::Fenced => self.go_on_alone(context, peers),
+            FailoverStage::Applying(_) => self.finish_failover(context),
         }
     }
 
     /// Keeps a leader from stepping down for a silence that is too short for the fence. An election
     /// could move the virtual addresses to the card that has just stalled.
-    fn lead_until_fence(&mut self) {
+    fn lead_until_fence(&mut self, context: &mut Context) {
         // A partner that talks, but does not follow, must still end the leadership.
-        let is_stalled =
-            (PAIR_REPORT_MS * 3 / 2..self.fence_after_ms()).contains(&self.pair.failover.silent_ms);
-        if let Some(partner) = self.pair.partner
+        let is_stalled = (PAIR_REPORT_MS * 3 / 2..Self::fence_after_ms(context))
+            .contains(&self.failover.silent_ms);
+        if let Some(partner) = self.partner
             && is_stalled
-            && self.node.is_leader()
+            && context.node.is_leader()
         {
-            self.node.is_at_work(partner);
+            context.node.is_at_work(partner);
         }
     }
 
-    fn fence_when_due(&mut self) {
-        let Some(partner) = self.pair.partner else { return };
+    fn fence_when_due(&mut self, context: &Context) {
+        let Some(partner) = self.partner else { return };
 
         // If only the link is broken, the active card wins.
-        let turn = if self.was_last_leader() { 1 } else { 2 };
-        let wait_ms = self.fence_after_ms().saturating_mul(turn).saturating_add(self.patience_ms());
-        let failover = &self.pair.failover;
-        let is_due = failover.silent_ms >= wait_ms && self.now.monotonic >= failover.retry_at;
-        if !is_due || self.node.is_only_voter() || self.pair.stops {
+        let turn = if Self::was_last_leader(context) { 1 } else { 2 };
+        let wait_ms = Self::fence_after_ms(context)
+            .saturating_mul(turn)
+            .saturating_add(self.extra_timeout_ms());
+        let failover = &self.failover;
+        let is_due = failover.silent_ms >= wait_ms && context.now.monotonic >= failover.retry_at;
+        if !is_due || context.node.is_only_voter() || self.stops {
             return;
         }
 
-        if self.may_go_alone() && self.is_sound() && self.pair.fence.is_free() {
+        if self.may_go_alone(context) && Self::is_sound(context) && self.fence.is_free() {
             logging::warn!(
-                partner = self.state.name_of(partner),
+                partner = context.state.name_of(partner),
                 "the partner is silent, fencing it"
             );
-            self.run_fence(partner);
-            self.pair.failover.stage = FailoverStage::Fencing(self.now.monotonic);
+            self.run_fence(context, partner);
+            self.failover.stage = FailoverStage::Fencing(context.now.monotonic);
         }
     }
 
-    fn await_fence(&mut self, began: Timestamp) {
-        match self.pair.fence.take_outcome(self.now.monotonic) {
+    fn await_fence(&mut self, context: &mut Context, peers: &mut Peers, began: Timestamp) {
+        match self.fence.take_outcome(context.now.monotonic) {
             None => {}
             Some(Ok(())) => {
-                self.pair.fence.note_success();
-                self.pair.failover.stage = FailoverStage::Fenced;
-                self.go_on_alone();
+                self.fence.note_success();
+                self.failover.stage = FailoverStage::Fenced;
+                self.go_on_alone(context, peers);
             }
             Some(Err(why)) => {
                 logging::error!(
                     error = why.as_str(),
                     "the fence has failed, so this card takes no writes"
                 );
-                self.pair.failover.pause(self.now.monotonic, began);
+                self.failover.pause(context.now.monotonic, began);
             }
         }
     }
 
     /// Makes this card the only voter, as soon as its log is durable.
-    fn go_on_alone(&mut self) {
+    fn go_on_alone(&mut self, context: &mut Context, peers: &mut Peers) {
         // Entries that had arrived before the silence may have disarmed this card since.
-        let Some(partner) = self.pair.partner.filter(|_| self.may_go_alone() && self.is_sound())
+        let Some(partner) =
+            self.partner.filter(|_| self.may_go_alone(context) && Self::is_sound(context))
         else {
-            return self.pair.failover.pause(self.now.monotonic, self.now.monotonic);
+            return self.failover.pause(context.now.monotonic, context.now.monotonic);
         };
-        let Some(term) = self.node.term_to_force() else { return };
+        let Some(term) = context.node.term_to_force() else { return };
 
-        let change = match self.change_without(partner, term) {
+        let change = match Self::change_without(context, partner, term) {
             Ok(change) => change,
-            Err(why) => return self.give_up(why),
+            Err(why) => return context.give_up(why),
         };
 
         // The partner may have acknowledged any entry of this log to a client.
-        let keeps_log = self.rules.hold(Rule::AloneKeepsLog);
-        let last = if keeps_log { self.node.last_index() } else { self.node.committed() };
-        let index = self.node.force_change(term, last, &change);
-        self.pair.failover.stage = FailoverStage::Applying(index);
+        let keeps_log = context.rules.hold(Rule::AloneKeepsLog);
+        let last = if keeps_log { context.node.last_index() } else { context.node.committed() };
+        let index = context.node.force_change(term, last, &change);
+        self.failover.stage = FailoverStage::Applying(index);
 
         // The reset has removed the virtual addresses of the partner.
-        self.heard_vacated(term);
+        peers.heard_vacated(term);
         logging::warn!(
-            partner = self.state.name_of(partner),
+            partner = context.state.name_of(partner),
             "the partner is fenced, going on alone"
         );
     }
 
     /// Returns the entry that takes the vote of the partner.
     fn change_without(
-        &mut self,
+        context: &mut Context,
         partner: Incarnation,
         term: Term,
     ) -> Result<MembershipChange, String> {
         let author = Author::Agent(Task::Membership);
-        let request = self.request_head(author, SmolStr::default(), self.now.wall);
+        let request = context.request_head(author, SmolStr::default(), context.now.wall);
         let body = Body::Seat { request, change: Seat::Fenced { incarnation: partner } };
-        let entry = Entry { level: self.state.level, term, body };
-        let context = entry.encode().map_err(|error| error.to_string())?;
+        let entry = Entry { level: context.state.level, term, body };
+        let encoded = entry.encode().map_err(|error| error.to_string())?;
 
         // If an earlier entry removes the partner, it must not come back as a learner.
         let removal = RoleChange::Removed(partner);
         let removes = |change: &MembershipChange| matches!(change, MembershipChange::Simple { role, .. } if *role == removal);
-        let is_removed = self.node.unapplied_changes().iter().any(removes);
+        let is_removed = context.node.unapplied_changes().iter().any(removes);
 
         let role = if is_removed { removal } else { RoleChange::Learner(partner) };
-        Ok(MembershipChange::Simple { role, context })
+        Ok(MembershipChange::Simple { role, context: encoded })
     }
 
     /// Ends the silence, if this card has applied the entry that makes it the only voter.
-    pub(in crate::agent) fn finish_failover(&mut self) {
-        let FailoverStage::Applying(index) = self.pair.failover.stage else { return };
+    pub(in crate::agent) fn finish_failover(&mut self, context: &Context) {
+        let FailoverStage::Applying(index) = self.failover.stage else { return };
 
         // A diverged card applies nothing, and must be able to say so.
-        if self.applied < index && !self.is_diverged {
+        if context.applied < index && !context.is_diverged {
             return;
         }
 
         // The log has had no news of the partner since the fence began.
-        let partner = self.pair.partner.and_then(|partner| self.state.member(partner));
+        let partner = self.partner.and_then(|partner| context.state.member(partner));
         let lost = partner.map(|member| (member.incarnation, member.boot.counter));
-        self.pair.reports.fenced_boot = lost.map(|(_, boot)| boot);
-        self.pair.failover = Failover { lost, ..Failover::default() };
+        self.reports.fenced_boot = lost.map(|(_, boot)| boot);
+        self.failover = Failover { lost, ..Failover::default() };
     }
 
-    pub(super) fn fence_after_ms(&self) -> u64 {
-        self.parameters.seeds.fence_after_ms.unwrap_or_default()
+    pub(super) fn fence_after_ms(context: &Context) -> u64 {
+        context.parameters.seeds.fence_after_ms.unwrap_or_default()
     }
 }

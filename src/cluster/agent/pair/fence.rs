@@ -1,6 +1,7 @@
 //! The runs of the fence, which `quorate attend` carries out (PROTOCOL P3).
 
-use crate::agent::surroundings::Surroundings;
+use crate::agent::context::Context;
+use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::pair::FenceHealth;
 use quorate_model::attend::AttendReport;
@@ -86,43 +87,49 @@ impl Fence {
     }
 }
 
-impl Surroundings {
+impl Pairing {
     /// Handles the part of a report of `quorate attend` about the fence, and returns its order.
     pub(in crate::agent) fn attend_fence(
         &mut self,
         report: Option<&AttendReport>,
     ) -> Option<FenceOrder> {
-        self.pair.fence.is_attended = report.is_some();
+        self.fence.is_attended = report.is_some();
         let report = report.and_then(|report| report.fence.as_ref());
 
         // An operator who has repaired the fence starts `quorate attend` again.
-        if report.is_some() && self.pair.fence.timeout_ms.is_none() {
-            self.pair.fence.failure = None;
-            self.pair.failover.end_pause();
+        if report.is_some() && self.fence.timeout_ms.is_none() {
+            self.fence.failure = None;
+            self.failover.end_pause();
         }
 
-        self.pair.fence.follow(report)
+        self.fence.follow(report)
     }
 
     /// Orders a run. The fence must be free.
-    pub(super) fn run_fence(&mut self, partner: Incarnation) {
-        debug_assert!(self.pair.fence.is_free(), "only one fence runs at a time");
+    pub(super) fn run_fence(&mut self, context: &Context, partner: Incarnation) {
+        debug_assert!(self.fence.is_free(), "only one fence runs at a time");
 
-        let attempt = self.pair.fence.attempts.saturating_add(1);
+        let attempt = self.fence.attempts.saturating_add(1);
         let order = FenceOrder {
-            id: FenceId { boot: self.parameters.boot, attempt },
-            partner: self.state.name_of(partner).to_owned(),
-            was_active: self.was_last_leader(),
+            id: FenceId { boot: context.parameters.boot, attempt },
+            partner: context.state.name_of(partner).to_owned(),
+            was_active: Self::was_last_leader(context),
         };
 
-        let fence = &mut self.pair.fence;
+        let fence = &mut self.fence;
         let wait_ms = fence.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
         fence.attempts = attempt;
-        fence.run =
-            Some(FenceRun { order, deadline: self.now.monotonic.plus_ms(wait_ms), outcome: None });
+        fence.run = Some(FenceRun {
+            order,
+            deadline: context.now.monotonic.plus_ms(wait_ms),
+            outcome: None,
+        });
     }
 
-    pub(super) fn was_last_leader(&self) -> bool {
-        self.facts.last_leader.is_some_and(|(_, leader)| leader == self.parameters.incarnation)
+    pub(super) fn was_last_leader(context: &Context) -> bool {
+        context
+            .facts
+            .last_leader
+            .is_some_and(|(_, leader)| leader == context.parameters.incarnation)
     }
 }

@@ -3,9 +3,11 @@
 //! The partner gives up its vote before the fence runs. So writes go on, and a fence that lies
 //! does no harm.
 
+use crate::agent::context::Context;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::fault;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
 use crate::limits::FENCE_TEST_VOTE_MS;
 use crate::logging;
 use quorate_model::base::time::Timestamp;
@@ -31,62 +33,76 @@ enum FenceTestStage {
     Passed,
 }
 
-impl Surroundings {
+impl Pairing {
     /// Begins a test. Its answer comes later.
-    pub(in crate::agent) fn test_fence(&mut self, reply: ReplyTo) -> Result<(), RequestError> {
-        if !self.parameters.seeds.is_pair() {
+    pub(in crate::agent) fn test_fence(
+        &mut self,
+        context: &Context,
+        peers: &Peers,
+        reply: ReplyTo,
+    ) -> Result<(), RequestError> {
+        if !context.parameters.seeds.is_pair() {
             return Err(fault::operation_failed("this node does not have the setting `pair`"));
         }
-        let Some(partner) = self.partner_card() else {
+        let Some(partner) = self.partner_card(context, peers) else {
             return Err(fault::operation_failed(
                 "the test needs a connected partner with the setting `pair`",
             ));
         };
 
-        if self.pair.test.is_some() || partner.tests_fence || self.pair.failover.is_under_way() {
+        if self.test.is_some() || partner.tests_fence || self.failover.is_under_way() {
             return Err(fault::in_use("a fence runs already".to_owned()));
         }
-        if !self.pair.fence.is_free() {
+        if !self.fence.is_free() {
             return Err(fault::operation_failed(
                 "this card has no fence: run `quorate attend` with QUORATE_FENCE",
             ));
         }
 
-        let until = self.now.monotonic.plus_ms(FENCE_TEST_VOTE_MS);
-        self.pair.test = Some(FenceTest { reply, stage: FenceTestStage::AwaitsVote(until) });
+        let until = context.now.monotonic.plus_ms(FENCE_TEST_VOTE_MS);
+        self.test = Some(FenceTest { reply, stage: FenceTestStage::AwaitsVote(until) });
         Ok(())
     }
 
-    pub(super) fn look_after_fence_test(&mut self) {
-        let Some(FenceTest { reply, stage }) = self.pair.test.take() else { return };
+    pub(super) fn poll_fence_test(&mut self, context: &mut Context, peers: &Peers) {
+        let Some(FenceTest { reply, stage }) = self.test.take() else { return };
 
-        match self.next_test_stage(stage) {
-            Ok(FenceTestStage::Passed) => self.answer(reply, Answer::Ok),
-            Ok(stage) => self.pair.test = Some(FenceTest { reply, stage }),
-            Err(why) => self.answer(reply, Answer::Errors(vec![fault::operation_failed(why)])),
+        match self.next_test_stage(context, peers, stage) {
+            Ok(FenceTestStage::Passed) => context.answer(reply, Answer::Ok),
+            Ok(stage) => self.test = Some(FenceTest { reply, stage }),
+            Err(why) => context.answer(reply, Answer::Errors(vec![fault::operation_failed(why)])),
         }
     }
 
-    fn next_test_stage(&mut self, stage: FenceTestStage) -> Result<FenceTestStage, String> {
-        let now = self.now.monotonic;
+    fn next_test_stage(
+        &mut self,
+        context: &Context,
+        peers: &Peers,
+        stage: FenceTestStage,
+    ) -> Result<FenceTestStage, String> {
+        let now = context.now.monotonic;
         match stage {
             FenceTestStage::AwaitsVote(until) if now >= until => {
                 Err("the partner did not give up its vote, so the fence was not run".to_owned())
             }
-            FenceTestStage::AwaitsVote(_) => Ok(self.run_test_when_alone().unwrap_or(stage)),
+            FenceTestStage::AwaitsVote(_) => {
+                Ok(self.run_test_when_alone(context, peers).unwrap_or(stage))
+            }
             FenceTestStage::Runs { boot } => {
-                let Some(outcome) = self.pair.fence.take_outcome(now) else { return Ok(stage) };
+                let Some(outcome) = self.fence.take_outcome(now) else { return Ok(stage) };
                 outcome.map_err(|why| format!("the fence has failed: {why}"))?;
 
                 // Only a report from now on shows that the partner has survived this run.
-                self.pair.reports.heard = None;
-                self.pair.reports.fenced_boot = Some(boot);
-                Ok(FenceTestStage::Listens(now.plus_ms(self.fence_after_ms().saturating_mul(2))))
+                self.reports.heard = None;
+                self.reports.fenced_boot = Some(boot);
+                Ok(FenceTestStage::Listens(
+                    now.plus_ms(Self::fence_after_ms(context).saturating_mul(2)),
+                ))
             }
-            FenceTestStage::Listens(until) => match &self.pair.fence.failure {
+            FenceTestStage::Listens(until) => match &self.fence.failure {
                 Some(why) => Err(format!("the fence is not safe: {why}")),
                 None if now >= until => {
-                    self.pair.fence.note_success();
+                    self.fence.note_success();
                     self.lose_tested_boot();
                     Ok(FenceTestStage::Passed)
                 }
@@ -96,21 +112,23 @@ impl Surroundings {
         }
     }
 
-    fn run_test_when_alone(&mut self) -> Option<FenceTestStage> {
-        let partner = self.pair.partner.filter(|partner| self.reaches(*partner))?;
-        let boot = self.pair.reports.heard?.serial.boot;
-        if !self.decides_alone() || self.node.has_pending_membership() || !self.pair.fence.is_free()
+    fn run_test_when_alone(&mut self, context: &Context, peers: &Peers) -> Option<FenceTestStage> {
+        let partner = self.partner.filter(|partner| peers.reaches(context, *partner))?;
+        let boot = self.reports.heard?.serial.boot;
+        if !Self::decides_alone(context)
+            || context.node.has_pending_membership()
+            || !self.fence.is_free()
         {
             return None;
         }
 
-        logging::warn!(partner = self.state.name_of(partner), "fencing the partner for a test");
-        self.run_fence(partner);
+        logging::warn!(partner = context.state.name_of(partner), "fencing the partner for a test");
+        self.run_fence(context, partner);
         Some(FenceTestStage::Runs { boot })
     }
 
     /// Releases the locks of the sessions that the test has ended.
     fn lose_tested_boot(&mut self) {
-        self.pair.failover.lost = self.pair.partner.zip(self.pair.reports.fenced_boot);
+        self.failover.lost = self.partner.zip(self.reports.fenced_boot);
     }
 }

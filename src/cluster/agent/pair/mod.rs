@@ -15,14 +15,14 @@ mod votes;
 
 pub(crate) use arming::KeptArming;
 
+use crate::agent::context::Context;
 use crate::agent::pair::arming::Arming;
 use crate::agent::pair::failover::Failover;
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::fence_test::FenceTest;
 use crate::agent::pair::reports::ReportExchange;
 use crate::agent::pair::slow_disk::DiskSpeed;
-use crate::agent::peers::MemberCondition;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::peers::{MemberCondition, Peers};
 use crate::level::PAIRS;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
@@ -31,7 +31,7 @@ use quorate_model::management::pair::PairState;
 
 /// The part of this member in a pair. Nothing of it is stored.
 ///
-/// Invariant: while `Surroundings::may_go_alone` holds, the log has every committed entry, and the
+/// Invariant: while `may_go_alone` holds, the log has every committed entry, and the
 /// partner is not the only voter in its own log.
 #[derive(Debug, Default)]
 pub(super) struct Pairing {
@@ -64,60 +64,60 @@ impl Pairing {
     }
 }
 
-impl Surroundings {
+impl Pairing {
     /// Returns the other card, if this member has the setting `pair`.
-    pub(super) fn partner_in_pair(&self) -> Option<Incarnation> {
-        self.pair.partner.filter(|_| self.parameters.seeds.is_pair())
+    pub(super) fn partner_in_pair(&self, context: &Context) -> Option<Incarnation> {
+        self.partner.filter(|_| context.parameters.seeds.is_pair())
     }
 
     /// Returns whether this member is a card whose partner is not connected.
-    pub(super) fn lacks_partner(&self) -> bool {
-        self.partner_in_pair().is_some_and(|partner| !self.reaches(partner))
+    pub(super) fn lacks_partner(&self, context: &Context, peers: &Peers) -> bool {
+        self.partner_in_pair(context).is_some_and(|partner| !peers.reaches(context, partner))
     }
 
     /// Handles a change of the members, of their votes or of the feature level.
-    pub(super) fn follow_partner(&mut self) {
-        let partner = other_member(self).filter(|_| self.state.level >= PAIRS);
-        if partner != self.pair.partner {
-            self.pair.partner = partner;
-            self.pair.reports.forget_partner();
+    pub(super) fn follow_partner(&mut self, context: &Context) {
+        let partner = other_member(context).filter(|_| context.state.level >= PAIRS);
+        if partner != self.partner {
+            self.partner = partner;
+            self.reports.forget_partner();
             self.disarm();
         }
 
-        if !self.node.is_voter() && self.rules.hold(Rule::NoVoteDisarms) {
+        if !context.node.is_voter() && context.rules.hold(Rule::NoVoteDisarms) {
             self.disarm();
         }
     }
 
     /// Returns whether this card leads as the only voter. The votes alone do not say that, because
     /// a card passes through earlier ones while it applies its log.
-    pub(super) fn decides_alone(&self) -> bool {
-        self.leading_term().is_some() && self.node.is_only_voter()
+    pub(super) fn decides_alone(context: &Context) -> bool {
+        context.leading_term().is_some() && context.node.is_only_voter()
     }
 
     /// Returns whether this card could apply and store what it needs to go on alone.
-    fn is_sound(&self) -> bool {
+    fn is_sound(context: &Context) -> bool {
         // Without a leader, no entry arrives that would show that there is room again.
-        let lacks_room = self.node.lacks_room() && self.room.is_full();
-        !self.is_diverged && !lacks_room
+        let lacks_room = context.node.lacks_room() && context.room.is_full();
+        !context.is_diverged && !lacks_room
     }
 
     /// Takes the steps that are due. Call it before Raft is asked for its work.
-    pub(super) fn look_after_pair(&mut self, own: MemberCondition) {
-        if self.room.is_full() {
-            self.pair.full_at = Some(self.now.monotonic);
+    pub(super) fn poll(&mut self, context: &mut Context, peers: &mut Peers, own: MemberCondition) {
+        if context.room.is_full() {
+            self.full_at = Some(context.now.monotonic);
         }
-        self.pair.lacks_application = own.lacks_application;
-        self.follow_switch();
-        self.look_after_fence_test();
-        self.look_after_failover(own);
+        self.lacks_application = own.lacks_application;
+        self.follow_switch(context);
+        self.poll_fence_test(context, peers);
+        self.poll_failover(context, peers, own);
     }
 }
 
 /// Returns the other member, if this node is one of exactly two.
-fn other_member(around: &Surroundings) -> Option<Incarnation> {
-    let own = around.parameters.incarnation;
-    match around.state.members.as_slice() {
+fn other_member(context: &Context) -> Option<Incarnation> {
+    let own = context.parameters.incarnation;
+    match context.state.members.as_slice() {
         [first, second] if first.incarnation == own => Some(second.incarnation),
         [first, second] if second.incarnation == own => Some(first.incarnation),
         _ => None,

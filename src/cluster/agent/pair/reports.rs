@@ -1,7 +1,9 @@
 //! The messages between the two cards, and what they show about a fence (PROTOCOL P3, P8).
 
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
 use crate::limits::PAIR_REPORT_MS;
 use crate::logging;
 use crate::raft::is_frame_of_leader;
@@ -56,50 +58,57 @@ impl ReportExchange {
     }
 }
 
-impl Surroundings {
+impl Pairing {
     /// Returns the state of the partner, if it is connected and its present boot has reported one.
-    pub(in crate::agent) fn partner_card(&self) -> Option<CardState> {
-        let partner = self.pair.partner.filter(|partner| self.reaches(*partner))?;
-        let report = self.pair.reports.heard?;
-        let logged = self.state.member(partner)?.boot.counter;
+    pub(in crate::agent) fn partner_card(
+        &self,
+        context: &Context,
+        peers: &Peers,
+    ) -> Option<CardState> {
+        let partner = self.partner.filter(|partner| peers.reaches(context, *partner))?;
+        let report = self.reports.heard?;
+        let logged = context.state.member(partner)?.boot.counter;
         (report.serial.boot >= logged).then_some(report.card)
     }
 
     /// Handles a new connection: the next report is sent at once.
-    pub(in crate::agent) fn meet_partner(&mut self) {
-        self.pair.reports.connected_at = self.now.monotonic;
-        self.pair.reports.repeat_at = self.now.monotonic;
+    pub(in crate::agent) fn meet_partner(&mut self, context: &Context) {
+        self.reports.connected_at = context.now.monotonic;
+        self.reports.repeat_at = context.now.monotonic;
     }
 
     /// Returns whether both cards have gone on alone.
     pub(in crate::agent) fn is_split(&self) -> bool {
-        self.pair.reports.is_split
+        self.reports.is_split
     }
 
     /// Returns whether a message may reach the roles, and notes it as a sign of life.
-    pub(in crate::agent) fn admits_in_pair(
+    pub(in crate::agent) fn admits(
         &mut self,
+        context: &Context,
         from: Incarnation,
         message: &PeerMessage,
     ) -> bool {
         // A `Hello` promises nothing, and a connection has only one.
-        if self.partner_in_pair() != Some(from) || matches!(message, PeerMessage::Hello { .. }) {
+        if self.partner_in_pair(context) != Some(from)
+            || matches!(message, PeerMessage::Hello { .. })
+        {
             return true;
         }
-        if self.keeps_silence() {
+        if self.keeps_silence(context) {
             return false;
         }
 
         // A quarantined partner runs, but never acknowledges an entry again.
         if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
-            self.pair.failover.heard_partner(self.now.monotonic);
+            self.failover.heard_partner(context.now.monotonic);
         }
 
         match message {
             PeerMessage::Consensus { frame, .. } => {
-                self.accepts_leader() || !is_frame_of_leader(frame)
+                self.accepts_leader(context) || !is_frame_of_leader(frame)
             }
-            PeerMessage::SwitchModels(_) => self.accepts_leader(),
+            PeerMessage::SwitchModels(_) => self.accepts_leader(context),
             PeerMessage::Offer { .. } | PeerMessage::TriedOffer { .. } => !self.is_split(),
             _ => true,
         }
@@ -107,68 +116,75 @@ impl Surroundings {
 
     /// Returns whether another member may lead this one. The only voter of a pair meets another
     /// leader only if a fence has lied, and Raft would then replace one of the two logs.
-    pub(in crate::agent) fn accepts_leader(&self) -> bool {
-        let is_alone = self.partner_in_pair().is_some() && self.node.is_only_voter();
-        !is_alone || !self.rules.hold(Rule::SplitKeepsLogs)
+    pub(in crate::agent) fn accepts_leader(&self, context: &Context) -> bool {
+        let is_alone = self.partner_in_pair(context).is_some() && context.node.is_only_voter();
+        !is_alone || !context.rules.hold(Rule::SplitKeepsLogs)
     }
 
-    pub(in crate::agent) fn heard_pair_report(&mut self, from: Incarnation, report: PairReport) {
-        let is_old = self.pair.reports.heard.is_some_and(|heard| heard.serial >= report.serial);
-        if self.pair.partner != Some(from) || is_old {
+    pub(in crate::agent) fn heard_report(
+        &mut self,
+        context: &Context,
+        from: Incarnation,
+        report: PairReport,
+    ) {
+        let is_old = self.reports.heard.is_some_and(|heard| heard.serial >= report.serial);
+        if self.partner != Some(from) || is_old {
             return;
         }
 
         // A report from before this card was alone proves nothing.
-        let is_alone = self.decides_alone();
-        let reports = &mut self.pair.reports;
+        let is_alone = Self::decides_alone(context);
+        let reports = &mut self.reports;
         let is_later = reports.alone_since.is_some() && report.heard >= reports.alone_since;
         if is_alone && report.card.decides_alone && is_later && !reports.is_split {
             reports.is_split = true;
             logging::error!("both cards of the pair have gone on alone, and their data may differ");
         }
 
-        reports.has_survived_fence |= report.card.fenced_boot == Some(self.parameters.boot.counter);
+        reports.has_survived_fence |=
+            report.card.fenced_boot == Some(context.parameters.boot.counter);
         let earlier = reports.heard.replace(report);
         let was_known = earlier.is_some_and(|earlier| earlier.card.has_survived_fence);
         if report.card.has_survived_fence && !was_known {
             logging::error!("the fence has reported success, but the partner has kept running");
-            self.pair.fence.note_lie();
+            self.fence.note_lie();
         }
     }
 
     /// Adds the report to the messages of this step, or drops them during a fence.
-    pub(in crate::agent) fn speak_to_partner(&mut self) {
-        let Some(to) = self.partner_in_pair() else { return };
-        if self.keeps_silence() {
-            self.effects.early.clear();
-            self.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
+    pub(in crate::agent) fn speak_to_partner(&mut self, context: &mut Context, peers: &Peers) {
+        let Some(to) = self.partner_in_pair(context) else { return };
+        if self.keeps_silence(context) {
+            context.effects.early.clear();
+            context.effects.sends.retain(|send| matches!(send.message, PeerMessage::Hello { .. }));
             return;
         }
-        if !self.takes_part() {
+        if !context.takes_part() {
             return;
         }
 
-        let card = self.own_card();
-        let report = self.pair.reports.next(self.now.monotonic, self.parameters.boot.counter, card);
-        if let Some(report) = report.filter(|_| self.reaches(to)) {
-            self.effects.sends.push(ToPeer { to, message: PeerMessage::Pair(report) });
+        let card = self.own_card(context, peers);
+        let report =
+            self.reports.next(context.now.monotonic, context.parameters.boot.counter, card);
+        if let Some(report) = report.filter(|_| peers.reaches(context, to)) {
+            context.effects.sends.push(ToPeer { to, message: PeerMessage::Pair(report) });
         }
     }
 
-    pub(super) fn own_card(&self) -> CardState {
+    pub(super) fn own_card(&self, context: &Context, peers: &Peers) -> CardState {
         CardState {
-            is_armed: self.is_armed(),
-            is_sound: self.is_sound() && self.phase != Phase::Recovering,
-            fence: self.pair.fence.health(),
-            lacks_application: self.pair.lacks_application,
-            lacks_interface: self.attend_trouble() == Some(AttendTrouble::NoInterface),
-            yields: self.yield_reason(),
-            decides_alone: self.decides_alone(),
-            lets_partner_stop: self.lets_partner_stop(),
-            switches: self.switchover.is_decided(),
-            tests_fence: self.pair.test.is_some(),
-            fenced_boot: self.pair.reports.fenced_boot,
-            has_survived_fence: self.pair.reports.has_survived_fence,
+            is_armed: self.is_armed(context),
+            is_sound: Self::is_sound(context) && context.phase != Phase::Recovering,
+            fence: self.fence.health(),
+            lacks_application: self.lacks_application,
+            lacks_interface: peers.attend_trouble(context) == Some(AttendTrouble::NoInterface),
+            yields: self.yield_reason(context, peers),
+            decides_alone: Self::decides_alone(context),
+            lets_partner_stop: self.lets_partner_stop(context, peers),
+            switches: context.switchover.is_decided(),
+            tests_fence: self.test.is_some(),
+            fenced_boot: self.reports.fenced_boot,
+            has_survived_fence: self.reports.has_survived_fence,
         }
     }
 }

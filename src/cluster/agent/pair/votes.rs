@@ -1,85 +1,105 @@
 //! Decides which card gives up its vote (PROTOCOL P1).
 
-use crate::agent::surroundings::Surroundings;
+use crate::agent::context::Context;
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
 use crate::limits::SHORTAGE_MS;
 use crate::replication::pair::YieldReason;
 use quorate_model::base::ids::Incarnation;
 
-impl Surroundings {
+impl Pairing {
     /// Returns why this card wants to give up its vote.
-    pub(in crate::agent) fn yield_reason(&self) -> Option<YieldReason> {
-        self.partner_in_pair()?;
+    pub(in crate::agent) fn yield_reason(
+        &self,
+        context: &Context,
+        peers: &Peers,
+    ) -> Option<YieldReason> {
+        self.partner_in_pair(context)?;
 
         // A disk that is nearly full must not move the vote with each change.
         let is_full =
-            self.pair.full_at.is_some_and(|at| self.now.monotonic.ms_since(at) < SHORTAGE_MS);
-        if self.pair.stops {
+            self.full_at.is_some_and(|at| context.now.monotonic.ms_since(at) < SHORTAGE_MS);
+        if self.stops {
             Some(YieldReason::Stop)
-        } else if is_full || self.pair.disk_speed.is_slow() {
+        } else if is_full || self.disk_speed.is_slow() {
             Some(YieldReason::Disk)
         } else {
-            self.partner_card()?.tests_fence.then_some(YieldReason::FenceTest)
+            self.partner_card(context, peers)?.tests_fence.then_some(YieldReason::FenceTest)
         }
     }
 
     /// Returns whether the partner of this leader should have no vote.
-    pub(in crate::agent) fn partner_yields(&self) -> bool {
-        let reason = self.partner_card().and_then(|card| card.yields);
+    pub(in crate::agent) fn partner_yields(&self, context: &Context, peers: &Peers) -> bool {
+        let reason = self.partner_card(context, peers).and_then(|card| card.yields);
 
         // If both stop, the leader keeps its vote, and can start without its partner.
-        reason == Some(YieldReason::Stop) || reason > self.yield_reason()
+        reason == Some(YieldReason::Stop) || reason > self.yield_reason(context, peers)
     }
 
     /// Returns whether a learner must wait for its vote, although it has caught up.
-    pub(in crate::agent) fn withholds_vote(&self) -> bool {
+    pub(in crate::agent) fn withholds_vote(&self, context: &Context, peers: &Peers) -> bool {
         // Before its first flush, a card does not know whether its disk is slow.
-        let is_unproven = self.partner_card().is_some_and(|card| !card.is_sound);
-        is_unproven || self.partner_yields() || self.pair.test.is_some()
+        let is_unproven = self.partner_card(context, peers).is_some_and(|card| !card.is_sound);
+        is_unproven || self.partner_yields(context, peers) || self.test.is_some()
     }
 
     /// Returns the partner, if this leader must hand over to it in order to give up its vote. That
     /// holds even for a partner that is slow, or whose health check fails.
-    pub(in crate::agent) fn successor_in_pair(&self) -> Option<Incarnation> {
-        let partner = self.partner_in_pair().filter(|partner| self.reaches(*partner))?;
-        let reason = self.partner_card().and_then(|card| card.yields);
+    pub(in crate::agent) fn successor(
+        &self,
+        context: &Context,
+        peers: &Peers,
+    ) -> Option<Incarnation> {
+        let partner =
+            self.partner_in_pair(context).filter(|partner| peers.reaches(context, *partner))?;
+        let reason = self.partner_card(context, peers).and_then(|card| card.yields);
         let can_lead =
-            !self.peers.has_diverged(partner) && !self.state.role_of(partner).stays_learner;
-        (self.yield_reason() > reason && can_lead && !self.is_split()).then_some(partner)
+            !peers.has_diverged(partner) && !context.state.role_of(partner).stays_learner;
+        (self.yield_reason(context, peers) > reason && can_lead && !self.is_split())
+            .then_some(partner)
     }
 
     /// Returns whether the successor is about to get its vote, or does not know of it yet. It would
     /// ignore a transfer of leadership.
-    pub(in crate::agent) fn awaits_successor(&self) -> bool {
-        self.successor_in_pair().is_some()
-            && (self.node.is_only_voter() || self.partner_card().is_some_and(|card| !card.is_armed))
+    pub(in crate::agent) fn awaits_successor(&self, context: &Context, peers: &Peers) -> bool {
+        self.successor(context, peers).is_some()
+            && (context.node.is_only_voter()
+                || self.partner_card(context, peers).is_some_and(|card| !card.is_armed))
     }
 
     /// Returns whether a card that stops should wait, because its partner would be left without a leader.
-    pub(in crate::agent) fn owes_vote(&self) -> bool {
-        let is_connected = self.partner_in_pair().is_some_and(|partner| self.reaches(partner));
-        if !is_connected || !self.takes_part() {
+    pub(in crate::agent) fn owes_vote(&self, context: &Context, peers: &Peers) -> bool {
+        let is_connected =
+            self.partner_in_pair(context).is_some_and(|partner| peers.reaches(context, partner));
+        if !is_connected || !context.takes_part() {
             return false;
         }
 
         // The partner may have given a learner its vote a moment ago.
-        if !self.node.is_voter() {
-            return self.partner_card().is_some_and(|card| !card.lets_partner_stop);
+        if !context.node.is_voter() {
+            return self.partner_card(context, peers).is_some_and(|card| !card.lets_partner_stop);
         }
 
-        !self.node.is_only_voter() || self.successor_in_pair().is_some()
+        !context.node.is_only_voter() || self.successor(context, peers).is_some()
     }
 
-    pub(super) fn lets_partner_stop(&self) -> bool {
-        let stops = self.partner_card().is_some_and(|card| card.yields == Some(YieldReason::Stop));
-        stops && self.decides_alone() && !self.node.has_pending_membership()
+    pub(super) fn lets_partner_stop(&self, context: &Context, peers: &Peers) -> bool {
+        let stops = self
+            .partner_card(context, peers)
+            .is_some_and(|card| card.yields == Some(YieldReason::Stop));
+        stops && Self::decides_alone(context) && !context.node.has_pending_membership()
     }
 
     /// Handles the end of a connection. The locks of a card that has stopped need not wait for the
     /// session lease.
-    pub(in crate::agent) fn note_stop_of(&mut self, peer: Incarnation) {
-        if self.pair.partner == Some(peer) && self.lets_partner_stop() {
-            self.pair.failover.lost =
-                self.pair.reports.heard.map(|report| (peer, report.serial.boot));
+    pub(in crate::agent) fn note_stop_of(
+        &mut self,
+        context: &Context,
+        peers: &Peers,
+        peer: Incarnation,
+    ) {
+        if self.partner == Some(peer) && self.lets_partner_stop(context, peers) {
+            self.failover.lost = self.reports.heard.map(|report| (peer, report.serial.boot));
         }
     }
 }

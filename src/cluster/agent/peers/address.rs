@@ -3,9 +3,11 @@
 mod expiry;
 
 use self::expiry::{AddressExpiry, UNGATED_MS};
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
 use crate::level::ADDRESSES;
 use crate::limits::{ADDRESS_MISSED_MS, GATE_CLOSED_MS};
 use crate::replication::message::PeerMessage;
@@ -72,153 +74,161 @@ impl AddressState {
     }
 }
 
-impl Surroundings {
+impl Peers {
     /// Answers a report of `quorate attend` with its permit. `None` means that its connection is lost.
-    pub(in crate::agent) fn attend(&mut self, reply: ReplyTo, report: Option<AttendReport>) {
-        let fence = self.attend_fence(report.as_ref());
+    pub(in crate::agent) fn attend(
+        &mut self,
+        context: &mut Context,
+        pair: &mut Pairing,
+        reply: ReplyTo,
+        report: Option<AttendReport>,
+    ) {
+        let fence = pair.attend_fence(report.as_ref());
         let stays = report.as_ref().is_some_and(|it| it.trouble != Some(AttendTrouble::Absent));
-        self.view_is_stale |= self.peers.address.report != report;
+        context.view_is_stale |= self.address.report != report;
         let is_held = report.as_ref().is_some_and(|report| report.held.is_some());
-        let held_since = self.peers.address.held_since.unwrap_or(self.now.monotonic);
-        self.peers.address.held_since = is_held.then_some(held_since);
-        self.peers.address.report = report;
+        let held_since = self.address.held_since.unwrap_or(context.now.monotonic);
+        self.address.held_since = is_held.then_some(held_since);
+        self.address.report = report;
 
-        let permit_ms = address_permit_ms(self);
+        let permit_ms = address_permit_ms(context, self, pair);
         let permit_ms = if stays { permit_ms } else { 0 };
-        let has_gate = self.has_gate();
-        let address = &mut self.peers.address;
+        let has_gate = self.has_gate(context);
+        let address = &mut self.address;
         if let Some(term) = address.cleared.filter(|_| permit_ms > 0) {
-            address.expiry.permitted(term, self.now.monotonic.plus_ms(permit_ms), has_gate);
+            address.expiry.permitted(term, context.now.monotonic.plus_ms(permit_ms), has_gate);
         }
 
         if let Some(report) = &address.report {
             address.may_hold = permit_ms > 0 || report.held.is_some();
             if report.trouble.is_none_or(|it| it == AttendTrouble::CheckFails) {
-                (address.able_at, address.has_passed_on) = (self.now.monotonic, false);
+                (address.able_at, address.has_passed_on) = (context.now.monotonic, false);
             }
         }
-        self.vacate_address();
-        self.answer(reply, Answer::Permit(permit_ms, fence));
+        self.vacate_address(context);
+        context.answer(reply, Answer::Permit(permit_ms, fence));
     }
 
     /// Tells the others that the next leader need not wait, as soon as that is true (VA3).
-    pub(in crate::agent) fn vacate_address(&mut self) {
-        let led = self.node.is_leader().then(|| self.node.term());
-        let address = &mut self.peers.address;
-        let is_released = !address.may_hold || !self.rules.hold(Rule::VacatedAfterRelease);
+    pub(in crate::agent) fn vacate_address(&mut self, context: &mut Context) {
+        let led = context.node.is_leader().then(|| context.node.term());
+        let address = &mut self.address;
+        let is_released = !address.may_hold || !context.rules.hold(Rule::VacatedAfterRelease);
         let Some(term) = address.cleared.take_if(|term| is_released && Some(*term) != led) else {
             return;
         };
         self.heard_vacated(term);
-        if self.state.level >= ADDRESSES {
+        if context.state.level >= ADDRESSES {
             let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
-            self.effects.sends.extend(self.peers.connected.iter().map(tell));
+            context.effects.sends.extend(self.connected.iter().map(tell));
         }
     }
 
     /// Notes whether the partner may have become the leader. Of two members, neither does so without
     /// the vote of the other, or without resetting it (VA7).
-    pub(in crate::agent) fn watch_rival(&mut self) {
-        let may_have_rival = self.partner_in_pair().is_none()
-            || !self.node.is_voter()
-            || self.node.supports_another();
-        self.peers.address.is_unrivalled &= !may_have_rival;
+    pub(in crate::agent) fn watch_rival(&mut self, context: &Context, pair: &Pairing) {
+        let may_have_rival = pair.partner_in_pair(context).is_none()
+            || !context.node.is_voter()
+            || context.node.supports_another();
+        self.address.is_unrivalled &= !may_have_rival;
     }
 
     pub(in crate::agent) fn heard_vacated(&mut self, term: Term) {
-        self.peers.address.vacated = self.peers.address.vacated.max(Some(term));
+        self.address.vacated = self.address.vacated.max(Some(term));
     }
 
     /// Returns why this member could not serve at the virtual addresses.
-    pub(in crate::agent) fn attend_trouble(&self) -> Option<AttendTrouble> {
-        let report = self.peers.address.report.as_ref();
+    pub(in crate::agent) fn attend_trouble(&self, context: &Context) -> Option<AttendTrouble> {
+        let report = self.address.report.as_ref();
         let trouble = report.map_or(Some(AttendTrouble::Absent), |report| report.trouble);
-        trouble.filter(|_| self.parameters.is_attended)
+        trouble.filter(|_| context.parameters.is_attended)
     }
 
     /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter
     /// is not fit either, but it may be able to hold them (VA5).
-    pub(in crate::agent) fn take_last_resort(&mut self) -> Option<Incarnation> {
-        let AddressState { able_at, has_passed_on, .. } = self.peers.address;
-        let missed_ms = self.now.monotonic.ms_since(able_at.max(self.head.since()));
-        if self.attend_trouble().is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS {
+    pub(in crate::agent) fn take_last_resort(&mut self, context: &Context) -> Option<Incarnation> {
+        let AddressState { able_at, has_passed_on, .. } = self.address;
+        let missed_ms = context.now.monotonic.ms_since(able_at.max(context.head.since()));
+        if self.attend_trouble(context).is_none() || has_passed_on || missed_ms < ADDRESS_MISSED_MS
+        {
             return None;
         }
-        let (own, disks_full) = (self.parameters.incarnation, self.disks_full());
+        let (own, disks_full) = (context.parameters.incarnation, self.disks_full(context));
         let may_lead = |it: &Incarnation| {
-            self.peers.connected.contains(it)
-                && !self.is_witness(*it)
-                && !self.peers.has_diverged(*it)
+            self.connected.contains(it)
+                && !context.is_witness(*it)
+                && !self.has_diverged(*it)
                 && !disks_full.contains(it)
         };
-        let next = self
+        let next = context
             .node
             .conf_state()
             .voters
             .into_iter()
             .filter(may_lead)
             .min_by_key(|it| (*it < own, *it));
-        self.peers.address.has_passed_on = next.is_some();
+        self.address.has_passed_on = next.is_some();
         next
     }
 
     /// Returns the addresses that are set on this machine, as a text for people.
     pub(in crate::agent) fn held_addresses(&self) -> Option<String> {
-        self.peers.address.report.as_ref()?.held.clone().filter(|held| !held.is_empty())
+        self.address.report.as_ref()?.held.clone().filter(|held| !held.is_empty())
     }
 }
 
 /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7, VA9).
-fn address_permit_ms(around: &mut Surroundings) -> u64 {
-    if around.phase != Phase::Ready
-        || around.switchover.is_decided()
-        || leaves_addresses_to_other_side(around)
+fn address_permit_ms(context: &mut Context, peers: &mut Peers, pair: &Pairing) -> u64 {
+    if context.phase != Phase::Ready
+        || context.switchover.is_decided()
+        || leaves_addresses_to_other_side(context, peers, pair)
     {
         return 0;
     }
 
     // The active card keeps the addresses while it fences, so that its sessions stay.
-    around.watch_rival();
-    let address = &around.peers.address;
-    if address.is_unrivalled && address.cleared.is_some() && around.expects_failover() {
-        around.peers.address.cleared = around.leading_term().or(address.cleared);
+    peers.watch_rival(context, pair);
+    let address = &peers.address;
+    if address.is_unrivalled && address.cleared.is_some() && pair.expects_failover(context) {
+        peers.address.cleared = context.leading_term().or(address.cleared);
         return ADDRESS_PERMIT_MS;
     }
 
-    let Some(term) = around.leading_term() else { return 0 };
-    let is_vacated = around.peers.address.vacated.is_some_and(|vacated| {
-        vacated.0.saturating_add(1) >= term.0 || !around.rules.hold(Rule::EachTermVacates)
+    let Some(term) = context.leading_term() else { return 0 };
+    let is_vacated = peers.address.vacated.is_some_and(|vacated| {
+        vacated.0.saturating_add(1) >= term.0 || !context.rules.hold(Rule::EachTermVacates)
     });
-    let is_outlasted = around.peers.address.cleared == Some(term)
-        || around.now.monotonic.ms_since(around.head.since()) >= UNGATED_MS
-        || around.have_addresses_expired(term);
-    if !is_vacated && !is_outlasted && around.rules.hold(Rule::AddressOutlasted) {
-        around.query_expiry(term);
+    let is_outlasted = peers.address.cleared == Some(term)
+        || context.now.monotonic.ms_since(context.head.since()) >= UNGATED_MS
+        || peers.have_addresses_expired(context, term);
+    if !is_vacated && !is_outlasted && context.rules.hold(Rule::AddressOutlasted) {
+        peers.query_expiry(context, term);
         return 0;
     }
-    around.peers.address.cleared = Some(term);
-    around.peers.address.is_unrivalled = true;
-    let proven = around.proven().filter(|_| around.rules.hold(Rule::AddressIsProven));
+    peers.address.cleared = Some(term);
+    peers.address.is_unrivalled = true;
+    let proven = peers.proven(context).filter(|_| context.rules.hold(Rule::AddressIsProven));
     let proven =
-        proven.or((!around.rules.hold(Rule::AddressIsProven)).then_some(around.now.monotonic));
+        proven.or((!context.rules.hold(Rule::AddressIsProven)).then_some(context.now.monotonic));
     let proven =
-        proven.filter(|at| around.has_gate() || !around.peers.address.expiry.needs_gate(*at));
+        proven.filter(|at| peers.has_gate(context) || !peers.address.expiry.needs_gate(*at));
     proven.map_or(0, |at| {
-        at.min(around.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(around.now.monotonic)
+        at.min(context.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(context.now.monotonic)
     })
 }
 
 /// Returns whether the older card of a split pair (P8), or a second cluster (T11), keeps the addresses.
-fn leaves_addresses_to_other_side(around: &mut Surroundings) -> bool {
-    let now = around.now.monotonic;
-    let is_older =
-        |partner: Incarnation| partner < around.parameters.incarnation && around.reaches(partner);
-    let partner_keeps = around.is_split() && around.partner_in_pair().is_some_and(is_older);
-    if partner_keeps || around.facts.foreign.keep_addresses(now) {
-        around.peers.address.yielded_at = Some(now);
+fn leaves_addresses_to_other_side(context: &Context, peers: &mut Peers, pair: &Pairing) -> bool {
+    let now = context.now.monotonic;
+    let is_older = |partner: Incarnation| {
+        partner < context.parameters.incarnation && peers.reaches(context, partner)
+    };
+    let partner_keeps = pair.is_split() && pair.partner_in_pair(context).is_some_and(is_older);
+    if partner_keeps || context.facts.foreign.keep_addresses(now) {
+        peers.address.yielded_at = Some(now);
     }
 
     // When the split ends, the other side has the addresses for a moment longer.
-    let yielded_at = around.peers.address.yielded_at;
+    let yielded_at = peers.address.yielded_at;
     yielded_at.is_some_and(|at| now.ms_since(at) < ADDRESS_PERMIT_MS + GATE_CLOSED_MS)
 }

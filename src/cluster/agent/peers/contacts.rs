@@ -3,8 +3,8 @@
 
 use crate::agent::Agent;
 use crate::agent::asked::Ack;
+use crate::agent::context::Context;
 use crate::agent::peers::{Contact, Peers, lease_is_over_at};
-use crate::agent::surroundings::Surroundings;
 use crate::level::ONE_DEVICE;
 use crate::replication::state::{Member, State};
 use crate::rules::Rule;
@@ -25,46 +25,55 @@ impl Agent {
     }
 }
 
-impl Surroundings {
+impl Peers {
     /// Records that the readers on a member see everything up to `index`. Returns false if that
     /// does not concern this node.
-    pub(in crate::agent) fn heard_applied(&mut self, from: Incarnation, index: LogIndex) -> bool {
-        if !self.node.is_leader() || self.state.member(from).is_none() {
+    pub(in crate::agent) fn heard_applied(
+        &mut self,
+        context: &Context,
+        from: Incarnation,
+        index: LogIndex,
+    ) -> bool {
+        if !context.node.is_leader() || context.state.member(from).is_none() {
             return false;
         }
-        let contact = self.peers.contacts.entry(from).or_default();
+        let contact = self.contacts.entry(from).or_default();
         contact.applied = contact.applied.max(index);
         true
     }
 
     /// Returns whether no other node can answer reads: there is no other member, and none was
     /// removed a moment ago.
-    pub(in crate::agent) fn reads_alone(&self) -> bool {
-        self.peers.alone && counted(self).next().is_none()
+    pub(in crate::agent) fn reads_alone(&self, context: &Context) -> bool {
+        self.alone && counted(context, self).next().is_none()
     }
 
     /// Returns the last entry that is applied on all members for which commits wait.
-    pub(in crate::agent) fn shown_by_all(&self) -> LogIndex {
-        let applied = counted(self).map(|(_, contact)| contact.applied);
+    pub(in crate::agent) fn shown_by_all(&self, context: &Context) -> LogIndex {
+        let applied = counted(context, self).map(|(_, contact)| contact.applied);
         applied.min().unwrap_or(LogIndex(u64::MAX))
     }
 
     /// Returns the members for which the ok of a commit still waits. This leader can be among them,
     /// because the others may commit an entry before its own disk has it. The origin never is, because
     /// it answers only when it has applied the commit.
-    pub(in crate::agent) fn awaited_for(&self, ack: Ack) -> impl Iterator<Item = Incarnation> {
-        let is_own_late = self.applied < ack.index && self.rules.hold(Rule::LeaderShowsToo);
-        let own = is_own_late.then_some(self.parameters.incarnation);
+    pub(in crate::agent) fn awaited_for(
+        &self,
+        context: &Context,
+        ack: Ack,
+    ) -> impl Iterator<Item = Incarnation> {
+        let is_own_late = context.applied < ack.index && context.rules.hold(Rule::LeaderShowsToo);
+        let own = is_own_late.then_some(context.parameters.incarnation);
 
-        let others = counted(self).map(|(member, _)| member);
-        let late = others.filter(move |member| self.shown_by(*member) < ack.index);
+        let others = counted(context, self).map(|(member, _)| member);
+        let late = others.filter(move |member| self.shown_by(context, *member) < ack.index);
         late.chain(own).filter(move |member| *member != ack.txid.incarnation)
     }
 
     /// Returns the last entry that each new read on a member shows, as far as the policy believes it.
-    pub(in crate::agent) fn shown_by(&self, member: Incarnation) -> LogIndex {
-        let Some(contact) = self.peers.contacts.get(&member) else { return LogIndex(0) };
-        match self.state.policy {
+    pub(in crate::agent) fn shown_by(&self, context: &Context, member: Incarnation) -> LogIndex {
+        let Some(contact) = self.contacts.get(&member) else { return LogIndex(0) };
+        match context.state.policy {
             Policy::Synchronous => contact.applied.max(contact.received),
             Policy::Majority | Policy::FullySynchronous => contact.applied,
         }
@@ -72,56 +81,62 @@ impl Surroundings {
 
     /// Prepares the contacts when this node begins to lead. Every member may still hold a lease
     /// from the earlier leader.
-    pub(in crate::agent) fn begin_contacts(&mut self) {
-        let own = self.parameters.incarnation;
-        let leased = if self.rules.hold(Rule::OldLeasesCount) {
-            self.now.monotonic
+    pub(in crate::agent) fn begin_contacts(&mut self, context: &Context) {
+        let own = context.parameters.incarnation;
+        let leased = if context.rules.hold(Rule::OldLeasesCount) {
+            context.now.monotonic
         } else {
             Timestamp::default()
         };
-        let others = self.state.members.iter().filter(|member| member.incarnation != own);
+        let others = context.state.members.iter().filter(|member| member.incarnation != own);
         for member in others {
             // Keep what the member has reported since the election.
-            let contact = self.peers.contacts.entry(member.incarnation).or_default();
-            contact.heard = contact.heard.max(self.head.since());
+            let contact = self.contacts.entry(member.incarnation).or_default();
+            contact.heard = contact.heard.max(context.head.since());
             contact.leased = leased;
         }
-        for (member, at) in &self.peers.removed {
-            if self.now.monotonic < lease_is_over_at(*at) {
-                self.peers.contacts.entry(*member).or_default().leased = leased;
+        for (member, at) in &self.removed {
+            if context.now.monotonic < lease_is_over_at(*at) {
+                self.contacts.entry(*member).or_default().leased = leased;
             }
         }
-        self.peers.keepalive_at = self.now.monotonic;
+        self.keepalive_at = context.now.monotonic;
     }
 
     /// Records that a member has started a boot. This counts like a keepalive.
-    pub(in crate::agent) fn begin_contact(&mut self, member: Incarnation) {
-        if self.node.is_leader() && member != self.parameters.incarnation {
-            self.peers.contacts.entry(member).or_default().heard = self.now.monotonic;
+    pub(in crate::agent) fn begin_contact(&mut self, context: &Context, member: Incarnation) {
+        if context.node.is_leader() && member != context.parameters.incarnation {
+            self.contacts.entry(member).or_default().heard = context.now.monotonic;
         }
     }
 
     /// Returns the age of the confirmed commit `generation` in milliseconds, as reported by the
     /// member that applied it first (PROTOCOL F30).
-    pub(in crate::agent) fn age_of_confirmed(&self, now: Now, generation: LogIndex) -> u64 {
-        let reported = self.peers.contacts.values().filter_map(|contact| contact.confirmed);
-        let own = self.confirmed_age(now);
-        let any = !self.rules.hold(Rule::AgeOfGeneration);
+    pub(in crate::agent) fn age_of_confirmed(
+        &self,
+        context: &Context,
+        now: Now,
+        generation: LogIndex,
+    ) -> u64 {
+        let reported = self.contacts.values().filter_map(|contact| contact.confirmed);
+        let own = context.confirmed_age(now);
+        let any = !context.rules.hold(Rule::AgeOfGeneration);
         let ages = reported.chain(own).filter(|(of, _)| *of == generation || any);
         ages.map(|(_, elapsed)| elapsed).max().unwrap_or(0)
     }
 
     /// Returns the members whose last keepalive is older than the session lease, with their boots
     /// (PROTOCOL F26).
-    pub(in crate::agent) fn lost_members(&self) -> Vec<(Incarnation, u64)> {
-        let lease_ms = self.parameters.session_lease_ms;
-        let lost = |heard: Timestamp| self.now.monotonic.ms_since(heard) >= lease_ms;
-        let own = self.parameters.incarnation;
-        self.state
+    pub(in crate::agent) fn lost_members(&self, context: &Context) -> Vec<(Incarnation, u64)> {
+        let lease_ms = context.parameters.session_lease_ms;
+        let lost = |heard: Timestamp| context.now.monotonic.ms_since(heard) >= lease_ms;
+        let own = context.parameters.incarnation;
+        context
+            .state
             .members
             .iter()
             .filter(|member| member.incarnation != own && member.up)
-            .filter(|member| self.peers.heard_at(member.incarnation).is_some_and(lost))
+            .filter(|member| self.heard_at(member.incarnation).is_some_and(lost))
             .map(|member| (member.incarnation, member.boot.counter))
             .collect()
     }
@@ -129,14 +144,17 @@ impl Surroundings {
 
 /// Returns the other members for which commits wait under the policy: those that may answer
 /// reads, or all.
-fn counted(around: &Surroundings) -> impl Iterator<Item = (Incarnation, &Contact)> {
-    let strict = around.state.policy == Policy::FullySynchronous;
+fn counted<'p>(
+    context: &Context,
+    peers: &'p Peers,
+) -> impl Iterator<Item = (Incarnation, &'p Contact)> {
+    let strict = context.state.policy == Policy::FullySynchronous;
     let counts = move |(member, contact): &(&Incarnation, &Contact)| {
         // A removed member may still hold a lease.
-        strict && around.state.member(**member).is_some()
-            || around.now.monotonic < lease_is_over_at(contact.leased)
+        strict && context.state.member(**member).is_some()
+            || context.now.monotonic < lease_is_over_at(contact.leased)
     };
-    around.peers.contacts.iter().filter(counts).map(|(member, contact)| (*member, contact))
+    peers.contacts.iter().filter(counts).map(|(member, contact)| (*member, contact))
 }
 
 impl Peers {

@@ -5,9 +5,9 @@
 //! after Q. So no other leader was elected before Q. After its election, each leader waits for
 //! `LEASE_MS` before it assumes that a member without contact answers no reads.
 
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::{Lease, ToPeer};
-use crate::agent::peers::MemberCondition;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::peers::{MemberCondition, Peers};
 use crate::limits::{KEEPALIVE_MS, LEASE_MS};
 use crate::replication::message::{Keepalive, KeepaliveOk, PeerMessage, Room};
 use crate::rules::Rule;
@@ -16,82 +16,80 @@ use quorate_model::base::limits::TICK_MS;
 use quorate_model::base::time::Timestamp;
 
 /// The least time between two keepalives that messages of the leader cause.
-const BEAT_MIN_MS: u64 = KEEPALIVE_MS * 7 / 10;
+const IDLE_HEARTBEAT_MIN_MS: u64 = KEEPALIVE_MS * 7 / 10;
 
-/// A lease with this many milliseconds left can wait for the next beat.
-const LEASE_BEYOND_BEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
+/// A lease with this many milliseconds left can wait for the next heartbeat.
+const LEASE_BEYOND_HEARTBEAT_MS: u64 = KEEPALIVE_MS * 3 / 2;
 
-impl Surroundings {
+impl Peers {
     /// Asks the leader for a read lease, and reports the state of this member to it.
-    pub(super) fn keep_alive(&mut self, own: MemberCondition) {
-        let speaks = self.phase == Phase::Ready || self.node.lacks_room();
-        if self.peers.alone
-            || !speaks
-            || self.is_diverged
-            || self.now.monotonic < self.peers.keepalive_at
+    pub(super) fn keep_alive(&mut self, context: &mut Context, own: MemberCondition) {
+        let speaks = context.phase == Phase::Ready || context.node.lacks_room();
+        if self.alone || !speaks || context.is_diverged || context.now.monotonic < self.keepalive_at
         {
             return;
         }
 
-        // An idle member waits a little longer, so that the beat of the leader wakes it first.
-        let pause_ms = if self.peers.is_calm { KEEPALIVE_MS + TICK_MS } else { KEEPALIVE_MS };
-        self.peers.keepalive_at = self.now.monotonic.plus_ms(pause_ms);
-        self.peers.keepalive_sent = self.now.monotonic;
-        if self.node.is_leader() {
+        // An idle member waits a little longer, so that the heartbeat of the leader wakes it first.
+        let pause_ms = if self.is_idle { KEEPALIVE_MS + TICK_MS } else { KEEPALIVE_MS };
+        self.keepalive_at = context.now.monotonic.plus_ms(pause_ms);
+        self.keepalive_sent = context.now.monotonic;
+        if context.node.is_leader() {
             return;
         }
 
-        let Some(to) = self.node.leader() else { return };
+        let Some(to) = context.node.leader() else { return };
         // During a long write, this member cannot catch up. So it could not use a lease, but the
         // others would wait for it.
         let cannot_read =
-            own.writes_long && self.peers.catch_up.is_some_and(|index| self.applied < index);
-        let term = self.node.term();
+            own.writes_long && self.catch_up.is_some_and(|index| context.applied < index);
+        let term = context.node.term();
         let keepalive = Keepalive {
-            sent: self.now.monotonic,
-            applied: self.applied,
-            confirmed: self.confirmed_age(self.now),
+            sent: context.now.monotonic,
+            applied: context.applied,
+            confirmed: context.confirmed_age(context.now),
             overloaded: own.is_overloaded || own.writes_long,
-            room: Room { is_short: self.node.lacks_room() || cannot_read, ..self.room },
-            heard: self.peers.heard.filter(|(of, _)| *of == term),
+            room: Room { is_short: context.node.lacks_room() || cannot_read, ..context.room },
+            heard: self.heard.filter(|(of, _)| *of == term),
         };
-        self.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
+        context.effects.sends.push(ToPeer { to, message: PeerMessage::Keepalive(keepalive) });
     }
 
     /// Sends the keepalive of an idle member now, because a message of its leader has woken it.
-    pub(super) fn join_beat(&mut self) {
-        if self.now.monotonic.ms_since(self.peers.keepalive_sent) >= BEAT_MIN_MS {
-            self.peers.keepalive_at = self.now.monotonic;
+    pub(super) fn join_heartbeat(&mut self, context: &Context) {
+        if context.now.monotonic.ms_since(self.keepalive_sent) >= IDLE_HEARTBEAT_MIN_MS {
+            self.keepalive_at = context.now.monotonic;
         }
     }
 
     /// Records the state that a member reports. Returns whether this node may give it a lease.
     pub(in crate::agent) fn note_keepalive(
         &mut self,
+        context: &mut Context,
         from: Incarnation,
         keepalive: &Keepalive,
     ) -> bool {
-        if !self.node.is_leader() || self.state.member(from).is_none() {
+        if !context.node.is_leader() || context.state.member(from).is_none() {
             return false;
         }
 
         // A new leader needs to know of full disks even if it cannot commit its first entry.
-        let contact = self.peers.contacts.entry(from).or_default();
-        (contact.heard, contact.room) = (self.now.monotonic, keepalive.room);
-        let term = self.node.term();
-        if self.leading_term().is_none() {
-            let disks_full: Vec<Incarnation> = self.disks_full().into_iter().collect();
+        let contact = self.contacts.entry(from).or_default();
+        (contact.heard, contact.room) = (context.now.monotonic, keepalive.room);
+        let term = context.node.term();
+        if context.leading_term().is_none() {
+            let disks_full: Vec<Incarnation> = self.disks_full(context).into_iter().collect();
             if !disks_full.is_empty() {
                 let (sent, commit, at) =
-                    (keepalive.sent, self.node.committed(), self.now.monotonic);
+                    (keepalive.sent, context.node.committed(), context.now.monotonic);
                 let answer = KeepaliveOk { sent, term, commit, valid_for_ms: 0, at, disks_full };
                 let message = PeerMessage::KeepaliveOk(answer);
-                self.effects.sends.push(ToPeer { to: from, message });
+                context.effects.sends.push(ToPeer { to: from, message });
             }
             return false;
         }
 
-        let contact = self.peers.contacts.entry(from).or_default();
+        let contact = self.contacts.entry(from).or_default();
         contact.applied = contact.applied.max(keepalive.applied);
         contact.confirmed = keepalive.confirmed;
         contact.overloaded = keepalive.overloaded;
@@ -106,29 +104,30 @@ impl Surroundings {
     /// Gives a member a read lease. One that is behind gets none, so that commits need not wait for it.
     pub(in crate::agent) fn answer_keepalive(
         &mut self,
+        context: &mut Context,
         from: Incarnation,
         keepalive: &Keepalive,
         is_behind: bool,
     ) {
-        let now = self.now.monotonic;
+        let now = context.now.monotonic;
         let gets_lease = !keepalive.room.is_short && !is_behind;
-        let Some(contact) = self.peers.contacts.get_mut(&from) else { return };
+        let Some(contact) = self.contacts.get_mut(&from) else { return };
 
-        // Even after an immediate answer, the next beat has one: its time proves the next lease.
-        let joins_beat = self.peers.is_calm && gets_lease && keepalive.applied >= self.applied;
-        contact.waiting = joins_beat.then_some((keepalive.sent, now));
-        if !joins_beat || contact.lease_end.ms_since(now) < LEASE_BEYOND_BEAT_MS {
-            self.send_lease(from, (keepalive.sent, now), gets_lease);
+        // Even after an immediate answer, the next heartbeat has one: its time proves the next lease.
+        let joins_heartbeat = self.is_idle && gets_lease && keepalive.applied >= context.applied;
+        contact.waiting = joins_heartbeat.then_some((keepalive.sent, now));
+        if !joins_heartbeat || contact.lease_end.ms_since(now) < LEASE_BEYOND_HEARTBEAT_MS {
+            self.send_lease(context, from, (keepalive.sent, now), gets_lease);
         }
     }
 
-    /// Answers the keepalives that have waited for this beat.
-    pub(super) fn answer_waiting_keepalives(&mut self) {
-        let contacts = self.peers.contacts.iter_mut();
+    /// Answers the keepalives that have waited for this heartbeat.
+    pub(super) fn answer_waiting_keepalives(&mut self, context: &mut Context) {
+        let contacts = self.contacts.iter_mut();
         let waiting = contacts.filter_map(|(member, one)| Some((*member, one.waiting.take()?)));
         for (member, times) in Vec::from_iter(waiting) {
-            if self.leading_term().is_some() && self.state.member(member).is_some() {
-                self.send_lease(member, times, true);
+            if context.leading_term().is_some() && context.state.member(member).is_some() {
+                self.send_lease(context, member, times, true);
             }
         }
     }
@@ -136,16 +135,20 @@ impl Surroundings {
     /// The member counts the lease from `sent`, which was before the keepalive has arrived.
     fn send_lease(
         &mut self,
+        context: &mut Context,
         from: Incarnation,
         (sent, arrived): (Timestamp, Timestamp),
         gets_lease: bool,
     ) {
-        let proven = self.proven().filter(|_| gets_lease);
+        let proven = self.proven(context).filter(|_| gets_lease);
         let until = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
-        let valid_for_ms =
-            if self.rules.hold(Rule::LeaseIsProven) { until.ms_since(arrived) } else { LEASE_MS };
+        let valid_for_ms = if context.rules.hold(Rule::LeaseIsProven) {
+            until.ms_since(arrived)
+        } else {
+            LEASE_MS
+        };
         if valid_for_ms > 0
-            && let Some(contact) = self.peers.contacts.get_mut(&from)
+            && let Some(contact) = self.contacts.get_mut(&from)
         {
             // The member never counts more than `LEASE_MS` from `sent`.
             contact.leased = contact.leased.max(arrived);
@@ -154,30 +157,29 @@ impl Surroundings {
 
         let answer = KeepaliveOk {
             sent,
-            term: self.node.term(),
-            commit: self.node.committed(),
+            term: context.node.term(),
+            commit: context.node.committed(),
             valid_for_ms,
-            at: self.now.monotonic,
-            disks_full: self.disks_full().into_iter().collect(),
+            at: context.now.monotonic,
+            disks_full: self.disks_full(context).into_iter().collect(),
         };
-        let message = self.with_gate_promise(answer);
-        self.effects.sends.push(ToPeer { to: from, message });
+        let message = self.with_gate_promise(context, answer);
+        context.effects.sends.push(ToPeer { to: from, message });
     }
 
     /// Handles the answer of the leader to a keepalive.
-    pub(in crate::agent) fn heard_keepalive_ok(&mut self, ok: &KeepaliveOk) {
+    pub(in crate::agent) fn heard_keepalive_ok(&mut self, context: &mut Context, ok: &KeepaliveOk) {
         // The clock of an earlier boot may have been far ahead of this one.
-        let is_for_earlier_boot = ok.sent > self.now.monotonic;
-        if ok.term != self.node.term() || self.node.is_leader() || is_for_earlier_boot {
+        let is_for_earlier_boot = ok.sent > context.now.monotonic;
+        if ok.term != context.node.term() || context.node.is_leader() || is_for_earlier_boot {
             return;
         }
 
-        self.peers.disks_full.clone_from(&ok.disks_full);
-        self.peers.heard =
-            self.peers.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
-        if self.node.lacks_room() {
-            if ok.commit > self.node.last_index() {
-                self.view_is_stale |= self.peers.missed.replace(ok.commit).is_none();
+        self.disks_full.clone_from(&ok.disks_full);
+        self.heard = self.heard.filter(|(of, _)| *of == ok.term).max(Some((ok.term, ok.at)));
+        if context.node.lacks_room() {
+            if ok.commit > context.node.last_index() {
+                context.view_is_stale |= self.missed.replace(ok.commit).is_none();
             }
             return;
         }
@@ -185,31 +187,30 @@ impl Surroundings {
         if ok.valid_for_ms == 0 {
             // The leader may not have answers from a majority yet. The next keepalive of a voter
             // helps, so send it early. Those of learners would only burden a leader that is late.
-            if !self.state.role_of(self.parameters.incarnation).stays_learner {
-                self.peers.keepalive_at =
-                    self.peers.keepalive_at.min(self.now.monotonic.plus_ms(TICK_MS));
+            if !context.state.role_of(context.parameters.incarnation).stays_learner {
+                self.keepalive_at = self.keepalive_at.min(context.now.monotonic.plus_ms(TICK_MS));
             }
             return;
         }
 
         // After the end of the last lease, changes may have been committed without waiting for this
         // member.
-        let is_new = self.peers.leased_in != ok.term || self.now.monotonic >= self.peers.lease_end;
-        if is_new && self.rules.hold(Rule::CatchUpFirst) {
-            self.peers.catch_up = Some(ok.commit);
+        let is_new = self.leased_in != ok.term || context.now.monotonic >= self.lease_end;
+        if is_new && context.rules.hold(Rule::CatchUpFirst) {
+            self.catch_up = Some(ok.commit);
         }
 
-        self.peers.leased_in = ok.term;
-        self.peers.receipts.leased_in(ok.term);
+        self.leased_in = ok.term;
+        self.receipts.leased_in(ok.term);
         let end = ok.sent.plus_ms(ok.valid_for_ms.min(LEASE_MS));
-        self.peers.lease_end = self.peers.lease_end.max(end);
+        self.lease_end = self.lease_end.max(end);
     }
 
     /// Returns Q, the latest time for which it is certain that no other leader was elected before
     /// it. Returns `None` until a majority has answered in this term.
-    pub(super) fn proven(&self) -> Option<Timestamp> {
-        let conf = self.node.conf_state();
-        let own = self.parameters.incarnation;
+    pub(super) fn proven(&self, context: &Context) -> Option<Timestamp> {
+        let conf = context.node.conf_state();
+        let own = context.parameters.incarnation;
         let of = |voters: &[Incarnation]| {
             let mut answered: Vec<Option<Timestamp>> = voters
                 .iter()
@@ -217,7 +218,7 @@ impl Surroundings {
                     if *voter == own {
                         return Some(Timestamp(u64::MAX));
                     }
-                    self.peers.contacts.get(voter).and_then(|contact| contact.answered)
+                    self.contacts.get(voter).and_then(|contact| contact.answered)
                 })
                 .collect();
             answered.sort_unstable_by(|a, b| b.cmp(a));
@@ -228,28 +229,28 @@ impl Surroundings {
     }
 
     /// Returns the time until which readers may use the view of this node.
-    pub(super) fn lease(&self, own: MemberCondition) -> Lease {
-        if self.phase != Phase::Ready || !own.may_answer_reads {
+    pub(super) fn lease(&self, context: &Context, own: MemberCondition) -> Lease {
+        if context.phase != Phase::Ready || !own.may_answer_reads {
             return Lease::Until(Timestamp::default());
         }
 
-        if self.peers.alone {
+        if self.alone {
             return Lease::Unlimited;
         }
 
-        if self.leading_term().is_some() {
-            let proven = self.proven().map(|proven| proven.min(self.now.monotonic));
+        if context.leading_term().is_some() {
+            let proven = self.proven(context).map(|proven| proven.min(context.now.monotonic));
             let end = proven.map_or(Timestamp::default(), |proven| proven.plus_ms(LEASE_MS));
-            return Lease::Until(end.max(self.peers.lease_end));
+            return Lease::Until(end.max(self.lease_end));
         }
 
-        if let Some(behind) = self.lease_behind_receipt() {
+        if let Some(behind) = self.lease_behind_receipt(context) {
             return behind;
         }
 
-        match self.peers.catch_up {
-            Some(index) if self.applied < index => Lease::Until(Timestamp::default()),
-            Some(_) | None => Lease::Until(self.peers.lease_end),
+        match self.catch_up {
+            Some(index) if context.applied < index => Lease::Until(Timestamp::default()),
+            Some(_) | None => Lease::Until(self.lease_end),
         }
     }
 }

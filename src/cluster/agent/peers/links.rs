@@ -2,10 +2,10 @@
 //! refuse all requests for as long as the link is broken, and a new node would never get its data. So
 //! the members tell each other whom they reach, and the best connected voter leads.
 
+use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
-use crate::agent::peers::MemberCondition;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY};
-use crate::agent::surroundings::Surroundings;
+use crate::agent::peers::{MemberCondition, Peers};
 use crate::level;
 use crate::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
@@ -76,9 +76,9 @@ impl KnownLinks {
     }
 
     /// Returns whether the next report is due.
-    fn is_due(&self, now: Timestamp, is_calm: bool, connections: usize) -> bool {
+    fn is_due(&self, now: Timestamp, is_idle: bool, connections: usize) -> bool {
         let is_unchanged = !self.has_news && connections == self.connections;
-        let may_wait = is_calm && is_unchanged && self.missing.is_empty();
+        let may_wait = is_idle && is_unchanged && self.missing.is_empty();
         let delay_ms = if may_wait { IDLE_LINKS_DELAY_MS } else { 0 };
 
         now >= self.report_at.plus_ms(delay_ms)
@@ -146,84 +146,88 @@ impl KnownLinks {
     }
 }
 
-impl Surroundings {
+impl Peers {
     /// Tells the other members whom this one reaches, and evaluates their reports, if that is due.
     /// Then returns the members that nobody reaches.
-    pub(in crate::agent) fn look_after_links(
+    pub(in crate::agent) fn poll_links(
         &mut self,
+        context: &mut Context,
         condition: MemberCondition,
     ) -> Option<Vec<Incarnation>> {
-        let connections = self.peers.connected.len();
-        let is_due = self.peers.links.is_due(self.now.monotonic, self.peers.is_calm, connections);
-        if self.state.level < level::LINKS || !is_due {
+        let connections = self.connected.len();
+        let is_due = self.links.is_due(context.now.monotonic, self.is_idle, connections);
+        if context.state.level < level::LINKS || !is_due {
             return None;
         }
 
-        self.peers.links.report_at = self.now.monotonic.plus_ms(LINKS_REPORT_MS);
-        self.peers.links.connections = connections;
-        self.peers.links.has_news = false;
+        self.links.report_at = context.now.monotonic.plus_ms(LINKS_REPORT_MS);
+        self.links.connections = connections;
+        self.links.has_news = false;
 
-        let own = self.parameters.incarnation;
-        let members: BTreeSet<_> = self.state.members.iter().map(|it| it.incarnation).collect();
-        let reached: BTreeSet<_> = members.iter().copied().filter(|it| self.reaches(*it)).collect();
+        let own = context.parameters.incarnation;
+        let members: BTreeSet<_> = context.state.members.iter().map(|it| it.incarnation).collect();
+        let reached: BTreeSet<_> =
+            members.iter().copied().filter(|it| self.reaches(context, *it)).collect();
         for to in reached.iter().copied().filter(|to| *to != own) {
-            if !self.peers.links.resting.contains(&to) {
-                self.effects
+            if !self.links.resting.contains(&to) {
+                context
+                    .effects
                     .sends
                     .push(ToPeer { to, message: PeerMessage::Reaches(reached.clone()) });
             }
             // For a takeover, the members must know who has the longest log.
-            if self.leaderless_ms() >= LOG_REPORT_AFTER_MS {
-                self.say_hello(to);
+            if context.leaderless_ms() >= LOG_REPORT_AFTER_MS {
+                Self::say_hello(context, to);
             }
         }
-        self.peers.links.heard(self.now, own, reached);
-        self.view_is_stale |= self.peers.links.update(self.now.monotonic, &members);
-        if let Some(resting) = self.peers.links.rest(own, &self.state) {
-            self.effects.resting = Some(resting);
+        self.links.heard(context.now, own, reached);
+        context.view_is_stale |= self.links.update(context.now.monotonic, &members);
+        if let Some(resting) = self.links.rest(own, &context.state) {
+            context.effects.resting = Some(resting);
         }
-        let silent = members
-            .iter()
-            .copied()
-            .filter(|it| self.peers.links.reacher_of(*it).is_none())
-            .collect();
-        if self.state.level >= level::SEEDS && !self.parameters.common.is_empty() {
-            let repeats = self.may_repeat(self.peers.links.settings_repeated_at);
-            if repeats && self.rules.hold(Rule::SettingsAgain) {
-                self.peers.links.settings_repeated_at = self.now.monotonic;
-                self.peers.settings.repeat();
+        let silent =
+            members.iter().copied().filter(|it| self.links.reacher_of(*it).is_none()).collect();
+        if context.state.level >= level::SEEDS && !context.parameters.common.is_empty() {
+            let repeats = self.may_repeat(context, self.links.settings_repeated_at);
+            if repeats && context.rules.hold(Rule::SettingsAgain) {
+                self.links.settings_repeated_at = context.now.monotonic;
+                self.settings.repeat();
             }
-            let mut common = self.parameters.common.clone();
-            let may_lead = self.parameters.leads && !self.state.role_of(own).stays_learner;
+            let mut common = context.parameters.common.clone();
+            let may_lead = context.parameters.leads && !context.state.role_of(own).stays_learner;
             let addresses =
-                self.peers.address.configured(self.parameters.is_attended).filter(|_| may_lead);
+                self.address.configured(context.parameters.is_attended).filter(|_| may_lead);
             common.extend(addresses.map(|it| ("virtual addresses".to_owned(), it)));
-            common.extend(self.capacities(&members));
-            self.view_is_stale |=
-                self.peers.settings.update(common, &self.peers.connected, &mut self.effects.sends);
+            common.extend(self.capacities(context, &members));
+            context.view_is_stale |=
+                self.settings.update(common, &self.connected, &mut context.effects.sends);
         }
-        let preference = self.parameters.preference;
+        let preference = context.parameters.preference;
         let wants_to_lead =
-            preference > 0 && self.state.level >= level::ONE_DEVICE && !condition.is_overloaded;
-        if let Some(to) = self.node.leader().filter(|it| wants_to_lead && *it != own) {
-            self.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
+            preference > 0 && context.state.level >= level::ONE_DEVICE && !condition.is_overloaded;
+        if let Some(to) = context.node.leader().filter(|it| wants_to_lead && *it != own) {
+            context.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
         }
-        if self.rules.hold(Rule::BestConnectedLeads) {
-            hand_over_if_outdone(self);
+        if context.rules.hold(Rule::BestConnectedLeads) {
+            hand_over_if_outdone(context, self);
         }
         Some(silent)
     }
 
     /// Returns the statements about memory that go with the settings (PROTOCOL M10).
-    fn capacities(&self, members: &BTreeSet<Incarnation>) -> Vec<(String, String)> {
-        let has_budget = self.parameters.memory != MemoryShares::default();
+    fn capacities(
+        &self,
+        context: &Context,
+        members: &BTreeSet<Incarnation>,
+    ) -> Vec<(String, String)> {
+        let has_budget = context.parameters.memory != MemoryShares::default();
         if !has_budget {
             return Vec::new();
         }
 
-        let own = self.parameters.memory.configuration().to_string();
-        let absent = members.iter().copied().filter(|member| !self.reaches(*member));
-        let least = self.peers.settings.least_capacity(absent);
+        let own = context.parameters.memory.configuration().to_string();
+        let absent = members.iter().copied().filter(|member| !self.reaches(context, *member));
+        let least = self.settings.least_capacity(absent);
 
         let mut statements = vec![(CAPACITY.to_owned(), own)];
         statements.extend(least.map(|least| (ABSENT_CAPACITY.to_owned(), least)));
@@ -231,13 +235,13 @@ impl Surroundings {
     }
 }
 
-fn hand_over_if_outdone(around: &mut Surroundings) {
-    let since = around.peers.links.outdone_since.take().unwrap_or(around.now.monotonic);
-    let Some(to) = better_connected_voter(around) else { return };
-    if around.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
-        around.peers.links.outdone_since = Some(since);
-    } else if around.node.transferring_to().is_none() && around.node.transfer_leader(to).is_ok() {
-        if around.peers.preferences.of(around.now.monotonic, to) > around.parameters.preference {
+fn hand_over_if_outdone(context: &mut Context, peers: &mut Peers) {
+    let since = peers.links.outdone_since.take().unwrap_or(context.now.monotonic);
+    let Some(to) = better_connected_voter(context, peers) else { return };
+    if context.now.monotonic.ms_since(since) < BROKEN_LINK_MS {
+        peers.links.outdone_since = Some(since);
+    } else if context.node.transferring_to().is_none() && context.node.transfer_leader(to).is_ok() {
+        if peers.preferences.of(context.now.monotonic, to) > context.parameters.preference {
             return logging::info!(
                 to = to.0,
                 "another voter is preferred: leadership is handed over"
@@ -253,31 +257,31 @@ fn hand_over_if_outdone(around: &mut Surroundings) {
 
 /// Returns the best connected voter that is fit to lead, if it is better connected than this
 /// leader, or equally well and preferred. Each transfer is an improvement, so leadership never moves in a circle.
-fn better_connected_voter(around: &Surroundings) -> Option<Incarnation> {
-    around.leading_term()?;
-    let voters = around.node.conf_state().voters;
+fn better_connected_voter(context: &Context, peers: &Peers) -> Option<Incarnation> {
+    context.leading_term()?;
+    let voters = context.node.conf_state().voters;
     // Links to voters count first, because the majority depends on them.
     let links = |member: &Incarnation| {
-        let KnownLinks { reports, broken, .. } = &around.peers.links;
+        let KnownLinks { reports, broken, .. } = &peers.links;
         let reached = reports.get(member)?.reached.iter();
         let steady = reached.filter(|other| !broken.contains(&link(*member, **other)));
-        let preference = match *member == around.parameters.incarnation {
-            true => around.parameters.preference,
-            false => around.peers.preferences.of(around.now.monotonic, *member),
+        let preference = match *member == context.parameters.incarnation {
+            true => context.parameters.preference,
+            false => peers.preferences.of(context.now.monotonic, *member),
         };
         let to_voters = steady.clone().filter(|other| voters.contains(other)).count();
         Some((
             to_voters,
             steady.count(),
-            around.rules.hold(Rule::PreferredLeads).then_some(preference),
+            context.rules.hold(Rule::PreferredLeads).then_some(preference),
         ))
     };
-    let lately = Timestamp(around.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
+    let lately = Timestamp(context.now.monotonic.0.saturating_sub(LINKS_REPORT_COUNTS_MS));
     let is_fit = |voter: &Incarnation| {
-        around.peers.is_fit_to_lead(*voter, lately)
-            && around.can_store(*voter)
-            && !around.peers.has_diverged(*voter)
+        peers.is_fit_to_lead(*voter, lately)
+            && peers.can_store(context, *voter)
+            && !peers.has_diverged(*voter)
     };
     let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
-    (links(&best) > links(&around.parameters.incarnation)).then_some(best)
+    (links(&best) > links(&context.parameters.incarnation)).then_some(best)
 }

@@ -4,9 +4,9 @@
 //! answer no read before it has applied them. The leader then need not wait for `Applied`. A member
 //! with clients gives no receipts, because their reads would have to wait for each commit.
 
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::{Lease, ToPeer};
-use crate::agent::peers::MemberCondition;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::peers::{MemberCondition, Peers};
 use crate::level::PAIRS;
 use crate::limits::{COMMIT_DEFERRED_MS, READER_STAYS_MS};
 use crate::raft::LogPosition;
@@ -42,84 +42,97 @@ impl Receipts {
     }
 }
 
-impl Surroundings {
+impl Peers {
     /// Notes a read through RESTCONF, gNMI or the socket for applications. These open no session.
-    pub(in crate::agent) fn note_sessionless_read(&mut self) {
-        self.peers.receipts.read_until = self.now.monotonic.plus_ms(READER_STAYS_MS);
+    pub(in crate::agent) fn note_sessionless_read(&mut self, context: &Context) {
+        self.receipts.read_until = context.now.monotonic.plus_ms(READER_STAYS_MS);
     }
 
     /// Sends a receipt for the new entries that have a preview, if this member may. The lease must be
     /// published first.
-    pub(super) fn give_receipt(&mut self, own: MemberCondition) {
-        let Some(Position { index, term }) = self.previews.last() else { return };
-        let is_new = index > self.peers.said_applied && term == self.node.term();
-        let Some(to) = self.node.leader().filter(|_| is_new && self.gives_receipts(own)) else {
+    pub(super) fn give_receipt(&mut self, context: &mut Context, own: MemberCondition) {
+        let Some(Position { index, term }) = context.previews.last() else { return };
+        let is_new = index > self.said_applied && term == context.node.term();
+        let Some(to) =
+            context.node.leader().filter(|_| is_new && self.gives_receipts(context, own))
+        else {
             return;
         };
 
         let last = LogPosition { index, term };
-        self.peers.receipts.given = Some(last);
-        self.peers.said_applied = index;
-        self.effects.sends.push(ToPeer { to, message: PeerMessage::Received(last) });
+        self.receipts.given = Some(last);
+        self.said_applied = index;
+        context.effects.sends.push(ToPeer { to, message: PeerMessage::Received(last) });
     }
 
     /// Returns whether this member gives receipts now.
-    pub(in crate::agent) fn gives_receipts(&self, own: MemberCondition) -> bool {
-        let has_no_clients = self.origin.users.is_empty()
-            && self.origin.oldest_pending.is_none()
-            && self.now.monotonic >= self.peers.receipts.read_until;
-        let is_wanted = self.state.policy == Policy::Synchronous && self.state.level >= PAIRS;
-        let has_lease = self.phase == Phase::Ready
+    pub(in crate::agent) fn gives_receipts(&self, context: &Context, own: MemberCondition) -> bool {
+        let has_no_clients = context.origin.users.is_empty()
+            && context.origin.oldest_pending.is_none()
+            && context.now.monotonic >= self.receipts.read_until;
+        let is_wanted = context.state.policy == Policy::Synchronous && context.state.level >= PAIRS;
+        let has_lease = context.phase == Phase::Ready
             && own.may_answer_reads
-            && self.now.monotonic < self.peers.lease_end;
-        let applies_soon = !own.writes_long && !own.is_slow && !self.switchover.is_under_way();
-        !self.node.is_leader() && has_no_clients && is_wanted && has_lease && applies_soon
+            && context.now.monotonic < self.lease_end;
+        let applies_soon = !own.writes_long && !own.is_slow && !context.switchover.is_under_way();
+        !context.node.is_leader() && has_no_clients && is_wanted && has_lease && applies_soon
     }
 
     /// Returns what readers get in place of the lease, while a receipt covers entries that are not
     /// applied here.
-    pub(super) fn lease_behind_receipt(&self) -> Option<Lease> {
-        let received = self.peers.receipts.given?.index;
-        let is_behind = self.applied < received
-            && self.now.monotonic < self.peers.lease_end
-            && self.rules.hold(Rule::ReceiptHoldsReads);
-        is_behind.then_some(Lease::Behind { applied: self.applied, received })
+    pub(super) fn lease_behind_receipt(&self, context: &Context) -> Option<Lease> {
+        let received = self.receipts.given?.index;
+        let is_behind = context.applied < received
+            && context.now.monotonic < self.lease_end
+            && context.rules.hold(Rule::ReceiptHoldsReads);
+        is_behind.then_some(Lease::Behind { applied: context.applied, received })
     }
 
     /// Records the receipt of a member. Returns false if it does not concern this node.
-    pub(in crate::agent) fn heard_receipt(&mut self, from: Incarnation, last: LogPosition) -> bool {
-        let is_for_this_leader = self.node.is_leader() && last.term == self.node.term();
-        if !is_for_this_leader || self.state.member(from).is_none() {
+    pub(in crate::agent) fn heard_receipt(
+        &mut self,
+        context: &Context,
+        from: Incarnation,
+        last: LogPosition,
+    ) -> bool {
+        let is_for_this_leader = context.node.is_leader() && last.term == context.node.term();
+        if !is_for_this_leader || context.state.member(from).is_none() {
             return false;
         }
 
-        let contact = self.peers.contacts.entry(from).or_default();
+        let contact = self.contacts.entry(from).or_default();
         contact.received = contact.received.max(last.index);
         true
     }
 
     /// Returns whether the member gives receipts, so that no ok waits until it learns of a commit.
     pub(super) fn has_receipt_of(&self, member: Incarnation) -> bool {
-        self.peers.contacts.get(&member).is_some_and(|contact| contact.received > contact.applied)
+        self.contacts.get(&member).is_some_and(|contact| contact.received > contact.applied)
     }
 
     /// Keeps a message with a new commit index for a moment. The next entries often make it needless,
     /// and then it wakes nobody.
-    pub(super) fn defer_commit(&mut self, to: Incarnation, message: PeerMessage) {
-        let deferred = &mut self.peers.receipts.deferred;
+    pub(super) fn defer_commit(
+        &mut self,
+        context: &Context,
+        to: Incarnation,
+        message: PeerMessage,
+    ) {
+        let deferred = &mut self.receipts.deferred;
         let earlier = deferred.get(&to).map(|(due, _)| *due);
-        let due = earlier.unwrap_or(self.now.monotonic.plus_ms(COMMIT_DEFERRED_MS));
+        let due = earlier.unwrap_or(context.now.monotonic.plus_ms(COMMIT_DEFERRED_MS));
         deferred.insert(to, (due, message));
     }
 
     /// Sends the deferred messages that are due, or that another message would overtake. A question to
     /// participants, for example, can depend on the commit.
-    pub(super) fn send_deferred_commits(&mut self) {
-        self.peers.receipts.deferred.retain(|to, (due, message)| {
+    pub(super) fn send_deferred_commits(&mut self, context: &mut Context) {
+        self.receipts.deferred.retain(|to, (due, message)| {
             let overtakes = |other: &ToPeer| other.to == *to && other.message.lane() == Lane::Bulk;
-            let is_due = *due <= self.now.monotonic || self.effects.sends.iter().any(overtakes);
+            let is_due =
+                *due <= context.now.monotonic || context.effects.sends.iter().any(overtakes);
             if is_due {
-                self.effects.early.push(ToPeer { to: *to, message: message.clone() });
+                context.effects.early.push(ToPeer { to: *to, message: message.clone() });
             }
             !is_due
         });
@@ -127,13 +140,13 @@ impl Surroundings {
 
     /// Makes all deferred messages due.
     #[cfg(test)]
-    pub(in crate::agent) fn hurry_deferred_commits(&mut self) {
-        self.peers.receipts.deferred.values_mut().for_each(|(due, _)| *due = Timestamp(0));
-        self.send_deferred_commits();
+    pub(in crate::agent) fn hurry_deferred_commits(&mut self, context: &mut Context) {
+        self.receipts.deferred.values_mut().for_each(|(due, _)| *due = Timestamp(0));
+        self.send_deferred_commits(context);
     }
 
     /// Returns when the next deferred message is due.
     pub(in crate::agent) fn deferred_commit_due(&self) -> Option<Timestamp> {
-        self.peers.receipts.deferred.values().map(|(due, _)| *due).min()
+        self.receipts.deferred.values().map(|(due, _)| *due).min()
     }
 }

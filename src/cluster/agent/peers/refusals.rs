@@ -1,34 +1,37 @@
 //! Nodes that do not work with this one: removed members, strangers, and members with another log.
 
+use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
 use crate::agent::notice::Notice;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::peers::Peers;
 use crate::logging;
 use crate::replication::state::State;
 use quorate_model::base::ids::Incarnation;
 
-impl Surroundings {
+impl Peers {
     /// Returns whether `member` was removed, as far as this node knows. A node that has no state,
     /// or that was disconnected, does not know all removals.
-    pub(in crate::agent) fn is_removed_member(&self, member: Incarnation) -> bool {
-        let State { members, next_incarnation, .. } = &self.state;
-        !members.is_empty() && member.0 < *next_incarnation && self.state.member(member).is_none()
+    pub(in crate::agent) fn is_removed_member(context: &Context, member: Incarnation) -> bool {
+        let State { members, next_incarnation, .. } = &context.state;
+        !members.is_empty()
+            && member.0 < *next_incarnation
+            && context.state.member(member).is_none()
     }
 
     /// Records that the member runs, but does not work with this node. `why` is the reason, in one
     /// line.
-    pub(in crate::agent) fn peer_refused(&mut self, peer: Incarnation, why: String) {
-        if self.state.member(peer).is_some() {
-            let why = with_names(self, why);
-            self.facts.refused.insert(peer, (why, self.now.monotonic));
-            self.view_is_stale = true;
+    pub(in crate::agent) fn peer_refused(context: &mut Context, peer: Incarnation, why: String) {
+        if context.state.member(peer).is_some() {
+            let why = with_names(context, why);
+            context.facts.refused.insert(peer, (why, context.now.monotonic));
+            context.view_is_stale = true;
         }
     }
 
     /// Records that a node with a certificate of this cluster was refused, because this node does
     /// not know its key.
-    pub(in crate::agent) fn stranger_came(&mut self, stranger: Incarnation) {
-        if self.peers.alone && !self.peers.are_all_strangers() {
+    pub(in crate::agent) fn stranger_came(&mut self, context: &mut Context, stranger: Incarnation) {
+        if self.alone && !self.are_all_strangers() {
             logging::warn!(
                 %stranger,
                 "a node with a certificate of this cluster tried to connect as a member, but this \
@@ -37,43 +40,43 @@ impl Surroundings {
             );
         }
 
-        self.peers.stranger_came();
-        self.view_is_stale = true;
+        self.note_stranger();
+        context.view_is_stale = true;
         logging::debug!(%stranger, "refused a connection from an unknown member");
     }
 
     /// Tells a member that it was removed, because it gets no more log entries.
-    pub(in crate::agent) fn say_goodbye(&mut self, to: Incarnation) {
+    pub(in crate::agent) fn say_goodbye(context: &mut Context, to: Incarnation) {
         let message = crate::replication::message::PeerMessage::Removed;
-        self.effects.sends.push(ToPeer { to, message });
+        context.effects.sends.push(ToPeer { to, message });
     }
 
     /// Handles the claim of another member that the disk of this one is an older copy. After a
     /// majority of several voters has accepted this boot of the member, its log is the valid one: if
     /// it contradicts that of the other member, that one must give way.
-    pub(in crate::agent) fn accused(&mut self, why: &str) {
-        let own = self.state.member(self.parameters.incarnation);
-        let is_accepted = own.is_some_and(|own| own.up && own.boot == self.parameters.boot);
-        if is_accepted && self.node.conf_state().voters.len() > 1 {
+    pub(in crate::agent) fn accused(context: &mut Context, why: &str) {
+        let own = context.state.member(context.parameters.incarnation);
+        let is_accepted = own.is_some_and(|own| own.up && own.boot == context.parameters.boot);
+        if is_accepted && context.node.conf_state().voters.len() > 1 {
             return logging::warn!("a member contradicts the majority: according to it, {why}");
         }
 
         // The only voter may have acknowledged changes since its disk was restored.
         let notice =
-            if self.node.is_only_voter() { Notice::LogContradicts } else { Notice::DiskIsOlder };
-        self.notices.push(notice(why.to_owned()));
+            if context.node.is_only_voter() { Notice::LogContradicts } else { Notice::DiskIsOlder };
+        context.notices.push(notice(why.to_owned()));
     }
 }
 
 /// Replaces the incarnations of members in a text by their names, which operators know.
-fn with_names(around: &Surroundings, text: String) -> String {
+fn with_names(context: &Context, text: String) -> String {
     const BEFORE: &str = "member ";
     let mut parts = text.split(BEFORE);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| {
         let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
         let number = part.strip_suffix(rest).and_then(|number| number.parse().ok());
-        match number.and_then(|number| around.state.member(Incarnation(number))) {
+        match number.and_then(|number| context.state.member(Incarnation(number))) {
             Some(member) => text + &member.name + rest,
             None => text + BEFORE + part,
         }

@@ -25,7 +25,7 @@ impl SessionRole {
         index: LogIndex,
         about_data: bool,
     ) {
-        let waits = !around.reads_alone()
+        let waits = !around.peers.reads_alone(around)
             && around.state.policy != Policy::Majority
             && around.rules.hold(Rule::MembersBeforeOk);
         let Some(pending) = self.pending.get_mut(&txid) else { return };
@@ -163,9 +163,9 @@ fn degraded(around: &mut Surroundings, txid: TxId, missing: Option<&[Incarnation
          members have applied it"
         );
     }
-    let degraded = &mut around.facts.ack_degraded;
+    let degraded = &mut around.context.facts.ack_degraded;
     degraded.count = degraded.count.saturating_add(1);
-    degraded.last = Some(around.now.wall);
+    degraded.last = Some(around.context.now.wall);
     degraded.missing = missing;
     around.view_is_stale = true;
 }

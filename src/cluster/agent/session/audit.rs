@@ -1,8 +1,9 @@
 //! Writes the audit line for each committed change.
 
 use crate::agent::access::UnloggedChange;
+use crate::agent::context::Phase;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::limits::UNLOGGED_CHANGES_MAX;
 use crate::logging;
 use crate::replication::entry::Body;

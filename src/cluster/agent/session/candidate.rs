@@ -157,10 +157,10 @@ impl SessionRole {
             Outcome::Errors(errors) => Answer::Errors(errors),
             Outcome::Candidate(edited, rights) => {
                 if let Some(open) = self.open.get(&session.id) {
-                    around.rights.keep(
+                    around.context.rights.keep(
                         &open.client.identity,
                         rights.as_ref(),
-                        around.parameters.memory.rights(),
+                        around.context.parameters.memory.rights(),
                     );
                 }
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {

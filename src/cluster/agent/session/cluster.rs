@@ -1,6 +1,8 @@
 //! The operations of the cluster module, and the requests that the agent makes for the membership.
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::context::Context;
+use crate::agent::context::Phase;
 use crate::agent::effects::MemberList;
 use crate::agent::event::{Admission, Answer, Fresh, JoinRequest, ReplyTo, Sender};
 use crate::agent::fault;
@@ -8,7 +10,7 @@ use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::level::{LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
 use crate::replication::entry::{Author, LayoutChange, Switch, Task};
 use crate::replication::message::{Applicant, Control, Invitee};
@@ -112,7 +114,9 @@ impl SessionRole {
                 Control::Logins(WebLoginChange::ReplaceKey(CookieSecret(fresh.random)))
             }
             // A card replaces its former self when it joins again (G2).
-            ClusterRequest::FactoryReset if around.peers.alone || around.lacks_partner() => {
+            ClusterRequest::FactoryReset
+                if around.peers.alone || around.pair.lacks_partner(around, &around.peers) =>
+            {
                 self.reset_to_factory(around);
                 return Ok(Some(Answer::Ok));
             }
@@ -124,7 +128,12 @@ impl SessionRole {
                 let user = self.identity_of(from.session).user;
                 return outcome_of(around, &user, &transaction).map(Some);
             }
-            ClusterRequest::TestFence => return around.test_fence(from.reply).map(|()| None),
+            ClusterRequest::TestFence => {
+                return around
+                    .pair
+                    .test_fence(&around.context, &around.peers, from.reply)
+                    .map(|()| None);
+            }
             ClusterRequest::TakeSnapshot => return take_snapshot(around).map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
                 let operator = (!is_test).then(|| around.origin.user(from.session.id));
@@ -371,8 +380,11 @@ fn transfer_request(around: &Surroundings, to: Option<String>) -> Result<Control
 
 /// Returns the request for a switch to new models, if every member that may get it can read it.
 fn switch_request(around: &Surroundings, on_loss: OnLoss) -> Result<Control, RequestError> {
-    let mut connected =
-        around.state.members.iter().filter(|member| around.reaches(member.incarnation));
+    let mut connected = around
+        .state
+        .members
+        .iter()
+        .filter(|member| around.peers.reaches(around, member.incarnation));
     match connected.find(|member| member.newest_level < SAFE_UPDATES) {
         Some(member) => Err(fault::operation_failed(format!(
             "{} runs an earlier version of the program: upgrade it first",
@@ -466,15 +478,15 @@ fn outcome_of(
 }
 
 /// Records for the status that a node waits to replace the member with its name or address (G2).
-fn note_empty_member(around: &mut Surroundings, invitee: &Invitee) {
-    let Surroundings { state, facts, .. } = around;
+fn note_empty_member(context: &mut Context, invitee: &Invitee) {
+    let Context { state, facts, .. } = context;
     facts.empty.retain(|member, _| state.member(*member).is_some());
 
     for member in &state.members {
         let is_replaced = member.name == invitee.name || member.address == invitee.address;
-        if is_replaced && member.incarnation != around.parameters.incarnation {
-            facts.empty.insert(member.incarnation, around.now.monotonic);
-            around.view_is_stale = true;
+        if is_replaced && member.incarnation != context.parameters.incarnation {
+            facts.empty.insert(member.incarnation, context.now.monotonic);
+            context.view_is_stale = true;
         }
     }
 }

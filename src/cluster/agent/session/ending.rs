@@ -35,8 +35,8 @@ impl SessionRole {
         }
 
         around.effects.removed = true;
-        let name = &around.parameters.name;
-        around.give_up(format!(
+        let name = &around.context.parameters.name;
+        around.context.give_up(format!(
             "this node was removed from its cluster. To add it again, start it with --join, \
              --token and --discard-local-data. If the cluster still has a member {name}, first run \
              `quorate cluster remove {}` there",

@@ -1,10 +1,12 @@
 //! The requests that this node makes without a session.
 
 use crate::agent::asked::RequestContent;
+use crate::agent::context::Phase;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::origin::Order;
+use crate::agent::peers::Peers;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::agent::{asked, fault};
 use crate::level::{ONE_DEVICE, ROLES, SEEDS};
 use crate::logging;
@@ -106,7 +108,7 @@ impl SessionRole {
     ) {
         let why =
             "it is quarantined, because its disk, or that of another member, is an older copy";
-        around.peer_refused(from, why.to_owned());
+        Peers::peer_refused(&mut around.context, from, why.to_owned());
         let Some(head) = around.head.state() else { return };
         if head.member(from).is_none() || from == around.parameters.incarnation {
             return;

@@ -1,12 +1,13 @@
 //! Passes each NETCONF operation to the part of the agent that handles it.
 
 use crate::agent::asked::{RequestContent, RequestedChange, ValidatedContent};
+use crate::agent::context::Phase;
 use crate::agent::event::{Answer, Sender};
 use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::level::{LOCAL_DATA, PARTIAL_LOCKS};
 use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, commit_step};

@@ -3,6 +3,7 @@
 use crate::agent::asked::{
     Ack, ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, is_too_big,
 };
+use crate::agent::context::Phase;
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
@@ -12,7 +13,7 @@ use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::session::acknowledgement::await_ack;
 use crate::agent::session::pending::{Pending, PendingStage};
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::agent::takeover::with_takeover_advice;
 use crate::agent::views::Views;
 use crate::limits::{ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS};
@@ -174,9 +175,10 @@ impl SessionRole {
                             fault::storage_full()
                         }
                         Term(0) if full_since.is_some() => fault::outcome_unknown(txid),
-                        Term(0) => {
-                            with_takeover_advice(fault::no_leader(), around.pair_state().as_ref())
-                        }
+                        Term(0) => with_takeover_advice(
+                            fault::no_leader(),
+                            around.pair.pair_state().as_ref(),
+                        ),
                         _ => fault::outcome_unknown(txid),
                     };
                     self.fail(around, txid, vec![error]);

@@ -2,10 +2,11 @@
 
 use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
+use crate::agent::context::Phase;
 use crate::agent::event::{Answer, Client, End, EndCause, ReplyTo};
 use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
-use crate::agent::surroundings::{Phase, Surroundings};
+use crate::agent::surroundings::Surroundings;
 use crate::limits::EARLY_SESSIONS_MAX;
 use crate::replication::entry::{NamedRequest, Task};
 use crate::replication::limits::SESSION_ID_BLOCK;
@@ -239,7 +240,7 @@ impl SessionRole {
     ) {
         self.end_pending_of(around, session);
         if self.close_session(around, session.id).is_some() {
-            around.evaluations.stop_candidate_edit(&mut around.effects, session);
+            around.context.evaluations.stop_candidate_edit(&mut around.context.effects, session);
             around.effects.ends.push(End { session: session.id, cause: EndCause::Killed(by) });
             self.release_candidate(around, session);
         }

@@ -253,13 +253,13 @@ impl Agent {
             own: self.around.parameters.incarnation,
             boot: self.around.parameters.boot.counter,
             is_alone: self.around.peers.alone,
-            repeats: self.around.may_repeat(self.sharing.repeated_at),
+            repeats: self.around.peers.may_repeat(&self.around.context, self.sharing.repeated_at),
             conf: &self.around.node.conf_state(),
-            state: &self.around.state,
+            state: &self.around.context.state,
             connected: self.around.peers.connected(),
             rules: self.around.rules,
-            effects: &mut self.around.effects,
-            view_is_stale: &mut self.around.view_is_stale,
+            effects: &mut self.around.context.effects,
+            view_is_stale: &mut self.around.context.view_is_stale,
         };
         match event {
             ShareEvent::Request(reply, request) => self.sharing.request(around, reply, request),

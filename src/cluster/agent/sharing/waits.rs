@@ -44,7 +44,7 @@ pub(super) fn present(agent: &Agent) -> BTreeSet<(CommitWait, u64)> {
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Store), committed.0)));
         }
         if let Some(ack) = agent.leader.first_unacknowledged() {
-            let behind = agent.around.awaited_for(ack);
+            let behind = agent.around.peers.awaited_for(&agent.around.context, ack);
             all.extend(behind.map(|it| (wait(it, AwaitedStep::Apply), ack.index.0)));
         }
     }

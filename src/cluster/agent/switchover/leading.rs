@@ -30,7 +30,8 @@ impl Agent {
         let Some(head) = self.around.head.state() else { return };
         let obstacle = self.switch_obstacle(head);
         let facts = SwitchFacts { is_possible: obstacle.is_none(), ..self.switch_facts(head) };
-        let is_due = self.around.switchover.plan.advance(self.around.now.monotonic, facts);
+        let is_due =
+            self.around.context.switchover.plan.advance(self.around.context.now.monotonic, facts);
 
         if let Some(obstacle) = obstacle
             && let Some(txid) = self.around.switchover.command.take()
@@ -63,11 +64,9 @@ impl Agent {
     fn switch_obstacle(&self, head: &State) -> Option<SwitchObstacle> {
         let forced = self.around.switchover.plan.forced;
         let needs_all = forced.is_none() && self.around.rules.hold(Rule::AllOffer);
-        if let Some(member) = self
-            .around
-            .switchover
-            .dissenter(head, |member| needs_all || self.around.reaches(member))
-        {
+        if let Some(member) = self.around.switchover.dissenter(head, |member| {
+            needs_all || self.around.peers.reaches(&self.around.context, member)
+        }) {
             return Some(SwitchObstacle::OtherFiles(member.incarnation));
         }
 
@@ -99,7 +98,7 @@ impl Agent {
         let last = self.around.node.last_index();
         let is_idle = self.leader.is_idle_except(self.around.switchover.command)
             && self.around.applied == last
-            && self.around.shown_by_all() >= last;
+            && self.around.peers.shown_by_all(&self.around.context) >= last;
         let is_tried = prospects(&self.around).all(|(member, prospect)| {
             // Writers must not wait for a member that does not catch up.
             let is_behind =
@@ -114,13 +113,17 @@ impl Agent {
             is_in_use: !head.locks.is_empty()
                 || head.partial_locks.node_count() > 0
                 || head.candidate.is_some(),
-            has_laggard: !self.around.peers.have_applied(recent) || self.around.awaits_arming(),
+            has_laggard: !self.around.peers.have_applied(recent)
+                || self.around.pair.awaits_arming(&self.around.context, &self.around.peers),
             is_quiet: is_idle || !drains,
             is_tried: is_tried || !drains || !self.around.rules.hold(Rule::LastDataAreTried),
             is_clear: !drains
                 || self.around.peers.have_applied(last)
                     && !self.around.peers.address.may_hold()
-                    && !self.around.partner_would_fence(),
+                    && !self
+                        .around
+                        .pair
+                        .partner_would_fence(&self.around.context, &self.around.peers),
         }
     }
 
@@ -137,6 +140,7 @@ impl Agent {
         for to in self.around.peers.connected() {
             if self.around.switchover.others.of(*to).is_some() {
                 self.around
+                    .context
                     .effects
                     .sends
                     .push(ToPeer { to: *to, message: PeerMessage::SwitchModels(order) });
@@ -156,7 +160,9 @@ impl Surroundings {
         on_loss: OnLoss,
     ) -> Option<Result<(), RequestError>> {
         let head = self.head.state().unwrap_or(&self.state);
-        if let Some(member) = self.switchover.dissenter(head, |member| self.reaches(member)) {
+        if let Some(member) =
+            self.switchover.dissenter(head, |member| self.peers.reaches(self, member))
+        {
             let error = refusal_of_switch(self, SwitchObstacle::OtherFiles(member.incarnation));
             return Some(Err(error));
         }

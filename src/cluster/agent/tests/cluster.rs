@@ -226,13 +226,14 @@ impl Cluster {
     /// Returns whether there was a deferred commit index, which is sent now.
     fn hurry_deferred_commits(&mut self) -> bool {
         let mut agents = self.nodes.values_mut().map(|node| &mut node.agent.around);
-        let Some(around) = agents.find(|it| it.takes_part() && it.deferred_commit_due().is_some())
+        let Some(around) =
+            agents.find(|it| it.takes_part() && it.peers.deferred_commit_due().is_some())
         else {
             return false;
         };
 
         if !self.defers_commits {
-            around.hurry_deferred_commits();
+            around.peers.hurry_deferred_commits(&mut around.context);
         }
         !self.defers_commits
     }

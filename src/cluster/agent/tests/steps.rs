@@ -4,6 +4,7 @@ use crate::agent::Agent;
 use crate::agent::head::NotProposed;
 use crate::agent::leader::proposals::propose;
 use crate::agent::member::overload::Measured;
+use crate::agent::peers::Peers;
 use crate::agent::question::Question;
 use crate::raft::ReadyNumber;
 use crate::replication::entry::Body;
@@ -22,7 +23,7 @@ impl Agent {
 
     pub(super) fn peer_refused(&mut self, now: Now, peer: Incarnation, why: String) {
         self.around.now = now;
-        self.around.peer_refused(peer, why);
+        Peers::peer_refused(&mut self.around.context, peer, why);
     }
 
     pub(super) fn member_asked(&mut self, now: Now, leader: Incarnation, question: Question) {

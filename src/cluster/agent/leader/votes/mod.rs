@@ -264,7 +264,8 @@ impl Votes {
     ) -> Result<(), EvaluationPurpose> {
         let purpose = EvaluationPurpose::Leader(purpose);
         let is_last = purpose.is_awaited();
-        let id = around.evaluations.start(&mut around.effects, purpose, evaluation)?;
+        let id =
+            around.context.evaluations.start(&mut around.context.effects, purpose, evaluation)?;
         if is_last {
             self.alone = Some(id);
         }
@@ -277,7 +278,7 @@ impl Votes {
         around: &mut Surroundings,
         is_needless: impl Fn(&EvaluationPurpose) -> bool,
     ) {
-        for id in around.evaluations.stop(&mut around.effects, is_needless) {
+        for id in around.context.evaluations.stop(&mut around.context.effects, is_needless) {
             self.stop_waiting_for(id);
         }
     }

@@ -39,15 +39,15 @@ impl Bench {
         around.state.members =
             [leader, voter(2, "second"), voter(3, "third")].into_iter().collect();
         around.state.level = NEWEST;
-        around.head.begin(around.state.clone());
+        around.context.head.begin(around.context.state.clone());
 
         // The creation of the container would concern all voters.
         let (_, first) = evaluate(&mut around, "both");
         around.state.running = first.result.clone();
-        around.head.begin(around.state.clone());
+        around.context.head.begin(around.context.state.clone());
 
-        around.greet(Incarnation(2));
-        around.greet(Incarnation(3));
+        around.peers.greet(&mut around.context, &mut around.pair, Incarnation(2));
+        around.peers.greet(&mut around.context, &mut around.pair, Incarnation(3));
         around.effects.sends.clear();
         Self { votes: Votes::default(), around }
     }
@@ -102,7 +102,11 @@ impl Bench {
 
 /// Returns a request for a new value of a leaf, with its result on the head.
 fn evaluate(around: &mut Surroundings, leaf: &str) -> (LeaderRequest, Arc<Evaluated>) {
-    let head = around.request_head(Author::Agent(Task::Provisional), "".into(), around.now.wall);
+    let head = around.context.request_head(
+        Author::Agent(Task::Provisional),
+        "".into(),
+        around.context.now.wall,
+    );
     let value = head.txid.seq.to_string();
     let mut request = set(&around.schema, Datastore::Running, leaf, Some(&value));
     let content = RequestContent::of(RequestedChange::Edit(request.edit_mut().unwrap().clone()));

@@ -1,7 +1,8 @@
 //! Finds out when the virtual addresses of earlier leaders have expired (PROTOCOL VA9).
 
+use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
-use crate::agent::surroundings::Surroundings;
+use crate::agent::peers::Peers;
 use crate::level::PAIRS;
 use crate::limits::GATE_CLOSED_MS;
 use crate::replication::message::{KeepaliveOk, PeerMessage};
@@ -73,45 +74,55 @@ impl AddressExpiry {
     }
 }
 
-impl Surroundings {
+impl Peers {
     /// Assumes the longest expiry, because this member has started or the members have changed.
-    pub(in crate::agent) fn doubt_address_expiry(&mut self) {
-        let expiry = &mut self.peers.address.expiry;
-        expiry.doubted_at = Some(self.now.monotonic);
+    pub(in crate::agent) fn doubt_address_expiry(&mut self, context: &Context) {
+        let expiry = &mut self.address.expiry;
+        expiry.doubted_at = Some(context.now.monotonic);
         expiry.answers.clear();
     }
 
     /// Returns the message for the answer to a keepalive. It promises a gate, if this leader can.
-    pub(in crate::agent) fn with_gate_promise(&mut self, ok: KeepaliveOk) -> PeerMessage {
+    pub(in crate::agent) fn with_gate_promise(
+        &mut self,
+        context: &Context,
+        ok: KeepaliveOk,
+    ) -> PeerMessage {
         // A witness has no addresses, but may lead for a moment between two members that do.
-        let matters = self.parameters.is_attended || self.is_witness(self.parameters.incarnation);
+        let matters =
+            context.parameters.is_attended || context.is_witness(context.parameters.incarnation);
         let is_gated =
-            self.has_gate() && self.now.monotonic >= self.peers.address.expiry.ungated_until;
-        if !matters || !is_gated || self.state.level < PAIRS {
+            self.has_gate(context) && context.now.monotonic >= self.address.expiry.ungated_until;
+        if !matters || !is_gated || context.state.level < PAIRS {
             return PeerMessage::KeepaliveOk(ok);
         }
 
-        let address = &mut self.peers.address;
+        let address = &mut self.address;
         address.expiry.promised_at = Some(ok.at);
         let is_cleared = address.cleared == Some(ok.term);
         PeerMessage::GatedKeepaliveOk { ok, is_cleared }
     }
 
     /// Records an answer to a keepalive that promises no gate.
-    pub(in crate::agent) fn support_ungated(&mut self, ok: &KeepaliveOk) {
-        if ok.term == self.node.term() {
-            self.peers.address.expiry.support(ok.term, self.now.monotonic.plus_ms(UNGATED_MS));
+    pub(in crate::agent) fn support_ungated(&mut self, context: &Context, ok: &KeepaliveOk) {
+        if ok.term == context.node.term() {
+            self.address.expiry.support(ok.term, context.now.monotonic.plus_ms(UNGATED_MS));
         }
     }
 
     /// Records an answer to a keepalive that promises a gate.
-    pub(in crate::agent) fn support_gated(&mut self, ok: &KeepaliveOk, is_cleared: bool) {
-        if ok.term != self.node.term() {
+    pub(in crate::agent) fn support_gated(
+        &mut self,
+        context: &Context,
+        ok: &KeepaliveOk,
+        is_cleared: bool,
+    ) {
+        if ok.term != context.node.term() {
             return;
         }
 
-        let expiry = &mut self.peers.address.expiry;
-        expiry.support(ok.term, self.now.monotonic.plus_ms(GATED_MS));
+        let expiry = &mut self.address.expiry;
+        expiry.support(ok.term, context.now.monotonic.plus_ms(GATED_MS));
 
         // No address is left but those behind the gate of this leader.
         if is_cleared && expiry.doubted_at < Some(ok.sent) {
@@ -120,52 +131,66 @@ impl Surroundings {
     }
 
     /// Answers the leader of `term`, unless this member could still confirm an earlier one.
-    pub(in crate::agent) fn expiry_queried(&mut self, from: Incarnation, term: Term) {
-        if self.node.term() < term {
+    pub(in crate::agent) fn expiry_queried(
+        &mut self,
+        context: &mut Context,
+        from: Incarnation,
+        term: Term,
+    ) {
+        if context.node.term() < term {
             return;
         }
 
-        let within_ms = self.peers.address.expiry.before(term).ms_since(self.now.monotonic);
+        let within_ms = self.address.expiry.before(term).ms_since(context.now.monotonic);
         let message = PeerMessage::ExpiryIs { term, within_ms };
-        self.effects.sends.push(ToPeer { to: from, message });
+        context.effects.sends.push(ToPeer { to: from, message });
     }
 
-    pub(in crate::agent) fn heard_expiry(&mut self, from: Incarnation, term: Term, within_ms: u64) {
-        let expiry = self.now.monotonic.plus_ms(on_any_clock(within_ms));
-        self.peers.address.expiry.answers.insert(from, (term, expiry));
+    pub(in crate::agent) fn heard_expiry(
+        &mut self,
+        context: &Context,
+        from: Incarnation,
+        term: Term,
+        within_ms: u64,
+    ) {
+        let expiry = context.now.monotonic.plus_ms(on_any_clock(within_ms));
+        self.address.expiry.answers.insert(from, (term, expiry));
     }
 
     /// Asks the voters that have not answered in this term.
-    pub(super) fn query_expiry(&mut self, term: Term) {
-        if self.state.level < PAIRS {
+    pub(super) fn query_expiry(&mut self, context: &mut Context, term: Term) {
+        if context.state.level < PAIRS {
             return;
         }
 
-        for to in self.node.conf_state().voters {
-            let has_answered = self.peers.address.expiry.answer_of(to, term).is_some();
-            if !has_answered && self.peers.connected.contains(&to) {
-                self.effects.sends.push(ToPeer { to, message: PeerMessage::ExpiryQuery { term } });
+        for to in context.node.conf_state().voters {
+            let has_answered = self.address.expiry.answer_of(to, term).is_some();
+            if !has_answered && self.connected.contains(&to) {
+                context
+                    .effects
+                    .sends
+                    .push(ToPeer { to, message: PeerMessage::ExpiryQuery { term } });
             }
         }
     }
 
     /// Returns whether the addresses before `term` have expired for this member and a majority.
-    pub(super) fn have_addresses_expired(&self, term: Term) -> bool {
-        let now = self.now.monotonic;
-        let expiry = &self.peers.address.expiry;
+    pub(super) fn have_addresses_expired(&self, context: &Context, term: Term) -> bool {
+        let now = context.now.monotonic;
+        let expiry = &self.address.expiry;
         let agrees = |voter: Incarnation| {
-            voter == self.parameters.incarnation
+            voter == context.parameters.incarnation
                 || expiry.answer_of(voter, term).is_some_and(|at| at <= now)
-                || !self.rules.hold(Rule::ExpiryOfMajority)
+                || !context.rules.hold(Rule::ExpiryOfMajority)
         };
 
-        expiry.before(term) <= now && self.node.conf_state().is_majority(agrees)
+        expiry.before(term) <= now && context.node.conf_state().is_majority(agrees)
     }
 
     /// Returns false if a `quorate attend` without a working gate is connected.
-    pub(super) fn has_gate(&self) -> bool {
-        self.peers.address.report.as_ref().is_none_or(|report| report.has_gate)
-            || !self.rules.hold(Rule::ShortWaitNeedsGate)
+    pub(super) fn has_gate(&self, context: &Context) -> bool {
+        self.address.report.as_ref().is_none_or(|report| report.has_gate)
+            || !context.rules.hold(Rule::ShortWaitNeedsGate)
     }
 }
 

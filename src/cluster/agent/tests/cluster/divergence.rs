@@ -20,7 +20,7 @@ impl Cluster {
         );
         agent.around.state.running.shared = edited.unwrap().tree;
         if agent.around.head.state().is_some() {
-            agent.around.head.begin(agent.around.state.clone());
+            agent.around.context.head.begin(agent.around.context.state.clone());
         }
     }
 

@@ -363,7 +363,8 @@ fn a_node_that_has_just_joined_is_not_told_that_it_was_removed() {
 fn a_node_without_the_list_of_members_is_joining_even_if_only_strangers_connect() {
     let mut cluster = Cluster::new(1);
     cluster.add(2, &[], Vec::new());
-    cluster.nodes.get_mut(&2).unwrap().agent.around.stranger_came(Incarnation(3));
+    let around = &mut cluster.nodes.get_mut(&2).unwrap().agent.around;
+    around.peers.stranger_came(&mut around.context, Incarnation(3));
     cluster.wait(3000);
     assert_eq!(cluster.phase(2), quorate_model::management::view::NodePhase::Joining);
 }

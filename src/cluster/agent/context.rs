@@ -1,0 +1,199 @@
+//! The state of this node that all parts of the agent use.
+
+use crate::agent::Parameters;
+use crate::agent::access::KnownRights;
+use crate::agent::effects::Effects;
+use crate::agent::evaluation::queue::Evaluations;
+use crate::agent::event::{Answer, ReplyTo};
+use crate::agent::head::Head;
+use crate::agent::input::AgentStart;
+use crate::agent::member::previews::Previews;
+use crate::agent::notice::Notice;
+use crate::agent::origin::Origin;
+use crate::agent::question::QuestionId;
+use crate::agent::status::Facts;
+use crate::agent::switchover::Switchover;
+use crate::agent::views::Indexes;
+use crate::raft::{RaftNode, RaftStartError};
+use crate::replication::entry::Entry;
+use crate::replication::message::{Room, Verdict};
+use crate::replication::state::State;
+use crate::rules::Rules;
+use quorate_model::base::ids::{LogIndex, Term};
+use quorate_model::base::time::{Now, Timestamp, WallTime};
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use quorate_model::yang::validate::Index;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// The time, the log, the data and the effects of this node. `Peers` and `Pairing` borrow it for
+/// each of their steps.
+///
+/// Invariant: `state` is the result of the applied entries, which are committed and durable.
+/// `head.state` also contains the entries that were proposed since. No answer is sent while it
+/// depends on one of these.
+pub(super) struct Context {
+    /// The time of the input that is being handled.
+    pub(super) now: Now,
+    pub(super) schema: Arc<Schema>,
+    pub(super) parameters: Parameters,
+    /// Returns the reasons why stored data do not fit the YANG modules.
+    pub(super) misfits: fn(&Arc<Schema>, &Tree) -> Vec<String>,
+    pub(super) rules: Rules,
+    pub(super) node: RaftNode,
+    pub(super) state: State,
+    pub(super) applied: LogIndex,
+    pub(super) applied_term: Term,
+    pub(super) phase: Phase,
+    /// True if clients of NETCONF are served.
+    pub(super) is_open: bool,
+    pub(super) leaderless_since: Option<Timestamp>,
+    /// The free space on the disk of this node.
+    pub(super) room: Room,
+    pub(super) head: Head,
+    pub(super) previews: Previews,
+    /// The events of roles that are not passed on yet.
+    ///
+    /// Invariant: empty between two inputs of the agent.
+    pub(super) notices: Vec<Notice>,
+    /// The validation indexes of running. On the leader, they belong to the head.
+    pub(super) indexes: Indexes,
+    pub(super) evaluations: Evaluations,
+    pub(super) origin: Origin,
+    /// The answers of the participants of this leader that are not counted yet.
+    pub(super) own_votes: VecDeque<(QuestionId, Verdict)>,
+    /// The log index of the last commit that started or extended the pending confirmed commit, and
+    /// the time at which this node applied it.
+    pub(super) confirmed_since: Option<(LogIndex, Timestamp)>,
+    /// True while the member role applies no entries, because its data differ from the log.
+    pub(super) is_diverged: bool,
+    pub(super) switchover: Switchover,
+    pub(super) rights: KnownRights,
+    /// True if readers must get a new view with the next effects.
+    pub(super) view_is_stale: bool,
+    pub(super) facts: Facts,
+    pub(super) effects: Effects,
+}
+
+/// How far a node has come between its start and its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The node applies its log, until its `NodeUp` is applied.
+    Recovering,
+    /// The node waits for the rollback of a confirmed commit that the restart ended, and for the
+    /// initial configuration.
+    Starting,
+    /// The node has no data and no cluster, but listens for members, so it may have lost its disk.
+    /// It serves nobody until `cluster-init`, or until it joins a cluster.
+    Unfounded,
+    Ready,
+    /// The disk is an older copy. The member no longer takes part in the cluster, and asks the
+    /// others to remove it, so that it can join again.
+    Quarantined,
+    /// The node cannot continue and will end. It applies and decides nothing any more.
+    Stopped,
+}
+
+impl Context {
+    /// Returns the state before the log is applied.
+    ///
+    /// # Errors
+    /// If the log contradicts itself.
+    pub(super) fn new(start: AgentStart) -> Result<Self, RaftStartError> {
+        let AgentStart { schema, parameters, raft, log, state, room, misfits, rules, .. } = start;
+        let applied = log.base();
+        let seed = state.running.shared.seed;
+
+        let mut node = RaftNode::new(&raft, log)?;
+        let models = Arc::clone(&schema);
+        node.check_entries_with(Box::new(move |bytes| Entry::read(bytes, &models, seed).map(drop)));
+
+        Ok(Self {
+            now: Now { monotonic: Timestamp(0), wall: WallTime(0) },
+            switchover: Switchover::new(
+                parameters.incarnation,
+                schema.schema_id,
+                &parameters.models,
+            ),
+            schema,
+            parameters,
+            misfits,
+            rules,
+            node,
+            state,
+            applied: applied.index,
+            applied_term: applied.term,
+            phase: Phase::Recovering,
+            is_open: false,
+            leaderless_since: None,
+            room,
+            head: Head::default(),
+            previews: Previews::default(),
+            notices: Vec::new(),
+            indexes: Indexes { own: Index::empty(seed), others: BTreeMap::new() },
+            evaluations: Evaluations::default(),
+            origin: Origin::new(),
+            own_votes: VecDeque::new(),
+            confirmed_since: None,
+            is_diverged: false,
+            rights: KnownRights::default(),
+            view_is_stale: true,
+            facts: Facts { snapshot_index: applied.index, ..Facts::default() },
+            effects: Effects::default(),
+        })
+    }
+
+    /// Returns whether this member takes part in the cluster.
+    pub(super) fn takes_part(&self) -> bool {
+        !matches!(self.phase, Phase::Stopped | Phase::Quarantined)
+    }
+
+    /// Returns the term in which this node leads, or `None` if it may not decide requests.
+    pub(super) fn leading_term(&self) -> Option<Term> {
+        self.head.state().map(|_| self.node.term())
+    }
+
+    /// Returns for how many milliseconds this node has known no leader.
+    pub(super) fn leaderless_ms(&self) -> u64 {
+        self.leaderless_since.map_or(0, |since| self.now.monotonic.ms_since(since))
+    }
+
+    /// Returns the name of this member according to the applied log.
+    pub(super) fn own_name(&self) -> &str {
+        self.state.name_of(self.parameters.incarnation)
+    }
+
+    /// Returns running as this member has it according to the applied log.
+    pub(super) fn own_view(&self) -> Tree {
+        self.state.view(self.parameters.incarnation)
+    }
+
+    /// Adds an answer to the effects.
+    pub(super) fn answer(&mut self, reply: ReplyTo, answer: Answer) {
+        self.effects.answers.push((reply, answer));
+    }
+
+    /// Stops the agent: it applies and decides nothing any more. The process ends with the reason
+    /// `why`.
+    pub(super) fn give_up(&mut self, why: String) {
+        self.phase = Phase::Stopped;
+        self.effects.fatal.get_or_insert(why);
+    }
+
+    /// Returns the first of these errors as a text for people, with its path.
+    pub(super) fn first_error(&self, errors: &[RequestError]) -> String {
+        let Some(first) = errors.first() else { return String::new() };
+        let path = first.path.as_ref();
+        let path = path.map(|path| quorate_model::yang::path_text::print(&self.schema, path));
+        path.map_or_else(|| first.message.clone(), |path| format!("{path}: {}", first.message))
+    }
+
+    /// Returns the `generation` of the pending confirmed commit, and the milliseconds since this
+    /// node applied the entry with this index.
+    pub(super) fn confirmed_age(&self, now: Now) -> Option<(LogIndex, u64)> {
+        let (generation, since) = self.confirmed_since?;
+        Some((generation, now.monotonic.ms_since(since)))
+    }
+}

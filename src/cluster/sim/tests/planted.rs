@@ -1,0 +1,285 @@
+//! Tests of the simulator itself: it must detect each planted bug.
+
+use super::attended;
+use crate::sim::{Model, Options, simulate};
+
+/// Disables rules, and checks that the run with `nodes` nodes then violates one of the properties
+/// in `by`.
+#[track_caller]
+fn notices(rules: &str, nodes: usize, seed: u64, by: &[&str]) {
+    notices_in(Options::new(nodes), rules, seed, by);
+}
+
+/// Checks that a run passes with the options `sound`, but violates one of the properties in `by`
+/// without these rules.
+#[track_caller]
+fn notices_in(sound: Options, rules: &str, seed: u64, by: &[&str]) {
+    let model = Model::new();
+    let planted = sound.planted(rules).expect("the rules exist");
+    let found = simulate(seed, planted, &model, None).violation;
+
+    let kind = if sound.is_pair {
+        "--pair".to_owned()
+    } else if sound.is_attended {
+        "--address --nodes 3".to_owned()
+    } else {
+        format!("--nodes {}", sound.nodes)
+    };
+    assert!(
+        found.as_ref().is_some_and(|found| by.contains(&found.property)),
+        "seed {seed} gives {found:?} instead of {by:?}. To find another seed, run \
+         tools/simulate {kind} --seeds 2000 --planted {rules}"
+    );
+
+    let found = simulate(seed, sound, &model, None).violation;
+    assert!(found.is_none(), "{rules}, seed {seed}: {found:?}");
+}
+
+/// Disables `first` and `rule`, and checks that the run then violates the property `by`. It must
+/// not violate it if only `first` is disabled.
+#[track_caller]
+fn holds_behind(first: &str, rule: &str, seed: u64, by: &str) {
+    notices(&format!("{first}+{rule}"), 3, seed, &[by]);
+
+    let options = Options::new(3).planted(first).expect("the rules exist");
+    let found = simulate(seed, options, &Model::new(), None).violation;
+    assert!(found.is_none_or(|found| found.property != by), "{first}, seed {seed}");
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn the_planted_bug_of_pipelines_is_detected() {
+    notices("newest-aborts-first", 3, 2007, &["S5"]);
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_the_engine_are_detected() {
+    for (rule, seed, by) in [
+        ("durable-before-persisted", 10, &["S20"][..]),
+        ("durable-before-sends", 2, &["S20"][..]),
+        ("long-write-before-sends", 43, &["S20"][..]),
+        ("flush-covers-earlier", 43, &["S20"][..]),
+        ("view-before-sends", 24, &["S8"][..]),
+        ("failed-write-ends", 13, &["S6"][..]),
+        ("lease-before-view", 13, &["S8"][..]),
+    ] {
+        notices(rule, 3, seed, by);
+    }
+    notices("snapshot-before-prune", 1, 190, &["S6"]);
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_apply_are_detected() {
+    let stale = "decides-on-head+base-revision";
+    for (first, rule, seed, by) in [
+        ("proposals-stay", "own-term", 1, "S9"),
+        ("decides-on-head", "lock-fences", 11, "S10"),
+        ("decides-on-head", "base-revision", 2, "S14"),
+        (stale, "base-digest", 285, "S7"),
+        (stale, "generation-named", 57, "S11"),
+        ("decides-on-head+base-revision+base-digest", "result-digest", 2, "S7"),
+        ("requests-known", "first-outcome-stands", 12, "S13"),
+    ] {
+        holds_behind(first, rule, seed, by);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_leaders_are_detected() {
+    for (rules, seed, by) in [
+        ("merged-with-head", 19, &["S13"][..]),
+        ("no-op-first", 0, &["S14"][..]),
+        ("head-ends", 2, &["S12", "V2"][..]),
+        ("requests-known", 12, &["S12"][..]),
+        ("members-before-ok", 12, &["S2", "S8"][..]),
+        ("leader-shows-too", 24, &["S2", "S8"][..]),
+        ("old-leases-count", 81, &["S8"][..]),
+        ("age-of-generation", 24, &["S11"][..]),
+        ("age-of-names", 39, &["S13"][..]),
+        ("best-connected-leads", 9, &["V4"][..]),
+        ("age-before-requests", 832, &["S11"][..]),
+    ] {
+        notices(rules, 3, seed, by);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_members_are_detected() {
+    for (rule, seed, by) in [
+        ("sessions-stay-ended", 187, &["S12"][..]),
+        ("prepared-ends", 0, &["S5"][..]),
+        ("registrations-compared", 0, &["S2"][..]),
+        ("starts-alone", 3, &["V1"][..]),
+        ("commit-index-written", 14, &["U0"][..]),
+        ("level-of-all", 17, &["fatal"][..]),
+        ("seats-speak", 6, &["fatal"][..]),
+    ] {
+        notices(rule, 3, seed, by);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_votes_of_applications_are_detected() {
+    for (rule, seed) in [
+        ("newcomers-wait", 28),
+        ("dead-is-no", 28),
+        ("tagged-is-no", 8),
+        ("required-blocks", 78),
+        ("votes-in-order", 8),
+        ("voted-is-committed", 108),
+        ("only-own-edit-passes", 38),
+    ] {
+        notices(rule, 3, seed, &["S22"]);
+    }
+    notices("own-edit-passes", 3, 38, &["V4"]);
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn a_starting_member_leaves_its_vote_to_a_stand_in() {
+    notices("starters-abstain", 3, 118, &["V22"]);
+    notices("stand-in-votes", 3, 118, &["S22"]);
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_views_are_detected() {
+    for (rule, seed, by) in [
+        ("view-of-origin", 111, "S25"),
+        ("local-stays-local", 111, "S25"),
+        ("conflicts-in-own-view", 111, "S25"),
+        ("local-by-name", 155, "S25"),
+        ("every-view-valid", 111, "S25"),
+        ("invalid-blocks-nobody", 1101, "S25"),
+        ("rollback-of-own", 111, "S25"),
+        ("undo-restores-all", 133, "S11"),
+        ("copy-at-move", 111, "S25"),
+        ("provisional-ends", 1552, "S15"),
+    ] {
+        notices(rule, 3, seed, &[by]);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
+    for (rule, seed, by) in [
+        ("falls-back", 5, "V10"),
+        ("not-before", 5, "S28"),
+        ("comes-back", 5, "S28"),
+        ("asks-for-rollback", 16, "V10"),
+        ("learners-stay", 45, "S27"),
+        ("witness-stands", 91, "V9"),
+        ("witness-decides-nothing", 91, "S27"),
+        ("witness-hands-over", 45, "V1"),
+        ("read-only-holds", 137, "S27"),
+        ("lost-are-named", 207, "S29"),
+        ("no-majority-heard", 51, "S29"),
+        ("whole-log-counts", 51, "S29"),
+        ("revisions-jump", 181, "S29"),
+        ("own-changes-stay", 51, "S49"),
+    ] {
+        notices(rule, 3, seed, &[by]);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_seeds_are_detected() {
+    for (rule, seed, by) in [
+        ("all-seed-empty", 1012, "S31"),
+        ("call-stops-founding", 1012, "S31"),
+        ("token-gives-role", 1012, "S32"),
+        ("voters-stay", 1012, "S32"),
+        ("settings-again", 1012, "V13"),
+    ] {
+        notices(rule, 3, seed, &[by]);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_a_switch_to_new_models_are_detected() {
+    for (rule, seed, by) in [
+        ("all-offer", 10, &["S33"][..]),
+        ("loss-blocks-switch", 73, &["S33"]),
+        ("last-data-are-tried", 500, &["S33"]),
+        ("switch-drains", 94, &["S2", "S8", "S12"]),
+        ("switch-is-followed", 94, &["V2", "V14"]),
+    ] {
+        notices(rule, 3, seed, by);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_one_device_and_of_sites_are_detected() {
+    for (rule, seed, by) in [
+        ("unlock-discards", 169, "S34"),
+        ("commit-empties", 26, "S34"),
+        ("preferred-leads", 26, "V15"),
+        ("partial-locks-hold", 26, "S42"),
+        ("conditions-hold", 26, "S43"),
+        ("host-keys-stay", 1013, "S29"),
+        ("cookie-key-ends", 1013, "S44"),
+        ("sign-out-everywhere", 26, "S44"),
+    ] {
+        notices(rule, 3, seed, &[by]);
+    }
+    notices("survivors-follow", 5, 1182, &["V16"]);
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_sharing_are_detected() {
+    for (rule, seed, by) in [
+        ("reports-again", 1029, "V20"),
+        ("relayed-once", 1012, "S40"),
+        ("copy-on-majority", 1012, "S41"),
+        ("push-outranks-adoption", 1012, "S41"),
+    ] {
+        notices(rule, 3, seed, &[by]);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_virtual_addresses_are_detected() {
+    for (rule, seed) in [
+        ("address-is-proven", 0),
+        ("address-outlasted", 1),
+        ("each-term-vacates", 1),
+        ("vacated-after-release", 1),
+        ("short-wait-needs-gate", 0),
+        ("expiry-of-majority", 2),
+    ] {
+        notices_in(attended(), rule, seed, &["S30"]);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_pairs_are_detected() {
+    for (rule, seed, by) in [
+        ("armed-for-one-boot", 4, "S45"),
+        ("fence-in-silence", 25, "S45"),
+        ("no-vote-disarms", 0, "S45"),
+        ("fence-resets", 4, "S45"),
+        ("alone-keeps-log", 2, "S46"),
+        ("switch-is-awaited", 5, "S47"),
+        ("armed-across-switch", 4, "V24"),
+    ] {
+        notices_in(Options::pair(), rule, seed, &[by]);
+    }
+}
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn the_planted_bug_of_events_is_detected() {
+    notices("event-times-rise", 3, 0, &["S26"]);
+}

@@ -3,11 +3,11 @@
 
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::reply::Reply;
 use crate::support::session::{END_OF_MESSAGE, Session, Speaks, edit_config};
 use crate::support::ssh::Client;
 use crate::support::xml::BASE;
-use crate::support::{eventually, may_take};
 use std::io::{ErrorKind, Read};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
@@ -281,29 +281,30 @@ fn administrators_can_always_send_long_edits() {
     drop(sessions);
 }
 
-/// The age of a named change counts from its end, because the client has sent it only once. Tests
-/// begin in the order of their names, so this one, which only waits, runs beside all others.
-#[test]
-fn a_slow_upload_may_take_longer_than_names_are_remembered() {
-    const PAUSE: Duration = Duration::from_secs(30);
-    const PAUSES: u32 = 21;
-    if !may_take(PAUSE * PAUSES) {
-        return;
+mod long {
+    use super::*;
+
+    /// The age of a named change counts from its end, because the client has sent it only once.
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_slow_upload_may_take_longer_than_names_are_remembered() {
+        const PAUSE: Duration = Duration::from_secs(30);
+        const PAUSES: u32 = 21;
+        let agent = Agent::start();
+        let mut session = agent.session();
+        let content = "<top xmlns=\"urn:quorate:test\"><name>slow</name></top>";
+        let edit = edit_config("running", "", content);
+        let rpc = format!(
+            "<rpc xmlns=\"{BASE}\" xmlns:q=\"urn:quorate:cluster\" q:transaction-id=\"upload\" message-id=\"1\">{edit}</rpc>"
+        );
+        let (first, rest) = rpc.split_at(rpc.len() - PAUSES as usize);
+        session.wire.send(format!("\n#{}\n{first}", first.len()).as_bytes());
+        for byte in rest.chars() {
+            std::thread::sleep(PAUSE);
+            session.wire.send(format!("\n#1\n{byte}").as_bytes());
+        }
+        session.wire.send(b"\n##\n");
+        session.reply().ok();
+        session.holds("running", content);
     }
-    let agent = Agent::start();
-    let mut session = agent.session();
-    let content = "<top xmlns=\"urn:quorate:test\"><name>slow</name></top>";
-    let edit = edit_config("running", "", content);
-    let rpc = format!(
-        "<rpc xmlns=\"{BASE}\" xmlns:q=\"urn:quorate:cluster\" q:transaction-id=\"upload\" message-id=\"1\">{edit}</rpc>"
-    );
-    let (first, rest) = rpc.split_at(rpc.len() - PAUSES as usize);
-    session.wire.send(format!("\n#{}\n{first}", first.len()).as_bytes());
-    for byte in rest.chars() {
-        std::thread::sleep(PAUSE);
-        session.wire.send(format!("\n#1\n{byte}").as_bytes());
-    }
-    session.wire.send(b"\n##\n");
-    session.reply().ok();
-    session.holds("running", content);
 }

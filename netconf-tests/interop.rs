@@ -11,6 +11,7 @@ mod defaults;
 use crate::support::access::{self, People};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::http;
+use crate::support::is_skipped;
 use crate::support::wire::Wire;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -19,8 +20,7 @@ const USER: &str = "admin";
 
 /// Returns a program of the virtual environment, or `None` if these tests are to be omitted.
 pub(crate) fn program(name: &str) -> Option<PathBuf> {
-    if std::env::var("QUORATE_INTEROP").is_ok_and(|value| value == "skip") {
-        eprintln!("QUORATE_INTEROP=skip: the tests with {name} are OMITTED");
+    if is_skipped("QUORATE_INTEROP", "the clients and servers of other projects") {
         return None;
     }
     let path = root().join(".venv/bin").join(name);

@@ -331,7 +331,7 @@ fn connections_may_be_closed_immediately() {
     Session::read_hello(&mut wire);
 }
 
-/// A message of more than 1 GiB is refused with too-big, or ends its session (`base/limits.rs`).
+/// A message of more than 1 GiB is refused with too-big, or ends its session (`protocols/limits.rs`).
 /// Other sessions are not affected.
 #[test]
 fn a_message_beyond_the_limit_is_refused() {

@@ -16,29 +16,42 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// The keys of a user. Each test creates its own.
+/// The keys of a user. Each test creates its own, but all have the same RSA key.
 pub(crate) struct Keys {
     directory: tempfile::TempDir,
 }
 
 impl Keys {
     pub(crate) fn new() -> Self {
-        let directory = tempfile::tempdir().expect("a directory");
-        for (name, kind) in
-            [("ed25519", "ed25519"), ("rsa", "rsa"), ("ecdsa", "ecdsa"), ("stranger", "ed25519")]
-        {
-            // An RSA key of the default size takes several times as long to generate.
-            let bits = if kind == "rsa" { "2048" } else { "256" };
-            let status = Command::new("ssh-keygen")
-                .args(["-q", "-N", "", "-t", kind, "-b", bits, "-f"])
-                .arg(directory.path().join(name))
-                .status()
-                .expect("ssh-keygen");
-            assert!(status.success());
+        let keys = Self { directory: tempfile::tempdir().expect("a directory") };
+        for (name, kind) in [("ed25519", "ed25519"), ("ecdsa", "ecdsa"), ("stranger", "ed25519")] {
+            keys.generate(name, kind, "256");
         }
-        Self { directory }
+
+        // An RSA key takes longer to generate than most tests take to run.
+        static RSA: OnceLock<[(&str, Vec<u8>); 2]> = OnceLock::new();
+        let files = RSA.get_or_init(|| {
+            keys.generate("rsa", "rsa", "2048");
+            ["rsa", "rsa.pub"].map(|name| (name, std::fs::read(keys.private(name)).expect("a key")))
+        });
+        for (name, bytes) in files {
+            std::fs::write(keys.private(name), bytes).expect("a file");
+            let only_owner = std::os::unix::fs::PermissionsExt::from_mode(0o600);
+            std::fs::set_permissions(keys.private(name), only_owner).expect("a file");
+        }
+        keys
+    }
+
+    fn generate(&self, name: &str, kind: &str, bits: &str) {
+        let status = Command::new("ssh-keygen")
+            .args(["-q", "-N", "", "-t", kind, "-b", bits, "-f"])
+            .arg(self.private(name))
+            .status()
+            .expect("ssh-keygen");
+        assert!(status.success());
     }
 
     pub(crate) fn private(&self, name: &str) -> PathBuf {

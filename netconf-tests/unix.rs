@@ -3,6 +3,7 @@
 
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::eventually;
+use crate::support::is_skipped;
 use crate::support::session::{REPLACE, Session, Speaks, data, edit_config};
 use crate::support::wire::Wire;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
@@ -21,8 +22,7 @@ pub(crate) const ACCOUNT: &str = "54321";
 
 /// Returns false if `QUORATE_ACCOUNTS=skip` omits the tests with other accounts. Only root can use one.
 pub(crate) fn may_use_accounts() -> bool {
-    if std::env::var("QUORATE_ACCOUNTS").is_ok_and(|value| value == "skip") {
-        eprintln!("QUORATE_ACCOUNTS=skip: tests with other accounts are OMITTED");
+    if is_skipped("QUORATE_ACCOUNTS", "root for other accounts") {
         return false;
     }
     assert!(
@@ -82,8 +82,7 @@ fn the_name_service_identifies_all_accounts_except_those_for_recovery() {
 
 #[test]
 fn a_session_ends_when_its_account_loses_the_group_admin() {
-    if !may_use_accounts() || std::env::var("QUORATE_NAMESPACES").is_ok_and(|value| value == "skip")
-    {
+    if !may_use_accounts() || is_skipped("QUORATE_NAMESPACES", "root for namespaces") {
         return;
     }
     let mut agent = Agent::stopped(Settings {

@@ -1,10 +1,10 @@
-//! The limits of `src/model/base/limits/applications.rs`. The tests of the other limits are these:
+//! The limits of `src/limits/applications.rs`. The tests of the other limits are these:
 //!
 //! | limits | tests |
 //! |---|---|
 //! | `APPLICATION_CONNECTIONS_MAX`, `_RECORDS_MAX` | `protocol::connections_and_listed_applications_are_limited` |
 //! | `APPLICATION_USER_CONNECTIONS_MAX`, `_ACCOUNT_CONNECTIONS_MAX` | `users::only_listed_accounts_take_part_and_all_others_are_under_access_control` |
-//! | `APPLICATION_ATTACH_TIMEOUT_S` | `protocol::a_connection_without_attach_is_closed` |
+//! | `APPLICATION_ATTACH_TIMEOUT_S` | `protocol::long::a_connection_without_attach_is_closed` |
 //! | `APPLICATION_NAME_BYTES_MAX`, `_PATHS_MAX`, `_DEADLINE_MS_MAX` | `protocol::a_wrong_attach_names_its_fault_and_can_be_repeated` |
 //! | `APPLICATION_LINE_BYTES_MAX` | `protocol::a_line_that_is_no_message_or_too_long_closes_its_connection` |
 //! | `APPLICATION_ID_BYTES_MAX`, `_TEXT_CHARS_MAX` | in `src/application/message.rs` |

@@ -6,7 +6,6 @@ use crate::support::agent::Agent;
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::{Socket, await_listed, command};
 use serde_json::{Value, json};
-use std::time::Duration;
 
 /// Checks that the agent says why it closes the connection.
 #[track_caller]
@@ -86,14 +85,6 @@ fn invalid_json_has_another_code_than_an_invalid_request() {
 }
 
 #[test]
-fn a_connection_without_attach_is_closed() {
-    if crate::support::may_take(Duration::from_secs(10)) {
-        let agent = Agent::start();
-        check(Socket::connect(&agent), "no attach within 10 s");
-    }
-}
-
-#[test]
 fn requests_in_pieces_are_all_answered_after_the_end_of_the_input() {
     let agent = Agent::start();
     let mut socket = Socket::attach(&agent, "tool", json!({}));
@@ -150,7 +141,7 @@ fn damage(value: &mut Value, random: &mut RandomNumbers) {
 
 #[test]
 fn damaged_messages_affect_only_their_own_connection() {
-    let long = crate::support::may_take(Duration::from_secs(30));
+    let long = crate::support::is_long_run();
     let (agent, mut random) = (Agent::start(), RandomNumbers::new(16));
     let request =
         |method, params| json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
@@ -193,4 +184,15 @@ fn damaged_messages_affect_only_their_own_connection() {
     session.reply().ok();
     session.edit("candidate", &routes([8])).ok();
     assert!(!agent.log().contains("panic"), "{}", agent.log());
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_connection_without_attach_is_closed() {
+        let agent = Agent::start();
+        check(Socket::connect(&agent), "no attach within 10 s");
+    }
 }

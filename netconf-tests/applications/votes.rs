@@ -225,27 +225,6 @@ fn a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing() {
 }
 
 #[test]
-fn a_member_that_starts_alone_gives_its_application_what_it_has() {
-    if !crate::support::may_take(std::time::Duration::from_secs(10)) {
-        return;
-    }
-    let mut cluster = Cluster::start(3);
-    cluster.session(0).edit("running", &routes([1])).ok();
-    cluster.await_same_data();
-    cluster.nodes.iter_mut().for_each(|node| assert!(node.agent.terminate().success()));
-    cluster.nodes[0].agent.spawn();
-    let params = json!({ "subscriptions": [{ "path": ROUTE }] });
-    let first = Socket::attach(&cluster.nodes[0].agent, "routes", params).expect("commit");
-    assert_eq!((added(&first), &first["params"]["stale"]), (vec![1], &json!(true)));
-    cluster.nodes[1].agent.spawn();
-    cluster.ready(1);
-    eventually("there is a leader", || cluster.nodes[0].status()["leader"].as_str().map(drop));
-    let params = json!({ "subscriptions": [{ "path": ROUTE }] });
-    let later = Socket::attach(&cluster.nodes[0].agent, "later", params).expect("commit");
-    assert_eq!(later["params"].get("stale"), None);
-}
-
-#[test]
 fn an_edit_from_within_a_commit_neither_hangs_nor_lets_another_change_pass() {
     let agent = Agent::start();
     let (mut socket, mut session) = (voter(&agent, PATIENT), agent.session());
@@ -386,5 +365,28 @@ fn an_application_for_which_the_ok_waits_gets_one_vote_at_a_time() {
         if !message["id"].is_null() {
             socket.answer(&message, json!({}));
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_member_that_starts_alone_gives_its_application_what_it_has() {
+        let mut cluster = Cluster::start(3);
+        cluster.session(0).edit("running", &routes([1])).ok();
+        cluster.await_same_data();
+        cluster.nodes.iter_mut().for_each(|node| assert!(node.agent.terminate().success()));
+        cluster.nodes[0].agent.spawn();
+        let params = json!({ "subscriptions": [{ "path": ROUTE }] });
+        let first = Socket::attach(&cluster.nodes[0].agent, "routes", params).expect("commit");
+        assert_eq!((added(&first), &first["params"]["stale"]), (vec![1], &json!(true)));
+        cluster.nodes[1].agent.spawn();
+        cluster.ready(1);
+        eventually("there is a leader", || cluster.nodes[0].status()["leader"].as_str().map(drop));
+        let params = json!({ "subscriptions": [{ "path": ROUTE }] });
+        let later = Socket::attach(&cluster.nodes[0].agent, "later", params).expect("commit");
+        assert_eq!(later["params"].get("stale"), None);
     }
 }

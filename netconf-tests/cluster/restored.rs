@@ -2,8 +2,8 @@
 
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::routes::{read_ids, routes};
-use crate::support::{eventually, may_take};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
@@ -224,33 +224,6 @@ fn a_quarantined_node_that_cannot_join_ends_and_can_be_started_again() {
     assert_eq!(read_ids(&mut cluster.session(2)), BTreeSet::from([1]));
 }
 
-/// Soon after the member has ended, a process with its data may be the member after a restart. A
-/// copy that was seen beside it for a minute cannot be.
-#[test]
-fn a_copy_does_not_take_the_place_of_a_member_that_stops_later() {
-    const SEEN: Duration = Duration::from_secs(70);
-    if !may_take(SEEN) {
-        return;
-    }
-    let mut cluster = Cluster::start(3);
-    let copied = cluster.follower();
-    let copy = start_copy(&mut cluster, copied);
-    std::thread::sleep(SEEN);
-    cluster.nodes[copied].agent.kill();
-    let others: Vec<usize> = (0..3).filter(|node| *node != copied).collect();
-    let leader = eventually("a leader", || cluster.leader_among(&others));
-    std::thread::sleep(SEEN);
-    let name = cluster.nodes[copied].name.clone();
-    let status = cluster.nodes[leader].status();
-    let members = status["member"].as_array().expect("members");
-    let member = members.iter().find(|member| member["name"] == *name).expect("the member");
-    assert_eq!(member["active"], false, "the copy took its place: {status}");
-    cluster.nodes[copy].agent.kill();
-    cluster.nodes[copied].spawn_with(&[]);
-    cluster.ready(copied);
-    cluster.session(copied).edit("running", &routes([1])).ok();
-}
-
 /// Each node wants to join through the others before it can answer them.
 #[test]
 fn quarantined_nodes_that_start_together_do_not_wait_for_each_other() {
@@ -272,5 +245,34 @@ fn quarantined_nodes_that_start_together_do_not_wait_for_each_other() {
             let status = node.try_status()?;
             (status["phase"].as_str() == Some("quarantined")).then_some(())
         });
+    }
+}
+
+mod long {
+    use super::*;
+
+    /// Soon after the member has ended, a process with its data may be the member after a restart. A
+    /// copy that was seen beside it for a minute cannot be.
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn a_copy_does_not_take_the_place_of_a_member_that_stops_later() {
+        const SEEN: Duration = Duration::from_secs(70);
+        let mut cluster = Cluster::start(3);
+        let copied = cluster.follower();
+        let copy = start_copy(&mut cluster, copied);
+        std::thread::sleep(SEEN);
+        cluster.nodes[copied].agent.kill();
+        let others: Vec<usize> = (0..3).filter(|node| *node != copied).collect();
+        let leader = eventually("a leader", || cluster.leader_among(&others));
+        std::thread::sleep(SEEN);
+        let name = cluster.nodes[copied].name.clone();
+        let status = cluster.nodes[leader].status();
+        let members = status["member"].as_array().expect("members");
+        let member = members.iter().find(|member| member["name"] == *name).expect("the member");
+        assert_eq!(member["active"], false, "the copy took its place: {status}");
+        cluster.nodes[copy].agent.kill();
+        cluster.nodes[copied].spawn_with(&[]);
+        cluster.ready(copied);
+        cluster.session(copied).edit("running", &routes([1])).ok();
     }
 }

@@ -146,14 +146,15 @@ fn a_small_screen_gets_pages_and_a_line_that_scrolls() {
         terminal.types("\r").ends_with("tag e;\n--More--");
         terminal.types(" ").ends_with("tag i;\n--More--");
         terminal.types("q").ends_with(">");
-        terminal.types("show configuration box tag").tmux(&[
-            "resize-window",
-            "-x",
-            "90",
-            "-y",
-            "30",
-        ]);
-        terminal.ends_with("> show configuration box tag");
+        terminal.types("show configuration box tag").ends_with("tag");
+        terminal.tmux(&["resize-window", "-x", "90", "-y", "30"]);
+        terminal.awaits("the whole line", |screen| {
+            // If ssh gets the signal just before it sleeps, it reports the size with the next key.
+            if command.get_program() == "ssh" {
+                terminal.presses("C-e");
+            }
+            screen.ends_with("> show configuration box tag")
+        });
         assert!(!terminal.types("\r").shows("tag p;").contains("More"));
         terminal.tmux(&["resize-window", "-x", "1", "-y", "1"]);
         terminal.types("show ?").presses("C-c C-c").tmux(&["resize-window", "-x", "40", "-y", "9"]);

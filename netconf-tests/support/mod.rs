@@ -32,24 +32,27 @@ use std::time::{Duration, Instant};
 /// the expected event.
 #[track_caller]
 pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + wire::PATIENCE;
+    let began = Instant::now();
     loop {
         if let Some(answer) = ask() {
             return answer;
         }
-        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
-        std::thread::sleep(Duration::from_millis(5));
+        assert!(began.elapsed() < wire::PATIENCE, "timed out waiting for: {what}");
+
+        // A question often starts a process. Many of them would take the processors from other tests.
+        let pause = began.elapsed() / 4;
+        std::thread::sleep(pause.clamp(Duration::from_millis(5), Duration::from_millis(100)));
     }
 }
 
-/// Returns whether a test may take this long. `QUORATE_TEST_SECONDS` is the limit.
-pub(crate) fn may_take(duration: Duration) -> bool {
-    let limit = std::env::var("QUORATE_TEST_SECONDS").ok().and_then(|value| value.parse().ok());
-    let may = limit.is_some_and(|limit| duration <= Duration::from_secs(limit));
-    if !may {
-        eprintln!("this test takes {duration:?}: run it with a higher QUORATE_TEST_SECONDS");
+/// Returns whether this environment variable lets the test end at once. `tools/test` then names the
+/// test as skipped, with its need.
+pub(crate) fn is_skipped(variable: &str, need: &str) -> bool {
+    let is_skipped = std::env::var(variable).is_ok_and(|value| value == "skip");
+    if is_skipped {
+        eprintln!("skipped: tests that need {need} ({variable}=skip)");
     }
-    may
+    is_skipped
 }
 
 /// Returns whether tests that repeat random faults should make many rounds, as they do in

@@ -3,6 +3,7 @@
 //! `QUORATE_NAMESPACES=skip` omits the tests, and they print a line that says so.
 
 use super::cluster::Cluster;
+use crate::support::is_skipped;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -25,8 +26,7 @@ impl Network {
     #[track_caller]
     pub(super) fn without_links(nodes: usize) -> Option<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        if std::env::var("QUORATE_NAMESPACES").is_ok_and(|value| value == "skip") {
-            eprintln!("QUORATE_NAMESPACES=skip: tests of partitions are OMITTED");
+        if is_skipped("QUORATE_NAMESPACES", "root for namespaces") {
             return None;
         }
         let exists = |program: &str| succeeds(program, &["-V"]);

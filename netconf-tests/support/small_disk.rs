@@ -1,6 +1,7 @@
 //! A file system of 16 MiB in memory, as on small devices.
 
 use super::eventually;
+use crate::support::is_skipped;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
@@ -16,8 +17,7 @@ impl SmallDisk {
     /// Mounts a file system. Returns `None` if these tests are to be omitted.
     #[track_caller]
     pub(crate) fn mount() -> Option<Self> {
-        if std::env::var("QUORATE_SMALL_DISK").is_ok_and(|value| value == "skip") {
-            eprintln!("QUORATE_SMALL_DISK=skip: tests on a small disk are OMITTED");
+        if is_skipped("QUORATE_SMALL_DISK", "root for a small disk") {
             return None;
         }
         let directory = tempfile::tempdir().expect("a directory");

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Functions for tools/check and tools/quickstart. These scripts source this file, and set `program`
+# Functions for the scripts in tools. They source this file, and set `program`
 # and `root` before.
 
 die() {
@@ -20,7 +20,9 @@ step() {
 }
 
 current_step=
-trap '[[ -z $current_step ]] || printf "\n%s: failed: %s\n" "$program" "$current_step" >&2' EXIT
+# Advice for the user if a step fails.
+after_failure=
+trap '[[ -z $current_step ]] || printf "\n%s: failed: %s\n" "$program" "$current_step${after_failure:+; $after_failure}" >&2' EXIT
 
 # Returns whether version $1 is at least version $2.
 at_least() {
@@ -56,6 +58,30 @@ build_packages() {
     need_packages build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler
     # tools/yang-modules downloads the standard modules with pip.
     python3 -m pip --version >/dev/null 2>&1 || need_packages python3 python3-pip
+}
+
+# Installs the packages that the tests need.
+test_packages() {
+    build_packages
+    # The tests use its client to log in, also on the screen of tmux.
+    need_packages openssh-client tmux
+    # The tests of RESTCONF use them as clients.
+    need_packages curl openssl
+    # The tests send audit lines to it.
+    need_packages rsyslog rsyslog-openssl
+    # The tests give an agent a slow disk and a wrong clock with them.
+    need_packages strace faketime
+    # The tests of quorate-pam start FreeRADIUS.
+    [[ ${QUORATE_INTEROP:-} == skip ]] || "$root/tools/build/radius"
+    # Only root can create the network namespaces in which the tests disconnect members.
+    [[ $EUID -ne 0 ]] || need_packages iproute2 iputils-ping nftables
+    # In them, quorate-linux gets a lease.
+    [[ $EUID -ne 0 ]] || need_packages dnsmasq-base udhcpc
+}
+
+# Lets the tests that need root skip themselves, if the user is somebody else.
+skip_without_root() {
+    [[ $EUID -eq 0 ]] || export QUORATE_ACCOUNTS=skip QUORATE_NAMESPACES=skip QUORATE_SMALL_DISK=skip
 }
 
 # Prints the version of the cargo in directory $1, or nothing if none runs there.

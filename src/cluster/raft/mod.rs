@@ -35,6 +35,7 @@ mod test_cluster;
 mod trap_tests;
 
 pub(crate) use alone::is_frame_of_leader;
+#[cfg(any(test, feature = "sim", feature = "testing"))]
 pub(crate) use election::SplitMix64;
 pub(crate) use entry::HardState;
 pub use entry::{

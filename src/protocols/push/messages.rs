@@ -19,7 +19,6 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushEncoding {
     Xml,
-    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only RESTCONF has it"))]
     Json,
 }
 

@@ -81,7 +81,7 @@ pub(crate) const RECORDING_BYTES_MAX: usize = 1 << 30;
 /// Milliseconds that clients wait for a snapshot to free a part of the log, if the disk would be
 /// full without it.
 pub(crate) const STORAGE_WAIT_MS: u64 = 5_000;
-/// Steps of all these rounds together. They take about forty seconds.
+/// Steps of the search for the valid part of data under new models. They take about forty seconds.
 pub(crate) const FITTING_STEPS_MAX: u64 = 4 * VALIDATION_STEPS_MAX;
 /// Seconds that a node waits at its end for a participant to finish the calls that it has received.
 pub(crate) const PARTICIPANT_STOP_TIMEOUT_S: u64 = 30;
@@ -154,7 +154,7 @@ pub(crate) const JOIN_TIMEOUT_S: u64 = 60;
 pub(crate) const LEARNER_TIMEOUT_S: u64 = 300;
 /// The least length of the secret of a cluster. Whoever answers at the address of a seed can test guesses offline.
 pub(crate) const SEED_SECRET_BYTES_MIN: usize = 32;
-/// The number of such waits while there is a leader, which may be busy with a large change. Many
+/// Waits of a read for a lease while there is a leader, which may be busy with a large change. Many
 /// clients wait 30 seconds for an answer.
 pub(crate) const READ_WAITS_FOR_LEADER: u32 = 20;
 /// Milliseconds that the agent may be busy with one step without a line in the log.

@@ -191,7 +191,7 @@ pub const EVENT_BYTES_MAX: usize = 256 << 10;
 pub(crate) const EVENT_EDITS_MAX: usize = 100;
 /// Events that wait to be stored.
 pub const EVENT_QUEUE_MAX: usize = 32_768;
-/// Bytes of these records, and of those that wait because they could not be written.
+/// Bytes of the newest records of the event log in memory, and of those that could not be written.
 pub const EVENT_RING_BYTES_MAX: usize = 1 << 20;
 /// Bytes of the records that a subscription takes at once.
 pub const EVENT_READ_BYTES: usize = 16 << 10;

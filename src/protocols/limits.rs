@@ -22,7 +22,7 @@ pub const REPLY_CHUNK_BYTES: usize = 63 << 10;
 /// Bytes of a `<create-subscription>`. Its filter takes memory as long as the session lasts.
 pub(crate) const SUBSCRIPTION_BYTES_MAX: usize = 16 << 10;
 
-// RESTCONF, the web page and the monitor
+// RESTCONF
 
 /// Edits in one YANG Patch.
 pub(crate) const PATCH_EDITS_MAX: usize = 100_000;
@@ -36,7 +36,7 @@ pub const PARTIAL_LOCK_NODES_MAX: usize = 1_000;
 /// Bytes of a client's `<hello>`, which is parsed on the thread that serves the session.
 pub(crate) const HELLO_BYTES_MAX: usize = 256 << 10;
 
-// The command line, the failover service and call home
+// The command line
 
 /// Bytes of one line of the command line.
 pub const SHELL_LINE_BYTES_MAX: usize = 64 << 10;

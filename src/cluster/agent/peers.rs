@@ -407,9 +407,7 @@ impl Peers {
         self.keepalive_at = context.now.monotonic;
         self.said_applied = LogIndex(0);
     }
-}
 
-impl Peers {
     /// Records that a member was removed.
     pub(super) fn forget_peer(&mut self, now: Now, peer: Incarnation) {
         self.connected.remove(&peer);

@@ -65,7 +65,7 @@ use std::time::Duration;
 const FORMER: &str = "former-";
 const FORMER_FILES: FileSeries = FileSeries { prefix: FORMER, max: FORMER_FILES_MAX };
 /// The maximum size of converted data. They must fit into one log entry, together with its comment.
-const DATA_BYTES_MAX: usize = LOG_ENTRY_BYTES_MAX - (64 << 10);
+const DATA_BYTES_MAX: usize = if cfg!(test) { 1 << 20 } else { LOG_ENTRY_BYTES_MAX - (64 << 10) };
 /// The space that the log needs in addition to the converted data.
 const LOG_ROOM_BYTES: u64 = 64 << 10;
 

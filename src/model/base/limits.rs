@@ -178,7 +178,7 @@ pub(crate) const GATE_GUARD_MS: u64 = 4_000;
 
 // Applications
 
-/// Bytes that these revisions have in the log.
+/// Bytes in the log of the revisions that wait for one application.
 pub const APPLICATION_BACKLOG_BYTES_MAX: u64 = 64 << 20;
 /// Bytes of memory for the pushed state of all applications, roughly, and for one answer of a provider.
 pub(crate) const PUSHED_STATE_BYTES_MAX: usize = 64 << 20;
@@ -210,7 +210,7 @@ pub(crate) const MEMORY_OF_SUBSCRIPTION: usize = 4 << 10;
 
 // NETCONF
 
-/// Bytes of the name of such a file.
+/// Bytes of the name of a file for `<url>`.
 pub(crate) const URL_NAME_BYTES_MAX: usize = 200;
 /// Days before the end of a certificate from which there is an alarm, and from which it is major.
 pub(crate) const CERTIFICATE_ALARM_DAYS: [u64; 2] = [30, 7];
@@ -260,5 +260,5 @@ pub(crate) const REPORTED_ALARMS_MAX: usize = 64;
 
 /// Bytes that the selected data of all subscriptions may take beside running, counted when each begins.
 pub(crate) const SELECTED_BYTES_MAX: usize = 1 << 30;
-/// Bytes of all longer updates that a node holds, so that equal subscriptions can share them.
+/// Bytes of all long updates that a node holds, so that equal subscriptions can share them.
 pub(crate) const SHARED_UPDATES_BYTES_MAX: usize = 32 << 20;

@@ -62,9 +62,7 @@ impl Pairing {
     pub(super) fn prepare_to_end(&mut self) {
         self.stops = true;
     }
-}
 
-impl Pairing {
     /// Returns the other card, if this member has the setting `pair`.
     pub(super) fn partner_in_pair(&self, context: &Context) -> Option<Incarnation> {
         self.partner.filter(|_| context.parameters.seeds.is_pair())

@@ -16,11 +16,15 @@ use quorate_model::admission::memory::Owner;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId, SessionKey};
 use quorate_model::base::time::Timestamp;
+use quorate_model::base::time::WallTime;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::read::Consistency;
 use quorate_model::management::request::{ClusterRequest, Request};
-use quorate_model::management::test_server::{ALL_FEATURES, server, view};
+use quorate_model::management::server::Server;
+use quorate_model::management::streams::Streams;
+use quorate_model::management::test_server::{ALL_FEATURES, schema, view};
 use quorate_model::management::view::{ClusterState, ClusterView, NodePhase, Transport, View};
+use quorate_protocols::netconf::hello::capabilities;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
@@ -70,6 +74,12 @@ fn in_phase(phase: NodePhase, leader: Option<String>) -> View {
     View { cluster: Arc::new(ClusterView::new(state.revision, || state)), ..view() }
 }
 
+/// Returns a server with all capabilities, so that its hello does not fit into the connection.
+fn server() -> Arc<Server> {
+    let capabilities = capabilities(&schema(), ALL_FEATURES);
+    Server::new(schema(), ALL_FEATURES, capabilities, Streams::default(), WallTime(0))
+}
+
 fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -> World {
     let (client, ours) = duplex(512);
     let (asking, requests) = mpsc::channel(8);
@@ -80,7 +90,7 @@ fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -
     let lease = agent.lease();
     lease.publish(Lease::Unlimited);
     let computations = Computations::new(Handle::current().into(), Duration::from_secs(1));
-    let sessions = SessionService::new(agent, server(ALL_FEATURES), limits, computations, shutdown)
+    let sessions = SessionService::new(agent, server(), limits, computations, shutdown)
         .limited_by(admission.clone());
     let (gone, is_gone) = oneshot::channel::<()>();
     let peer = AuthenticatedClient {

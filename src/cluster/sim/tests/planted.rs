@@ -192,7 +192,7 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn planted_bugs_of_seeds_are_detected() {
     for (rule, seed, by) in [
-        ("all-seed-empty", 1012, "S31"),
+        ("all-seeds-empty", 1012, "S31"),
         ("call-stops-founding", 1012, "S31"),
         ("token-gives-role", 1012, "S32"),
         ("voters-stay", 1012, "S32"),

@@ -302,7 +302,7 @@ pub(crate) const REVOKED_KEYS_BYTES_MAX: u64 = 8 << 20;
 /// Milliseconds within which two writes can give a file the same time.
 pub(crate) const FILE_TIME_STEP_MS: u64 = 2_000;
 
-// What members share outside the log
+// Reports, requests and state that members share outside the log
 
 /// Milliseconds between two looks of a member for changes of the alarms that it reports.
 pub(crate) const REPORT_LOOK_MS: u64 = 500;

@@ -383,6 +383,10 @@ fn an_endless_answer_ends_the_connection() {
 
 #[test]
 fn other_addresses_raise_an_alarm() {
+    if crate::support::is_skipped("QUORATE_NAMESPACES", "root to set addresses") {
+        return;
+    }
+
     let cluster = Cluster::start_with(2, ATTENDED);
     // There is no such interface, so nothing is set.
     let start = |node: usize, address| {

@@ -293,7 +293,7 @@ pub(crate) const OTHER_SIDE_MS: u64 = 5_000;
 /// Milliseconds for which a member counts as empty after it has asked to join. It asks more often.
 pub(crate) const EMPTY_MEMBER_MS: u64 = 35_000;
 
-// What members share outside the log
+// Reports, requests and state that members share outside the log
 
 /// Milliseconds between two looks at the waits of commits, and between two repetitions of a report.
 pub(crate) const SHARING_LOOK_MS: u64 = 250;

@@ -59,7 +59,7 @@ pub(crate) const SHELL_SEARCHED_BYTES_MAX: usize = 64 << 10;
 /// Bytes of the comment of a commit.
 pub(crate) const COMMIT_COMMENT_BYTES_MAX: usize = 1024;
 
-// What members share outside the log
+// Reports, requests and state that members share outside the log
 
 /// Bytes of a relayed request.
 pub const RELAYED_REQUEST_BYTES_MAX: usize = 4 << 20;

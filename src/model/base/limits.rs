@@ -251,7 +251,7 @@ pub(crate) const PEER_BULK_QUEUE_BYTES: usize = 64 << 20;
 /// Unauthenticated connections to the listener for members. Beyond this, an older one is closed.
 pub const PEER_UNAUTHENTICATED_MAX: usize = 64;
 
-// What members share outside the log
+// Reports, requests and state that members share outside the log
 
 /// Alarms that a member reports to the others.
 pub(crate) const REPORTED_ALARMS_MAX: usize = 64;

@@ -5,6 +5,7 @@ use super::{Logins, quorate, script};
 use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, Settings};
 use crate::support::http;
+use crate::support::session::get_config;
 
 #[test]
 fn an_entry_is_copied_or_renamed_in_its_place() {
@@ -99,4 +100,37 @@ fn the_export_of_a_restricted_user_says_that_it_is_partial() {
     let client = http::Client::at(&agent);
     let mark = |user| client.user(user).get("/restconf/data").header("quorate-partial").is_some();
     assert_eq!(["ann", "boss"].map(mark), [true, false]);
+}
+
+#[test]
+fn the_saved_reply_of_a_restricted_user_deletes_no_hidden_data() {
+    let agent = Agent::start_with(Settings { file: http::settings().file, ..settings() });
+    let mut people = People::at(&agent);
+    people.reset("deny read /a:box/a:secret; for admin; permit *", "box{name=a secret=s}");
+
+    let client = http::Client::at(&agent);
+    let mut replies = |user: &str| {
+        let session = people.session(user);
+        session.send(&get_config("running", ""));
+        let netconf = session.read_message().unwrap();
+
+        let restconf = ["json", "xml"].map(|encoding| {
+            let accept = format!("Accept: application/yang-data+{encoding}");
+            client.user(user).request("GET", "/restconf/data?content=config", &[&accept], "").body
+        });
+        [netconf].into_iter().chain(restconf).collect::<Vec<_>>()
+    };
+    let (whole, partial) = (replies("boss"), replies("ann"));
+
+    for reply in whole {
+        std::fs::write(agent.path("reply"), reply).unwrap();
+        quorate(&agent, "import reply").result().unwrap();
+    }
+
+    for reply in partial {
+        std::fs::write(agent.path("reply"), reply).unwrap();
+        quorate(&agent, "import reply").fails_with("is partial");
+        quorate(&agent, "import --merge reply").result().unwrap();
+    }
+    people.check("root read /a:box => box{name=a secret=s}");
 }

@@ -68,6 +68,11 @@ pub(super) struct Authorized {
 }
 
 impl Authorized {
+    /// Returns whether the rules may hide data from the user.
+    pub(super) fn is_partial(&self) -> bool {
+        self.rights.as_ref().is_some_and(|rights| !rights.may_read_everything())
+    }
+
     /// Returns the rights for the rest of the request, or `None` if everything is permitted.
     pub(super) fn rights(&self) -> Option<&Arc<Rights>> {
         self.rights.as_ref()

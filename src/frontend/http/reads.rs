@@ -92,12 +92,15 @@ impl Exchange<'_> {
             found = self.session.work(move || found.with_short_sublists(limit)).await;
         }
 
+        let is_partial = node.is_none() && self.session.exports_partly().await;
         let content = if let Some(node) = node {
             let target = match found.target {
                 Some(target) => target,
                 None => Box::pin(self.empty_target(&selection, &scope, node)).await?,
             };
             BodyPieces::of_node(schema, encoding, node, target, found.shown)?
+        } else if is_partial {
+            BodyPieces::partial(schema, encoding, found.shown)
         } else {
             BodyPieces::wrapped(schema, encoding, None, found.shown)
         };
@@ -111,7 +114,6 @@ impl Exchange<'_> {
             is_cached = !has_state && conditions.is_known(version, encoding);
         }
 
-        let is_partial = node.is_none() && self.session.exports_partly().await;
         let reply =
             if is_cached { HttpReply::empty(304) } else { HttpReply::data(200, encoding, content) };
         Ok(reply

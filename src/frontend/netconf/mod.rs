@@ -292,6 +292,9 @@ impl Conversation<'_> {
                 if answer.is_stale {
                     self.machine.mark_stale();
                 }
+                if answer.is_partial {
+                    self.machine.mark_partial();
+                }
                 self.machine.set_etag(answer.etag);
                 let reply = self.machine.data(Ok(answer.output));
                 self.stream(reply).await

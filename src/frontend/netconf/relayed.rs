@@ -29,9 +29,13 @@ async fn carry_out(
     match operation {
         Operation::Read(read) => {
             let options = ReadOptions { consistency: rpc.consistency(), ..ReadOptions::default() };
-            let Answered { output, incomplete, is_stale, .. } = session.read(read, options).await?;
+            let Answered { output, incomplete, is_stale, is_partial, .. } =
+                session.read(read, options).await?;
             if is_stale {
                 rpc.mark_stale();
+            }
+            if is_partial {
+                rpc.mark_partial();
             }
             session.work(move || rpc.data(output, &incomplete)).await
         }

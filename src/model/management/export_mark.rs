@@ -17,6 +17,17 @@ const HEAD_BYTES: usize = 2048;
 pub const PARTIAL: &str =
     "this export is partial: it lacks what the access rules hide from this user";
 
+/// A reply in XML declares this namespace if it is partial. Parsers show no attribute or child for that,
+/// and ncclient keeps it when it cuts the data out of the reply.
+pub const PARTIAL_NAMESPACE: &str = "urn:quorate:partial";
+
+/// The prefix that is declared for it.
+pub const PARTIAL_PREFIX: &str = "partial";
+
+/// A partial reply in JSON begins with this text. Its mark is the tab, because an annotation would
+/// change what clients parse.
+pub const PARTIAL_JSON_START: &str = "{\"ietf-restconf:data\":\t";
+
 /// The marks of one export.
 #[derive(Debug, Clone, Copy)]
 pub struct ExportMarks<'a> {
@@ -72,7 +83,13 @@ pub fn marked_member(text: &str) -> Option<String> {
 
 /// Returns whether a text says that it is partial.
 pub fn is_marked_partial(text: &str) -> bool {
-    let marks = [format!("# {PARTIAL}"), format!("<!-- {PARTIAL}"), PARTIAL_ANNOTATION.to_owned()];
+    let marks = [
+        format!("# {PARTIAL}"),
+        format!("<!-- {PARTIAL}"),
+        PARTIAL_ANNOTATION.to_owned(),
+        format!("=\"{PARTIAL_NAMESPACE}\""),
+        PARTIAL_JSON_START.to_owned(),
+    ];
     text.lines().take(HEAD_LINES).any(|line| marks.iter().any(|mark| line.contains(mark)))
 }
 

@@ -49,6 +49,11 @@ impl RelayedRpc {
         self.attributes.add_own("stale", "true");
     }
 
+    /// Lets the reply say that access rules may hide data from its user.
+    pub fn mark_partial(&mut self) {
+        self.attributes.mark_partial();
+    }
+
     /// Returns the reply to a read. The state at the paths in `incomplete` is missing in it.
     ///
     /// # Errors

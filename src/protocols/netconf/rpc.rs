@@ -17,7 +17,9 @@ use quorate_model::management::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_M
 use quorate_model::management::call::Call;
 use quorate_model::management::compare::{self, Compare};
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::marked_in_request;
+use quorate_model::management::export_mark::{
+    PARTIAL_NAMESPACE, PARTIAL_PREFIX, marked_in_request,
+};
 use quorate_model::management::input::cluster::ClusterInput;
 use quorate_model::management::input::{missing_element, unknown_element};
 use quorate_model::management::notification::{self, Subscribe};
@@ -186,16 +188,27 @@ impl RpcAttributes {
         let mut prefixes: Vec<String> =
             self.declarations.iter().filter(is_own).map(|(prefix, _)| prefix.clone()).collect();
         if prefixes.is_empty() {
-            let mut prefix = "qnc".to_owned();
-            while self.declarations.iter().any(|(other, _)| *other == prefix) {
-                prefix.push('_');
-            }
-            self.declarations.push((prefix.clone(), QUORATE_NAMESPACE.to_owned()));
-            prefixes.push(prefix);
+            prefixes.push(self.declare("qnc", QUORATE_NAMESPACE));
         }
         let mut names: Vec<String> = prefixes.iter().map(|it| format!("{it}:{name}")).collect();
         self.attributes.retain(|(other, _)| !names.contains(other));
         self.attributes.extend(names.pop().map(|name| (name, value.to_owned())));
+    }
+
+    /// Lets the reply say that access rules may hide data from its user.
+    pub(super) fn mark_partial(&mut self) {
+        self.declare(PARTIAL_PREFIX, PARTIAL_NAMESPACE);
+    }
+
+    /// Declares a namespace, and returns its prefix. It is longer than `wish` if the client uses that.
+    fn declare(&mut self, wish: &str, namespace: &str) -> String {
+        let mut prefix = wish.to_owned();
+        while self.declarations.iter().any(|(other, _)| *other == prefix) {
+            prefix.push('_');
+        }
+
+        self.declarations.push((prefix.clone(), namespace.to_owned()));
+        prefix
     }
 
     /// Checks the attributes that this server uses.

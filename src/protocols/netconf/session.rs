@@ -392,6 +392,13 @@ impl Session {
         }
     }
 
+    /// Lets the reply to the open read say that access rules may hide data from its user.
+    pub fn mark_partial(&mut self) {
+        if let Some(asked) = &mut self.asked {
+            asked.attributes.mark_partial();
+        }
+    }
+
     /// Passes the result of `SessionStep::Parse` to the session. The next step processes it.
     pub fn parsed(&mut self, parsed: Parsed) {
         self.parsed = Some(parsed);

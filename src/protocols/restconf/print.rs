@@ -4,6 +4,9 @@ use super::NAMESPACE;
 use super::fault::HttpFault;
 use super::media::Encoding;
 use crate::limits::REPLY_CHUNK_BYTES;
+use quorate_model::management::export_mark::{
+    PARTIAL_JSON_START, PARTIAL_NAMESPACE, PARTIAL_PREFIX,
+};
 use quorate_model::management::instances::begins_module;
 use quorate_model::xml::Writer;
 use quorate_model::yang::json::stream::JsonStream;
@@ -68,6 +71,23 @@ impl BodyPieces {
 
                 let end = if operation.is_some() { "</output>\n" } else { "</data>\n" };
                 Self::begin(start, printer, end)
+            }
+        }
+    }
+
+    /// Returns the body for a datastore of which access rules may hide a part.
+    pub fn partial(schema: &Arc<Schema>, encoding: Encoding, data: ShownData) -> Self {
+        let printer = AnyPrinter::new(schema, encoding, None, data);
+
+        match encoding {
+            Encoding::Json => Self::begin(PARTIAL_JSON_START.into(), printer, "}\n"),
+            Encoding::Xml => {
+                let mut start = Vec::new();
+                let mut writer = Writer::new(&mut start);
+                writer.start("data").default_namespace(NAMESPACE);
+                writer.declare(PARTIAL_PREFIX, PARTIAL_NAMESPACE).content();
+
+                Self::begin(start, printer, "</data>\n")
             }
         }
     }

@@ -49,6 +49,8 @@ pub(crate) struct Answered {
     pub(crate) incomplete: Vec<String>,
     /// True if the data may lack acknowledged changes.
     pub(crate) is_stale: bool,
+    /// True if access rules may hide data from the user.
+    pub(crate) is_partial: bool,
     /// The etag of the root, if the client has asked for it.
     pub(crate) etag: Option<String>,
     pub(crate) version: Option<ResourceVersion>,
@@ -95,6 +97,7 @@ impl ClientSession {
 
         let (module, operation) = read.name();
         let access = self.authorize(&view, module, operation).await?;
+        let is_partial = access.is_partial();
 
         if is_repair && let Some(running) = view.provisional.clone() {
             view = Arc::new(View { running, ..View::clone(&view) });
@@ -115,7 +118,7 @@ impl ClientSession {
         {
             let version = Box::pin(self.version_of(&access, &view, datastore, path)).await?;
             let answered = self.answer(access, read, view).await?;
-            return Ok(Answered { version: Some(version), is_stale, ..answered });
+            return Ok(Answered { version: Some(version), is_stale, is_partial, ..answered });
         }
 
         // Only `<get-config>` and `<get-data>` have etags, and state has none.
@@ -124,7 +127,7 @@ impl ClientSession {
         } else {
             Box::pin(self.answer_changed(access, read, view, etags)).await?
         };
-        Ok(Answered { is_stale, ..answered })
+        Ok(Answered { is_stale, is_partial, ..answered })
     }
 
     /// Returns how new the data of a read must be, or `None` if the state of this node is enough.
@@ -197,6 +200,7 @@ impl ClientSession {
                 cluster: Arc::clone(&view.cluster),
                 incomplete: Vec::new(),
                 is_stale: false,
+                is_partial: false,
                 etag,
                 version: None,
             });
@@ -273,7 +277,15 @@ impl ClientSession {
         let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
 
         let output = result.map_err(filter_failed)??;
-        Ok(Answered { output, cluster, incomplete, is_stale: false, etag: None, version: None })
+        Ok(Answered {
+            output,
+            cluster,
+            incomplete,
+            is_stale: false,
+            is_partial: false,
+            etag: None,
+            version: None,
+        })
     }
 
     /// Adds the state of the device. Also returns the paths of the providers whose state is

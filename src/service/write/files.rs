@@ -96,7 +96,7 @@ impl ClientSession {
         let schema = Arc::clone(self.schema());
         let rights = access.rights().cloned();
         let member = self.exporting_member();
-        let is_partial = rights.as_ref().is_some_and(|rights| !rights.may_read_everything());
+        let is_partial = access.is_partial();
         let marks = ExportMarks { member: member.as_deref(), is_partial }.in_xml();
 
         let write = move || {

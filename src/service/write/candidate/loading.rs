@@ -49,7 +49,7 @@ impl PrivateCandidate<'_> {
         // A user with hidden data overrides only the rest, as the export has it.
         if is_partial && mode == LoadMode::Override && !self.session.exports_partly().await {
             let message = "this export is partial, so it would delete all that its user could not \
-                           read: merge it instead, or remove the mark `partial` at its top";
+                           read: merge it instead, or use the export of a user who may read all";
             return Err(LoadError::Text(ShellFault::new(message)));
         }
 

@@ -56,8 +56,9 @@ class Guest:
             pass
 
     def answers(self):
-        self.send("true")
+        # Nothing reads the socket until the shell runs, so a slow boot fills it.
         with contextlib.suppress(TimeoutError):
+            self.send("true")
             return self.receive(2)[0] == 0
 
     def cut_power(self):

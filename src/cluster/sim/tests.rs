@@ -184,6 +184,12 @@ fn a_virtual_address_never_has_two_holders() {
 }
 
 #[test]
+fn a_card_does_not_take_the_ended_sessions_of_an_earlier_boot_for_its_own() {
+    let report = simulate(1114, Options::pair(), &Model::new(), None);
+    assert!(report.violation.is_none(), "{report:?}");
+}
+
+#[test]
 fn a_pair_keeps_its_guarantees() {
     let model = Model::new();
     let mut sum = Counts::default();

@@ -11,7 +11,7 @@ use crate::limits::EARLY_SESSIONS_MAX;
 use crate::replication::entry::{NamedRequest, Task};
 use crate::replication::limits::SESSION_ID_BLOCK;
 use crate::replication::message::{Age, Control};
-use crate::replication::state::{FIRST_EARLY_ID, early_session_ids};
+use crate::replication::state::{FIRST_EARLY_ID, Member, early_session_ids};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{SessionId, SessionKey};
 use quorate_model::datastore::conditions::ChangeConditions;
@@ -72,6 +72,13 @@ fn age_of(named: &ClientName) -> Age {
     Age { ms, on_way_ms: 0, at: named.came }
 }
 
+/// Returns the record of this member, once the log has its boot. Until then, the record has the ended
+/// sessions of an earlier boot, and sessions of this boot can have the same early ids.
+fn record_of_this_boot(around: &Surroundings) -> Option<&Member> {
+    let record = around.state.member(around.parameters.incarnation);
+    record.filter(|member| member.boot.counter == around.parameters.boot.counter)
+}
+
 impl SessionRole {
     /// Takes over the newest block of session-ids. If it directly follows the current block, the
     /// rest of the current block is used too. Otherwise, that rest is dropped.
@@ -97,7 +104,7 @@ impl SessionRole {
         };
         // For sessions that another member has ended, this member must confirm that it sends no
         // more of their requests.
-        let unsaid = around.state.member(own).into_iter().flat_map(|member| {
+        let unsaid = record_of_this_boot(around).into_iter().flat_map(|member| {
             let unsaid = member.ended.iter().filter(|(_, closed_by)| closed_by.is_none());
             unsaid.map(|(id, _)| SessionKey { incarnation: own, boot, id: *id })
         });
@@ -269,7 +276,7 @@ impl SessionRole {
 
     /// Closes all sessions of this boot that the applied log has ended.
     pub(in crate::agent) fn close_ended_sessions(&mut self, around: &mut Surroundings) {
-        let record = around.state.member(around.parameters.incarnation);
+        let record = record_of_this_boot(around);
         let ids = record.into_iter().flat_map(|member| member.ended.keys());
         let ended: Vec<SessionKey> = ids.map(|id| session_key(around, *id)).collect();
         for session in ended {

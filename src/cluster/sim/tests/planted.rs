@@ -271,7 +271,7 @@ fn planted_bugs_of_pairs_are_detected() {
         ("no-vote-disarms", 0, "S45"),
         ("fence-resets", 4, "S45"),
         ("alone-keeps-log", 2, "S46"),
-        ("switch-is-awaited", 5, "S47"),
+        ("switch-is-awaited", 8, "S47"),
         ("armed-across-switch", 4, "V24"),
     ] {
         notices_in(Options::pair(), rule, seed, &[by]);

@@ -473,8 +473,12 @@ fn subject() -> Option<String> {
 }
 
 /// Returns the path of the agent's program. Cargo builds it for the tests. An example finds it next
-/// to its own directory.
+/// to its own directory. `QUORATE_TEST_PROGRAM` names another one.
 pub(crate) fn program() -> PathBuf {
+    if let Some(other) = std::env::var_os("QUORATE_TEST_PROGRAM") {
+        return other.into();
+    }
+
     option_env!("CARGO_BIN_EXE_quorate").map_or_else(
         || {
             let own = std::env::current_exe().expect("this program's path");

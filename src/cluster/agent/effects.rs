@@ -436,7 +436,11 @@ pub(crate) struct Course {
 impl Effects {
     /// Carries out the effects in their order. Returns whether more effects can follow, because
     /// something was written.
-    pub fn carry_out<W: Environment>(self, world: &mut W) -> Result<bool, W::End> {
+    pub fn carry_out<W: Environment>(mut self, world: &mut W) -> Result<bool, W::End> {
+        // A killed session must have the news before its killer can get the ok, on any member. Its
+        // task acts on the news later, so the simulator has it at its place in `ORDER`.
+        each(&mut self.ends, |end| world.end_session(end))?;
+
         let mut course = self.begin(Rules::default());
         while course.left() > 0 {
             course.step(world)?;

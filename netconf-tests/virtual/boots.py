@@ -52,19 +52,16 @@ cp -rL --parents /usr/bin/quorate /usr/share/quorate/yang $(ldd /usr/bin/quorate
 docker build --quiet --tag quorate:x86_64 --file /input/Containerfile .
 cd /input
 
-# The engine allows 30 s for starting a health check. With emulation, that suffices only for one at a time.
-sed --in-place 's/healthcheck:/& \&check/' compose.yaml
-seconds=160
-for service in n1 n2 n3 learner; do
-    sed --in-place "s/^  $service:/&\n    healthcheck: {<<: *check, interval: ${seconds}s}/" compose.yaml
-    seconds=$((seconds + 30))
-done
+# The engine allows 30 s for starting a health check, and the emulator can need longer. So the test runs them.
+sed --in-place 's/interval: .*/interval: 24h/' compose.yaml
 
 # The pauses of the one emulated processor must not cause elections.
 sed --in-place 's/^ *seeds = .*/&\n      round-trip-ms = 250/' compose.yaml
 """
-HEALTHY = "sleep 60; test $(docker ps --quiet --filter health=healthy | wc --lines) = 5"
-HEALTH_LOGS = "docker inspect --format '{{json .State.Health}}' $(docker ps --all --quiet)"
+HEALTH_CHECK = """
+check=$(docker inspect --format '{{join (slice .Config.Healthcheck.Test 1) " "}}' $container)
+docker exec $container $check
+"""
 STATUS = "cd /input; docker compose exec --no-TTY n2 /usr/bin/quorate cluster status"
 
 
@@ -111,11 +108,11 @@ def runs_the_compose_file(machine):
     # On a terminal, compose redraws its progress faster than the serial line can carry it.
     machine.run(f"set -o pipefail; ({COMPOSE}{commands}) 2>&1 | cat", 1200)
 
-    try:
-        eventually("five healthy containers", lambda: machine.succeeds(HEALTHY), 1200)
-    except AssertionError:
-        print(machine.run(HEALTH_LOGS))
-        raise
+    containers = machine.run("docker ps --quiet").split()
+    assert len(containers) == 5
+    for container in containers:
+        check = f"container={container}{HEALTH_CHECK}"
+        eventually(f"{container} is healthy", lambda check=check: machine.succeeds(check))
 
     eventually("a cluster without alarms", lambda: machine.succeeds(STATUS))
     print(machine.run(STATUS))

@@ -1,5 +1,5 @@
-//! The marks of an export, and the checks that keep the node-local data of one member from reaching
-//! another one by accident.
+//! The marks of an export, and their checks. These keep the node-local data of one member from reaching
+//! another one by accident, and a partial export from deleting what it lacks.
 
 use super::ClientSession;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
@@ -16,6 +16,22 @@ impl ClientSession {
     /// reveal whether there are any.
     pub(crate) async fn exports_partly(&self) -> bool {
         self.current_rights().await.is_some_and(|rights| !rights.may_read_everything())
+    }
+
+    /// Checks that this user may replace a datastore by an export that is marked as partial.
+    ///
+    /// # Errors
+    /// The user reads all data, so the export would delete those that were hidden from its user.
+    pub(crate) async fn check_partial_restore(&self) -> Result<(), RequestError> {
+        // A user with hidden data replaces only the rest, as the export has it.
+        if self.exports_partly().await {
+            return Ok(());
+        }
+
+        let message = "this export is partial, so it would delete all that its user could not \
+                       read: merge it instead, or use the export of a user who may read all";
+        Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+            .tagged("quorate:partial-export"))
     }
 
     /// Checks that a request for the candidate or for startup is not meant for another view.

@@ -16,7 +16,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::document::patch::resource_path;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::marked_in_request;
+use quorate_model::management::export_mark::{is_partial_in_request, marked_in_request};
 use quorate_model::management::path_edit::key_path;
 use quorate_model::management::read::{Read, ReadOutput};
 use quorate_model::management::request::{ConfigSource, Datastore, Request};
@@ -57,6 +57,9 @@ impl Exchange<'_> {
         if options.scope.member.is_none() {
             self.session.check_import(marked_in_request(&self.body).as_deref())?;
         }
+        if self.head.method == Method::PUT && resource.path.0.is_empty() {
+            Box::pin(self.check_restore()).await?;
+        }
 
         let persist = commit.persist.clone();
         let head = EditHead { resource, commit, options };
@@ -79,11 +82,20 @@ impl Exchange<'_> {
         if !Preconditions::of(self.head).is_empty() {
             return Err(HttpFault::invalid("a PUT to startup cannot have conditions"));
         }
+        self.check_restore().await?;
 
         let running = self.readable_running().await?;
         let source = self.parse(move |body| startup_source(body, running)).await?;
         self.control(Request::CopyConfig { source, target: Datastore::Startup }).await?;
         Ok(HttpReply::empty(204))
+    }
+
+    /// Checks that the body may replace all the content of a datastore.
+    async fn check_restore(&self) -> Result<(), RequestError> {
+        if is_partial_in_request(&self.body) {
+            self.session.check_partial_restore().await?;
+        }
+        Ok(())
     }
 
     /// Returns running as the user sees it, or `None` if the user may not read at all.

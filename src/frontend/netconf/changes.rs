@@ -73,6 +73,9 @@ impl<'a> Conversation<'a> {
         mut options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         self.session.check_import(self.machine.exported_by())?;
+        if self.machine.restores_partial() {
+            Box::pin(self.session.check_partial_restore()).await?;
+        }
 
         let (TxidWishes { etags, with_etag }, staging) =
             (self.machine.take_txid(), Staging::of(&request));

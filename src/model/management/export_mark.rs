@@ -83,6 +83,10 @@ pub fn marked_member(text: &str) -> Option<String> {
 
 /// Returns whether a text says that it is partial.
 pub fn is_marked_partial(text: &str) -> bool {
+    text.lines().take(HEAD_LINES).any(has_partial_mark)
+}
+
+fn has_partial_mark(text: &str) -> bool {
     let marks = [
         format!("# {PARTIAL}"),
         format!("<!-- {PARTIAL}"),
@@ -90,15 +94,25 @@ pub fn is_marked_partial(text: &str) -> bool {
         format!("=\"{PARTIAL_NAMESPACE}\""),
         PARTIAL_JSON_START.to_owned(),
     ];
-    text.lines().take(HEAD_LINES).any(|line| marks.iter().any(|mark| line.contains(mark)))
+    marks.iter().any(|mark| text.contains(mark))
 }
 
 /// Returns the member that the export in a request names.
 pub fn marked_in_request(message: &[u8]) -> Option<String> {
-    let head = message.get(..HEAD_BYTES).unwrap_or(message);
+    let head = head_of(message);
     // Few requests have a mark, and each edit comes here.
     memchr::memchr2(b'!', b'@', head)?;
     marked_member(&String::from_utf8_lossy(head))
+}
+
+/// Returns whether the export or the reply in a request says that it is partial.
+pub fn is_partial_in_request(message: &[u8]) -> bool {
+    // The envelope can have any number of lines.
+    has_partial_mark(&String::from_utf8_lossy(head_of(message)))
+}
+
+fn head_of(message: &[u8]) -> &[u8] {
+    message.get(..HEAD_BYTES).unwrap_or(message)
 }
 
 #[cfg(test)]

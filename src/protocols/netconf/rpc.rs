@@ -1,7 +1,9 @@
 //! Parses `<rpc>` messages (RFC 6241, 4.1) into typed operations.
 
+mod reply_marks;
+
 use super::arrival::Arrival;
-use super::error::{QUORATE_NAMESPACE, YANG_NAMESPACE};
+use super::error::YANG_NAMESPACE;
 use super::parameters::PRIVATE_CANDIDATE_NAMESPACE;
 use super::request_digest::request_digest;
 use super::txid::{self, TxidWishes};
@@ -17,9 +19,7 @@ use quorate_model::management::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_M
 use quorate_model::management::call::Call;
 use quorate_model::management::compare::{self, Compare};
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::{
-    PARTIAL_NAMESPACE, PARTIAL_PREFIX, marked_in_request,
-};
+use quorate_model::management::export_mark::{is_partial_in_request, marked_in_request};
 use quorate_model::management::input::cluster::ClusterInput;
 use quorate_model::management::input::{missing_element, unknown_element};
 use quorate_model::management::notification::{self, Subscribe};
@@ -114,6 +114,8 @@ pub(crate) struct RpcAttributes {
     pub(super) for_member: Option<Vec<u8>>,
     /// The member whose export the request contains, unless the request names the member that gets it.
     pub(super) exported_by: Option<String>,
+    /// True if the request replaces a datastore by data that are marked as partial.
+    pub(super) restores_partial: bool,
     /// The name of the operation, if its content is not valid.
     pub(super) refused_operation: SmolStr,
     pub(super) txid: TxidWishes,
@@ -179,36 +181,6 @@ impl RpcAttributes {
         let age_s = self.age.as_deref().and_then(|age| age.parse().ok());
         let came = arrival.age_counts_from(age_s.is_some());
         Some(ClientName { name, age_s, came, request: self.request })
-    }
-
-    /// Adds an attribute in the namespace of `quorate-netconf` for the reply. It replaces one of the
-    /// client with the same name, which would make the reply malformed.
-    pub(super) fn add_own(&mut self, name: &str, value: &str) {
-        let is_own = |(_, namespace): &&(String, String)| namespace == QUORATE_NAMESPACE;
-        let mut prefixes: Vec<String> =
-            self.declarations.iter().filter(is_own).map(|(prefix, _)| prefix.clone()).collect();
-        if prefixes.is_empty() {
-            prefixes.push(self.declare("qnc", QUORATE_NAMESPACE));
-        }
-        let mut names: Vec<String> = prefixes.iter().map(|it| format!("{it}:{name}")).collect();
-        self.attributes.retain(|(other, _)| !names.contains(other));
-        self.attributes.extend(names.pop().map(|name| (name, value.to_owned())));
-    }
-
-    /// Lets the reply say that access rules may hide data from its user.
-    pub(super) fn mark_partial(&mut self) {
-        self.declare(PARTIAL_PREFIX, PARTIAL_NAMESPACE);
-    }
-
-    /// Declares a namespace, and returns its prefix. It is longer than `wish` if the client uses that.
-    fn declare(&mut self, wish: &str, namespace: &str) -> String {
-        let mut prefix = wish.to_owned();
-        while self.declarations.iter().any(|(other, _)| *other == prefix) {
-            prefix.push('_');
-        }
-
-        self.declarations.push((prefix.clone(), namespace.to_owned()));
-        prefix
     }
 
     /// Checks the attributes that this server uses.
@@ -403,8 +375,11 @@ pub(super) fn parse_beside(
                 let text = with_prefixes(schema, &text);
                 attributes.request = request_digest(text.as_bytes(), attributes.member.as_deref());
             }
-            if attributes.member.is_none() && matches!(operation, Operation::Request(_)) {
-                attributes.exported_by = marked_in_request(message);
+            if let Operation::Request(asked) = &operation {
+                attributes.exported_by =
+                    marked_in_request(message).filter(|_| attributes.member.is_none());
+                attributes.restores_partial =
+                    asked.replaces_all() && is_partial_in_request(message);
             }
             if attributes.member.is_some() && operation.needs_member() {
                 if message.len() > RELAYED_REQUEST_BYTES_MAX {

@@ -301,6 +301,11 @@ impl Session {
         self.asked.as_ref()?.attributes.exported_by.as_deref()
     }
 
+    /// Returns whether the open request replaces a datastore by data that are marked as partial.
+    pub fn restores_partial(&self) -> bool {
+        self.asked.as_ref().is_some_and(|asked| asked.attributes.restores_partial)
+    }
+
     /// Takes the transaction ids of the open request.
     pub fn take_txid(&mut self) -> TxidWishes {
         self.asked

@@ -11,7 +11,7 @@ use quorate_model::datastore::edit::Edit;
 use quorate_model::document::{DocumentError, Operations, read_text};
 use quorate_model::management::access::{BASE_MODULE, check_operation};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::{ExportMarks, marked_member};
+use quorate_model::management::export_mark::{ExportMarks, is_marked_partial, marked_member};
 use quorate_model::nacm::rights::Rights;
 use quorate_model::nacm::write::WriteDenied;
 use quorate_model::yang::path::InstancePath;
@@ -20,6 +20,20 @@ use quorate_model::yang::schema::Schema;
 use quorate_protocols::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES};
 use std::io::{self, Write};
 use std::sync::Arc;
+
+/// The configuration in a file.
+pub(super) struct ImportedFile {
+    pub(super) edit: Edit,
+    /// True if the file says that it lacks data that were hidden from its user.
+    pub(super) is_partial: bool,
+}
+
+/// The content for a new file.
+pub(super) struct ExportedContent {
+    pub(super) printer: Printer,
+    /// True if it comes from a partial file.
+    pub(super) is_partial: bool,
+}
 
 /// An action on a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +70,7 @@ impl ClientSession {
         &self,
         file: String,
         operations: Operations,
-    ) -> Result<Edit, RequestError> {
+    ) -> Result<ImportedFile, RequestError> {
         let files = self.files()?;
         let schema = Arc::clone(self.schema());
         let sees_all =
@@ -73,30 +87,31 @@ impl ClientSession {
                 return Err(invalid_file(&file, "the file is empty"));
             }
 
+            let is_partial = is_marked_partial(&text);
             match read_text(&text, &schema, operations) {
-                Ok(edit) => Ok((edit, marked_member(&text))),
+                Ok(edit) => Ok((ImportedFile { edit, is_partial }, marked_member(&text))),
                 Err(error) if sees_all => Err(invalid_file(&file, &error.to_string())),
                 Err(error) => Err(invalid_file(&file, &without_reason(&error))),
             }
         };
 
-        let (edit, member) = self.work(read).await?;
+        let (imported, member) = self.work(read).await?;
         self.check_import(member.as_deref())?;
-        Ok(edit)
+        Ok(imported)
     }
 
-    /// Creates or replaces a file with the output of `printer`.
+    /// Creates or replaces a file.
     pub(super) async fn export(
         &self,
         access: &Authorized,
         file: String,
-        printer: Printer,
+        content: ExportedContent,
     ) -> Result<(), RequestError> {
         let files = self.files()?;
         let schema = Arc::clone(self.schema());
         let rights = access.rights().cloned();
         let member = self.exporting_member();
-        let is_partial = access.is_partial();
+        let is_partial = content.is_partial || access.is_partial();
         let marks = ExportMarks { member: member.as_deref(), is_partial }.in_xml();
 
         let write = move || {
@@ -107,7 +122,7 @@ impl ClientSession {
             let temporary = format!(".{number:016x}.tmp");
             let written = files.replace([&file, &temporary], |out| {
                 marks.iter().try_for_each(|mark| writeln!(out, "{mark}"))?;
-                write_config(printer, out)
+                write_config(content.printer, out)
             });
             written.map_err(failed)
         };

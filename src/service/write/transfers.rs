@@ -5,6 +5,7 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::commit::Save;
+use crate::service::write::files::{ExportedContent, ImportedFile};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::startup::Startup;
 use quorate_model::base::ids::Revision;
@@ -95,13 +96,18 @@ impl ClientSession {
 
         match request {
             Request::Url(UrlRequest::Edit { file, target, test_option, default_operation }) => {
-                let edit = self.import(file, Operations::Allowed(default_operation)).await?;
+                let ImportedFile { edit, is_partial } =
+                    self.import(file, Operations::Allowed(default_operation)).await?;
+                if is_partial && default_operation == DefaultOperation::Replace {
+                    self.check_partial_restore().await?;
+                }
+
                 let edit = self.service.server.features.dialect.meaning_of(edit);
                 return Ok(Some(Request::EditConfig { target, test_option, edit }));
             }
             Request::Url(UrlRequest::Export { file, source, mode }) => {
-                let printer = self.printer_of(source, mode, private).await?;
-                self.export(access, file, printer).await?;
+                let content = self.content_of(source, mode, private).await?;
+                self.export(access, file, content).await?;
             }
             Request::Url(UrlRequest::Delete { file }) => self.delete_file(file).await?,
             Request::CopyConfig { target: Datastore::Startup, .. }
@@ -125,6 +131,11 @@ impl ClientSession {
             Request::CopyConfig { source, target } => {
                 let source = self.resolve_source(access, source, private).await?;
                 return Ok(Some(Request::CopyConfig { source, target }));
+            }
+            // A validation deletes nothing, so the file may be partial.
+            Request::Validate { source: ConfigSource::Url(file) } => {
+                let edit = self.import(file, Operations::Forbidden).await?.edit;
+                return Ok(Some(Request::Validate { source: ConfigSource::Inline(edit) }));
             }
             Request::Validate { source } => {
                 let source = self.resolve_source(access, source, private).await?;
@@ -169,7 +180,13 @@ impl ClientSession {
     ) -> Result<ConfigSource, RequestError> {
         let is_mirror = matches!(self.service.startup, Startup::Mirror);
         let edit = match source {
-            ConfigSource::Url(file) => self.import(file, Operations::Forbidden).await?,
+            ConfigSource::Url(file) => {
+                let imported = self.import(file, Operations::Forbidden).await?;
+                if imported.is_partial {
+                    self.check_partial_restore().await?;
+                }
+                imported.edit
+            }
             ConfigSource::Datastore(Datastore::Startup) if is_mirror => {
                 return Ok(ConfigSource::Datastore(Datastore::Running));
             }
@@ -234,18 +251,18 @@ impl ClientSession {
         Ok(self.with_owners(access, &stored, after.tree().clone()))
     }
 
-    /// Returns the printer for the content of a new file.
-    async fn printer_of(
+    /// Returns the content of a new file.
+    async fn content_of(
         &self,
         source: ConfigSource,
         mode: RetrievalMode,
         private: Option<&Tree>,
-    ) -> Result<Printer, RequestError> {
+    ) -> Result<ExportedContent, RequestError> {
         let schema = Arc::clone(self.schema());
         let seed = self.seed();
 
-        let edit = match source {
-            ConfigSource::Inline(edit) => edit,
+        let ImportedFile { edit, is_partial } = match source {
+            ConfigSource::Inline(edit) => ImportedFile { edit, is_partial: false },
             ConfigSource::Url(file) => self.import(file, Operations::Forbidden).await?,
             ConfigSource::Datastore(source) => {
                 let read = Read::GetConfig { source, filter: None, mode };
@@ -253,15 +270,16 @@ impl ClientSession {
                 let ReadOutput::Tree(tree, late) = self.read(read, options).await?.output else {
                     unreachable!("this read returns a tree")
                 };
-                return Ok(Printer::new(schema, &tree).adding(late));
+                let printer = Printer::new(schema, &tree).adding(late);
+                return Ok(ExportedContent { printer, is_partial: false });
             }
         };
 
         // Like a datastore, a file gets no passwords in clear text.
         let edit = self.hashed_unchecked(edit).await?;
-        let build = move || -> Result<Printer, RequestError> {
+        let build = move || -> Result<ExportedContent, RequestError> {
             let tree = tree_of(&schema, seed, &edit)?;
-            Ok(Printer::new(schema, &tree))
+            Ok(ExportedContent { printer: Printer::new(schema, &tree), is_partial })
         };
         self.work(build).await
     }

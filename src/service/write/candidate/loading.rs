@@ -46,11 +46,8 @@ impl PrivateCandidate<'_> {
         let (loaded, exporter, is_partial, warnings) =
             self.session.work(parse).await.map_err(LoadError::Text)?;
 
-        // A user with hidden data overrides only the rest, as the export has it.
-        if is_partial && mode == LoadMode::Override && !self.session.exports_partly().await {
-            let message = "this export is partial, so it would delete all that its user could not \
-                           read: merge it instead, or use the export of a user who may read all";
-            return Err(LoadError::Text(ShellFault::new(message)));
+        if is_partial && mode == LoadMode::Override {
+            self.session.check_partial_restore().await?;
         }
 
         match part {

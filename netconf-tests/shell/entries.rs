@@ -140,15 +140,14 @@ fn no_protocol_lets_a_partial_export_delete_hidden_data() {
     let file = http::settings().file + "[datastores]\nurl-dir = 'files'\nstartup = true\n";
     let agent = Agent::start_with(Settings { file, ..settings() });
     let mut people = People::at(&agent);
-    people
-        .reset("deny read /a:box/a:secret; permit *; for admin; permit *", "box{name=a secret=s}");
+    people.reset("deny * /a:box/a:secret; permit *; for admin; permit *", "box{name=a secret=s}");
 
     people.check(
         "ann copy-config{target{url=file:///part} source{running}} => ok
          root copy-config{target{url=file:///copy} source{url=file:///part}} => ok
          root validate{source{url=file:///part}} => ok
          root edit-config{target{running} url=file:///part} => ok
-         ann copy-config{target{running} source{url=file:///part}} => ok",
+         ann copy-config{target{running} source{url=file:///part}} => denied",
     );
 
     let export = std::fs::read_to_string(agent.path("files/part")).unwrap();
@@ -173,7 +172,11 @@ fn no_protocol_lets_a_partial_export_delete_hidden_data() {
         let refusal = client.user("boss").request("PUT", path, &[], &reply).body;
         assert!(refusal.contains("quorate:partial-export"), "{refusal}");
     }
-    assert_eq!(client.user("ann").request("PUT", "/restconf/data", &[], &reply).status, 204);
+    assert_eq!(client.user("ann").request("PUT", "/restconf/data", &[], &reply).status, 403);
 
-    people.check("root read /a:box => box{name=a secret=s}");
+    people.check(
+        "root read /a:box => box{name=a secret=s}
+         root edit box{secret@delete} => ok
+         ann copy-config{target{running} source{url=file:///part}} => ok",
+    );
 }

@@ -23,7 +23,7 @@ impl ClientSession {
     /// # Errors
     /// The user reads all data, so the export would delete those that were hidden from its user.
     pub(crate) async fn check_partial_restore(&self) -> Result<(), RequestError> {
-        // A user with hidden data replaces only the rest, as the export has it.
+        // A user with hidden data may restore an own export, with the rights for its changes.
         if self.exports_partly().await {
             return Ok(());
         }

@@ -10,6 +10,7 @@ use crate::support::events::{
 use crate::support::eventually;
 use crate::support::session::Session;
 use crate::support::small_disk::{SmallDisk, disk_usage};
+use crate::support::socket::account;
 use crate::support::timer::with_short_timer;
 use crate::support::xml::Element;
 use std::path::PathBuf;
@@ -119,7 +120,7 @@ fn a_filter_lets_an_event_pass_as_a_whole_or_not_at_all() {
     let mut people = People::at(&agent);
     people.check("root edit box{name=a} => ok\nboss edit box{tag=b} => ok");
     let all = agent.session().replay(&format!("{CHANGES}{ALL}"));
-    let xpath = |select| {
+    let xpath = |select: &str| {
         let n = "xmlns:n='urn:ietf:params:xml:ns:yang:ietf-netconf-notifications'";
         format!("<filter {n} type='xpath' select=\"{select}\"/>")
     };
@@ -147,7 +148,10 @@ fn a_filter_lets_an_event_pass_as_a_whole_or_not_at_all() {
         (format!("<filter {base} type='subtree'><netconf-config-change/><absent/></filter>"), &all),
         ("<filter><netconf-config-change xmlns='urn:other'/></filter>".to_owned(), &[]),
         ("<filter/>".to_owned(), &[]),
-        (xpath("/n:netconf-config-change[n:changed-by/n:username='root']"), &all[..1]),
+        (
+            xpath(&format!("/n:netconf-config-change[n:changed-by/n:username='{}']", account())),
+            &all[..1],
+        ),
         (xpath("//n:edit[contains(n:target, 'tag')]"), &all[1..]),
         (xpath("/*/revision = 2"), &all[1..]),
         (xpath("/n:netconf-capability-change | /n:netconf-config-change"), &all),
@@ -203,7 +207,8 @@ fn a_subscriber_is_never_idle() {
         let filter = "<filter><netconf-session-end/></filter>";
         let mut subscriber = timer.before_end(|| SlowReader::subscribe(&agent, filter))?;
         let idle = agent.session();
-        let expected = format!("username=root session-id={} termination-reason=timeout", idle.id);
+        let expected =
+            format!("username={} session-id={} termination-reason=timeout", account(), idle.id);
         assert_eq!(
             subscriber.read_up_to(1)[0].text(),
             format!("netconf-session-end{{{expected}}}")

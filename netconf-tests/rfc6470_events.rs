@@ -4,6 +4,12 @@ use crate::support::access::{People, operation, settings};
 use crate::support::agent::{Agent, Settings};
 use crate::support::events::{ALL, CHANGES, Notification};
 use crate::support::session::{END_OF_MESSAGE, Session, hello};
+use crate::support::socket::account;
+
+/// Returns the parameters of a session on the Unix socket.
+fn local(id: u32) -> String {
+    format!("username={} session-id={id}", account())
+}
 
 #[test]
 fn a_change_names_its_topmost_nodes_and_their_operations() {
@@ -11,7 +17,7 @@ fn a_change_names_its_topmost_nodes_and_their_operations() {
     let (mut session, mut subscriber) = (agent.session(), agent.session().subscribed(CHANGES));
     session.ok(&operation("edit box{name=a}"));
     let first = subscriber.notification();
-    let by = format!("changed-by{{username=root session-id={}}} datastore=running", session.id);
+    let by = format!("changed-by{{{}}} datastore=running", local(session.id));
     let edit = "edit{target=/a:box/a:name operation=create}";
     assert_eq!(first.text(), format!("netconf-config-change{{{by} {edit} revision=1}}"));
     let history = session.request(&operation("get /c:commit-history")).raw;
@@ -55,9 +61,8 @@ fn each_step_of_a_confirmed_commit_is_told() {
     let short = |event: &Notification| match event.content.find("changed-by") {
         Some(by) => format!("changed by {}", by.value("username").unwrap_or("server".to_owned())),
         None => {
-            let text =
-                event.text().replace(&format!("username=root session-id={} ", ids[0]), "one ");
-            let text = text.replace(&format!("username=root session-id={} ", ids[1]), "two ");
+            let text = event.text().replace(&format!("{} ", local(ids[0])), "one ");
+            let text = text.replace(&format!("{} ", local(ids[1])), "two ");
             text["netconf-confirmed-commit{".len()..text.rfind(" revision").unwrap()]
                 .replace("confirm-event=", "")
         }
@@ -69,11 +74,11 @@ fn each_step_of_a_confirmed_commit_is_told() {
             expected
         );
     };
-    let by_root = "changed by root";
+    let by_user: &str = &format!("changed by {}", account());
     check(
         &mut one,
         "stage box{name=1}; commit{confirmed persist=p}",
-        &[by_root, "one start timeout=600"],
+        &[by_user, "one start timeout=600"],
     );
     check(
         &mut two,
@@ -84,17 +89,17 @@ fn each_step_of_a_confirmed_commit_is_told() {
     check(
         &mut one,
         "stage box{name=2}; commit{confirmed persist=p}",
-        &[by_root, "one start timeout=600"],
+        &[by_user, "one start timeout=600"],
     );
-    check(&mut two, "cancel-commit{persist-id=p}", &[by_root, "two cancel"]);
-    let expired = [by_root, "one start timeout=1", "changed by server", "timeout"];
+    check(&mut two, "cancel-commit{persist-id=p}", &[by_user, "two cancel"]);
+    let expired = [by_user, "one start timeout=1", "changed by server", "timeout"];
     check(&mut one, "stage box{name=3}; commit{confirmed confirm-timeout=1}", &expired);
-    let ended = [by_root, "two start timeout=600", "changed by server", "two cancel"];
+    let ended = [by_user, "two start timeout=600", "changed by server", "two cancel"];
     check(&mut two, "stage box{name=4}; commit{confirmed}; close-session", &ended);
     check(
         &mut one,
         "stage box{name=5}; commit{confirmed persist=p}",
-        &[by_root, "one start timeout=600"],
+        &[by_user, "one start timeout=600"],
     );
     agent.crash();
     let all = agent.session().replay(&format!("{filter}{ALL}"));
@@ -122,7 +127,6 @@ fn sessions_are_told_with_the_reason_of_their_end() {
         &format!("username=ann session-id={id} source-host=127.0.0.1"),
         "termination-reason=closed",
     );
-    let local = |id| format!("username=root session-id={id}");
     let id = agent.session().id;
     check(&local(id), "termination-reason=dropped");
     let victim = agent.session();

@@ -8,6 +8,7 @@ use crate::support::eventually;
 use crate::support::routes::routes;
 use crate::support::session::edit_config;
 use crate::support::small_disk::SmallDisk;
+use crate::support::socket::account;
 
 /// The exit statuses of `quorate cluster status`.
 pub(super) const WELL: i32 = 0;
@@ -142,7 +143,7 @@ fn the_advice_helps_against_a_forgotten_lock_and_a_forgotten_confirmed_commit() 
     ] {
         let mut owner = cluster.session(1);
         begin.iter().for_each(|request| owner.ok(request));
-        let holder = format!("session {} of user root on member node-1", owner.id);
+        let holder = format!("session {} of user {} on member node-1", owner.id, account());
         let told = format!("S{} {state}", &holder[1..]);
         let way = format!("<kill-session> with the session-id {}", owner.id);
         await_status(&cluster.nodes[2], WELL, &[&told, &way]);

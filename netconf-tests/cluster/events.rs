@@ -6,6 +6,7 @@ use crate::support::cluster::Cluster;
 use crate::support::events::{ALL, CHANGES, Notification, revisions, since};
 use crate::support::eventually;
 use crate::support::session::Session;
+use crate::support::socket::account;
 
 const FROM_LOG: &str =
     "<filter><netconf-config-change/><netconf-confirmed-commit/><cluster-change/></filter>";
@@ -65,7 +66,7 @@ fn a_change_of_node_local_data_is_told_by_its_member_alone() {
     assert_eq!((&shared, &shared), (&other, &third));
     assert_eq!(
         shared[0].text(),
-        "cluster-change{revision=2 user=root text=layout: 1 node-local path}"
+        format!("cluster-change{{revision=2 user={} text=layout: 1 node-local path}}", account())
     );
     assert_eq!((revisions(&shared), revisions(&local)), (vec![2, 3, 5], vec![3, 4]));
     assert_eq!(shared[1].edits(), ["create /site:system/site:domain"]);

@@ -278,9 +278,12 @@ mod long {
         fill_receiver(&agent);
         await_alarm(&agent, "syslog-failed", "major tcp://* (the receiver takes no data)\n*");
 
-        let (stream, _) = listener.accept().unwrap();
+        let (mut stream, _) = listener.accept().unwrap();
         let numbers = read_numbers(stream.try_clone().unwrap());
         assert_eq!(numbers, Vec::from_iter(1..=numbers.len()));
+
+        // Each look at the alarms causes more lines, so the receiver must go on reading.
+        std::thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
         await_no_alarm(&agent, "syslog-failed");
     }
 }

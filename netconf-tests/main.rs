@@ -122,3 +122,4 @@ mod transaction_ids;
 mod unix;
 mod verify;
 mod whole_pushes;
+mod written_values;

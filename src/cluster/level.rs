@@ -41,7 +41,7 @@ pub(crate) const SEEDS: FeatureLevel = FeatureLevel(14);
 /// share host keys, the candidate, alarms and operational data.
 pub const ONE_DEVICE: FeatureLevel = FeatureLevel(15);
 /// From this level on, sessions can lock parts of running, and changes can depend on transaction ids.
-pub(crate) const PARTIAL_LOCKS: FeatureLevel = FeatureLevel(16);
+pub const PARTIAL_LOCKS: FeatureLevel = FeatureLevel(16);
 /// From this level on, members say what new models would lose, and whether they are still starting.
 pub const SAFE_UPDATES: FeatureLevel = FeatureLevel(17);
 /// From this level on, the state has the key for cookies, and the logins that have signed out.

@@ -51,7 +51,7 @@ impl Staging {
 impl<'a> Conversation<'a> {
     /// Returns the private candidate, if the client has asked for one.
     fn private(&mut self) -> Option<&mut PrivateCandidate<'a>> {
-        let new = || Box::new(self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX));
+        let new = || Box::new(self.session.candidate(PRIVATE_CANDIDATE_BYTES_MAX).for_session());
         self.machine.has_private_candidate().then(|| &mut **self.private.get_or_insert_with(new))
     }
 

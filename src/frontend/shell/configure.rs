@@ -85,7 +85,8 @@ impl<'a> ShellSession<'a> {
         }
 
         let scope = ViewScope { member: member.map(Into::into), is_local: false };
-        let mut candidate = self.session.candidate(SHELL_EDITS_BYTES_MAX).in_view(&scope);
+        let mut candidate =
+            self.session.candidate(SHELL_EDITS_BYTES_MAX).for_session().in_view(&scope);
         // This fails if there is no such member.
         candidate.update().await?;
         self.candidate = candidate;

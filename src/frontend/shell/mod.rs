@@ -117,7 +117,7 @@ impl<'a> ShellSession<'a> {
             session,
             schema: session.schema(),
             console,
-            candidate: session.candidate(SHELL_EDITS_BYTES_MAX),
+            candidate: session.candidate(SHELL_EDITS_BYTES_MAX).for_session(),
             configuring: None,
             speaks_junos: false,
             converses: false,

@@ -56,7 +56,7 @@ impl ShellSession<'_> {
         Ok(match printed {
             OutputSource::Running(path) => self.running_lines(None, path, pipes).await?,
             OutputSource::Candidate(path) => {
-                let candidate = self.shown_configuration().await?;
+                let candidate = self.candidate()?.show().await?;
                 self.formatted(candidate.root, path, pipes).await?
             }
             OutputSource::State(path) => {

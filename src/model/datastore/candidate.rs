@@ -173,12 +173,24 @@ impl Candidate {
         *self = Self::new(revision, running);
     }
 
-    /// Forgets the edits if they have changed nothing in the end, so that the candidate follows
-    /// running again. The commit needs the same digests, so they cost nothing extra.
-    pub fn forget_idle_edits(&mut self, schema: &Schema) {
+    /// Makes the candidate idle if its edits have changed nothing in the end. The commit needs the
+    /// same digests, so they cost nothing extra.
+    pub fn detect_idle_edits(&mut self, schema: &Schema) {
         if !self.footprint.is_empty() && self.tree.digest(schema) == self.base.digest(schema) {
-            *self = Self::new(self.base_revision, &self.base);
+            let footprint = std::mem::take(&mut self.footprint);
+            *self = Self { footprint, ..Self::new(self.base_revision, &self.base) };
         }
+    }
+
+    /// Returns whether it is known to equal its base. The data in its footprint still count as
+    /// written.
+    pub fn is_idle(&self) -> bool {
+        self.tree.root.same(&self.base.root)
+    }
+
+    /// Counts a subtree as written, so that the commit conflicts with changes of others in it.
+    pub fn touch(&mut self, path: KeyPath) {
+        self.footprint.add(path.0);
     }
 
     /// Takes a newer revision of running as the base, if the candidate has not been edited. So an
@@ -295,10 +307,36 @@ impl Candidate {
         restored
     }
 
-    /// Returns what the candidate has changed, and what others have changed in `head`.
+    /// Returns `tree` with the values that the edits have set one by one, as far as their parents
+    /// exist in it.
+    pub(crate) fn with_written_values(&self, schema: &Schema, tree: &Tree) -> Tree {
+        let mut result = tree.clone();
+        for path in self.written_values(schema) {
+            // A failed graft changes nothing.
+            graft(schema, &mut result, &self.tree, &path).ok();
+        }
+        result
+    }
+
+    /// Returns the leafs and leaf-list entries that the edits have set, with or without a change.
+    pub(crate) fn written_values(&self, schema: &Schema) -> impl Iterator<Item = KeyPath> {
+        let is_value = move |path: &KeyPath| {
+            let Some((id, key)) = path.0.last() else { return false };
+            let node = schema.node(*id);
+            node.type_id().is_some() && node.elements().is_some() == key.is_some()
+        };
+        self.footprint.roots().filter(move |path| is_value(path) && self.tree.has(path))
+    }
+
+    /// Returns what the candidate has changed or set, and what others have changed in `head`.
     fn changes_beside(&self, schema: &Schema, head: &Tree) -> [Footprint; 2] {
-        [&self.tree, head]
-            .map(|tree| Footprint::of_diff(schema, &self.base, &diff(&self.base, tree)))
+        let [mut ours, theirs] = [&self.tree, head]
+            .map(|tree| Footprint::of_diff(schema, &self.base, &diff(&self.base, tree)));
+
+        for path in self.written_values(schema) {
+            ours.add(path.0);
+        }
+        [ours, theirs]
     }
 
     fn instance_paths(&self, schema: &Schema, paths: &[KeyPath], head: &Tree) -> Vec<InstancePath> {

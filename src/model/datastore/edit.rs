@@ -76,6 +76,22 @@ impl Edit {
         Self { default_operation, nodes: nodes_of(schema, root, default_operation.into()) }
     }
 
+    /// Returns whether this edit of one path could fail, or have another result, on data that already have its
+    /// result: it creates, deletes or moves a node.
+    pub fn depends_on_data(&self) -> bool {
+        let mut pending = Vec::from_iter(&self.nodes);
+        while let Some(node) = pending.pop() {
+            let is_strict = matches!(node.operation, EditOperation::Create | EditOperation::Delete);
+            if is_strict || node.insert().is_some() {
+                return true;
+            }
+            if node.operation == EditOperation::None {
+                pending.extend(node.children());
+            }
+        }
+        false
+    }
+
     /// Returns roughly how many bytes the data of this edit take.
     pub fn bytes(&self) -> usize {
         let (mut bytes, mut pending) = (0, self.nodes.iter().collect::<Vec<_>>());

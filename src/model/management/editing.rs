@@ -119,7 +119,7 @@ pub fn edited(
     Ok(checked.transpose()?.unwrap_or(Ok(())).map(|()| after).map_err(RequestError::from))
 }
 
-/// Returns a candidate with the same changes on a newer revision. Where both have changed a value, that
+/// Returns a candidate with the same changes on a newer revision. Where both have set a value, that
 /// of the candidate counts.
 ///
 /// # Errors
@@ -144,6 +144,13 @@ pub fn updated(
         {
             return Err(error.into());
         }
+    }
+
+    // The changes lack the values that the candidate has set although its base had them.
+    let wanted = candidate.with_written_values(schema, updated.tree());
+    updated.restore(schema, &edit_between(schema, updated.tree(), &wanted)?)?;
+    for path in candidate.written_values(schema) {
+        updated.touch(path);
     }
     Ok(updated)
 }

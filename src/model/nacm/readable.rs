@@ -6,6 +6,7 @@ use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{NodeId, OrderedBy, Schema};
+use crate::yang::tree::KeyPath;
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
     Child, ChildRef, Container, ContainerExistence, ContainerRef, Diff, Entries, EntriesBuilder,
@@ -27,6 +28,32 @@ pub struct Readable {
     pub tree: Tree,
     /// The memory that `tree` does not share with `source`, roughly. Removed data still count.
     pub(crate) bytes: usize,
+}
+
+impl Rights {
+    /// Returns subtrees that contain all the configuration that may be read, and little else.
+    pub fn readable_subtrees(&self) -> Vec<KeyPath> {
+        let mut found = Vec::new();
+        let mut pending = vec![(KeyPath::default(), &self.schema.top)];
+
+        while let Some((parent, children)) = pending.pop() {
+            for id in children.iter().copied() {
+                let node = self.schema.node(id);
+                let mut path = parent.clone();
+                path.0.push((id, None));
+
+                match self.may_read_all_of(id) {
+                    _ if !node.config => {}
+                    Some(false) => {}
+                    None if node.is_non_presence_container() => {
+                        pending.push((path, &node.children))
+                    }
+                    Some(true) | None => found.push(path),
+                }
+            }
+        }
+        found
+    }
 }
 
 impl Readable {

@@ -71,7 +71,7 @@ impl PatternStep {
     }
 
     /// Returns the only instance that it matches, or a whole list.
-    fn instance(&self) -> Option<InstanceStep> {
+    pub(super) fn instance(&self) -> Option<InstanceStep> {
         if self.is_wildcard() {
             return None;
         }

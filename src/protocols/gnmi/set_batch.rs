@@ -184,6 +184,21 @@ impl BatchBuilder<'_> {
 }
 
 impl ResolvedPath {
+    /// Returns the subtrees in which data can match: each pattern up to its first wildcard key.
+    pub fn searched_subtrees(&self) -> Vec<InstancePath> {
+        let mut subtrees = Vec::new();
+        for pattern in &self.patterns {
+            let exact = pattern.iter().take_while(|step| step.has_all_keys());
+            let mut path = InstancePath(exact.filter_map(PatternStep::instance).collect());
+
+            if let Some(list) = pattern.get(path.0.len()) {
+                path = path.child(list.node, Selector::None);
+            }
+            subtrees.push(path);
+        }
+        subtrees
+    }
+
     /// Returns the edits that remove all that matches in `tree`, except keys.
     pub fn removals(&self, schema: &Schema, tree: &Tree) -> Vec<PathEdit> {
         let mut found = Vec::new();

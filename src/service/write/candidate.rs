@@ -1,10 +1,14 @@
 //! A candidate that belongs to one session. The agent sees it only when it is checked or committed.
 
 mod copying;
+mod following;
 mod loading;
+#[cfg(feature = "gnmi")]
+mod removals;
 mod requests;
 mod unconfirmed;
 
+use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
 use self::unconfirmed::UnconfirmedChanges;
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;
@@ -13,11 +17,12 @@ use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, not_ready};
-use quorate_model::base::ids::Revision;
+use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::limits::SHORT_EDIT_NODES;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::access::{BASE_MODULE, conceal};
 use quorate_model::management::changes::{TreeChange, changes};
@@ -26,7 +31,7 @@ use quorate_model::management::editing::{
 };
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::member_changes::{check_idle_rollback, with_local_data_of};
-use quorate_model::management::path_edit::PathEdit;
+use quorate_model::management::path_edit::{PathEdit, key_path};
 use quorate_model::management::read::Consistency;
 use quorate_model::management::request::{
     Datastore, Request, RevisionName, Transaction, TransactionKind, ViewScope,
@@ -34,8 +39,9 @@ use quorate_model::management::request::{
 use quorate_model::management::view::{ClusterView, View};
 use quorate_model::nacm::configuration::has_rules;
 use quorate_model::yang::error::DataError;
+use quorate_model::yang::path::Selector;
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::Tree;
+use quorate_model::yang::tree::{KeyPath, Tree};
 use quorate_model::yang::validate::preview;
 #[cfg(feature = "http")]
 pub(crate) use quorate_protocols::shell::command::{LoadMode, LoadedPart};
@@ -44,7 +50,7 @@ use std::sync::Arc;
 /// The name of a private candidate in a trace.
 const TRACED_NAME: &str = "private-candidate";
 
-/// A private candidate. It follows running until it has changes. After an error, it is as it was.
+/// A private candidate. After an error, it is as it was.
 pub(crate) struct PrivateCandidate<'a> {
     session: &'a ClientSession,
     candidate: Candidate,
@@ -57,6 +63,7 @@ pub(crate) struct PrivateCandidate<'a> {
     is_locked: bool,
     /// The view of running that it follows.
     scope: ViewScope,
+    lifetime: Lifetime,
     unconfirmed: Option<Box<UnconfirmedChanges>>,
 }
 
@@ -67,7 +74,7 @@ struct SizedCandidate {
 }
 
 impl ClientSession {
-    /// Returns a new private candidate whose edits may take so many bytes.
+    /// Returns a new private candidate for one request. Its edits may take so many bytes.
     pub(crate) fn candidate(&self, bytes_max: usize) -> PrivateCandidate<'_> {
         PrivateCandidate {
             session: self,
@@ -77,6 +84,7 @@ impl ClientSession {
             rollback_bytes: 0,
             is_locked: false,
             scope: ViewScope::default(),
+            lifetime: Lifetime::Request,
             unconfirmed: None,
         }
     }
@@ -202,7 +210,12 @@ impl PrivateCandidate<'_> {
         let schema = Arc::clone(self.session.schema());
 
         // The deletion of a whole list concerns only the entries that the user may read.
-        let clears = edits.iter().any(|edit| clears_list(&schema, edit));
+        let cleared: Vec<_> = edits
+            .iter()
+            .filter(|edit| clears_list(&schema, edit))
+            .map(|edit| key_path(&schema, &edit.parent.child(edit.target.node, Selector::None)))
+            .collect();
+        let clears = !cleared.is_empty();
         let visible = if clears {
             self.readable(&access, self.candidate.tree()).await?
         } else {
@@ -215,7 +228,42 @@ impl PrivateCandidate<'_> {
         let combine = move || edit_of(&schema, &visible, edits);
         let edit = if is_short { combine() } else { self.session.work(combine).await };
 
-        self.add(access, edit?, self.bytes).await
+        self.add(access, edit?, self.bytes).await?;
+
+        // An entry that others add meanwhile must not outlive the deletion of its list.
+        for list in cleared {
+            self.touch(list);
+        }
+        Ok(())
+    }
+
+    /// Counts a subtree as written, so that the commit conflicts with changes of others in it.
+    pub(super) fn touch(&mut self, path: KeyPath) {
+        self.candidate.touch(path);
+    }
+
+    /// Counts all data that the user may read as written.
+    fn touch_readable(&mut self, access: &Authorized) {
+        let Some(rights) = access.rights() else { return self.touch(KeyPath::default()) };
+        for subtree in rights.readable_subtrees() {
+            self.touch(subtree);
+        }
+    }
+
+    /// Returns the conditions under which nobody else has changed the written data, not even in
+    /// the same way.
+    pub(super) async fn unchanged_base(&self) -> Vec<(KeyPath, Digest)> {
+        let schema = Arc::clone(self.session.schema());
+        let own = self.candidate.clone();
+
+        let digests = move || {
+            let with_digest = |root| {
+                let digest = digest_at(&schema, own.base(), &root);
+                (root, digest)
+            };
+            own.footprint().roots().map(with_digest).collect()
+        };
+        self.session.work(digests).await
     }
 
     /// Makes an edit of the kind that `<edit-config>` has.
@@ -237,7 +285,9 @@ impl PrivateCandidate<'_> {
         let narrow = move || edit_between(&schema, &shown, &tree_of(&schema, shown.seed, &edit)?);
         let edit = self.session.work(narrow).await?;
 
-        self.add(access, edit, self.bytes + 1).await
+        self.add(access.clone(), edit, self.bytes + 1).await?;
+        self.touch_readable(&access);
+        Ok(())
     }
 
     /// Drops the changes of node-local data, and keeps those of shared data.
@@ -262,13 +312,16 @@ impl PrivateCandidate<'_> {
             let wanted = with_local_data_of(&running, own.tree(), own.base());
             let mut narrowed = Candidate::new(own.base_revision(), own.base());
             narrowed.restore(&schema, &edit_between(&schema, own.base(), &wanted)?)?;
+            for root in own.footprint().roots() {
+                narrowed.touch(root);
+            }
             Ok(narrowed)
         };
         self.candidate = self.session.work(narrow).await?;
         Ok(())
     }
 
-    /// Bases the changes on the newest revision. Where both have changed a value, the own one
+    /// Bases the changes on the newest revision. Where both have set a value, the own one
     /// counts.
     pub(crate) async fn update(&mut self) -> Result<(), RequestError> {
         let (view, access) = self.begin("edit-config").await?;
@@ -312,7 +365,8 @@ impl PrivateCandidate<'_> {
 
         self.rollback_bytes = edit.bytes();
         let before = SizedCandidate { candidate: newest, bytes: 0 };
-        self.apply(access, before, edit, Candidate::restore).await?;
+        self.apply(access.clone(), before, edit, Candidate::restore).await?;
+        self.touch_readable(&access);
         Ok(revision)
     }
 
@@ -367,13 +421,7 @@ impl PrivateCandidate<'_> {
         operation: &'static str,
     ) -> Result<(Arc<View>, Authorized), RequestError> {
         let (view, access) = self.session.authorize_newest(operation).await?;
-
-        if self.base() != Revision(view.cluster.revision) {
-            self.candidate.forget_idle_edits(self.session.schema());
-        }
-        if self.candidate.footprint().is_empty() {
-            self.candidate = unedited(&view, &self.scope)?;
-        }
+        self.follow(&view, Overwritten::Keep).await?;
         Ok((view, access))
     }
 

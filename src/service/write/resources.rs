@@ -7,12 +7,13 @@ use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};
 use quorate_cluster::agent::takeover::advises_takeover;
+use quorate_cluster::level::PARTIAL_LOCKS;
 use quorate_model::base::compact::Compact;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
 use quorate_model::base::time::EventTime;
 use quorate_model::datastore::conditions::digest_at;
-use quorate_model::datastore::edit::{Edit, EditNode, EditOperation};
+use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::datastore::partial_locks::exists;
 use quorate_model::management::access::BASE_MODULE;
 use quorate_model::management::error::{ErrorTag, RequestError};
@@ -194,7 +195,7 @@ impl ClientSession {
             };
             let mut conditional = options.clone();
             let prepared = match self.add_conditions(&access, &view, edit, &mut conditional).await {
-                Ok(()) => self.request_for_edits(edit, edits, &options.scope).await,
+                Ok(()) => self.request_for_edits(edit, edits, &mut conditional).await,
                 Err(refusal) => Err(refusal),
             };
 
@@ -281,7 +282,7 @@ impl ClientSession {
         &self,
         edit: &ResourceEdit,
         edits: Cow<'_, [Compact<Edit>]>,
-        scope: &ViewScope,
+        options: &mut RequestOptions,
     ) -> Result<Request, EditRefusal> {
         let Some(transaction) = &edit.transaction else {
             let combined = self.combine_edits(edits.into_owned()).await?;
@@ -292,16 +293,20 @@ impl ClientSession {
             });
         };
 
-        let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(scope);
+        let mut candidate = self.candidate(PRIVATE_CANDIDATE_BYTES_MAX).in_view(&options.scope);
+        let mut depends_on_data = false;
         for (index, next) in edits.iter().enumerate() {
             let next = next.get();
-            let is_removal = only_removes(&next.nodes);
+            let removed = removed_path(&next);
+            depends_on_data |= next.depends_on_data();
 
-            match candidate.edit(next).await {
-                Ok(()) => {}
+            match (candidate.edit(next).await, removed) {
+                (Ok(()), _) => {}
                 // The resource must exist, but a node without a parent is removed already.
-                Err(error) if is_removal && is_missing_below(&error, &edit.resource) => {}
-                Err(error) => {
+                (Err(error), Some(path)) if is_missing_below(&error, &edit.resource) => {
+                    candidate.touch(path);
+                }
+                (Err(error), _) => {
                     return Err(EditRefusal { edit_index: Some(index), errors: vec![error] });
                 }
             }
@@ -310,7 +315,16 @@ impl ClientSession {
             tokio::task::consume_budget().await;
         }
 
+        // Equal changes are no conflict for a commit, but only one client can create an entry.
+        if depends_on_data && self.has_conditions() {
+            options.conditions.contents.extend(candidate.unchanged_base().await);
+        }
         Ok(candidate.request_for(transaction.clone()).await?)
+    }
+
+    /// Returns whether the feature level of the cluster lets a change have conditions.
+    pub(super) fn has_conditions(&self) -> bool {
+        self.service.cluster().feature_level >= PARTIAL_LOCKS.0
     }
 
     /// Returns one edit with the effect of all these, in their order.
@@ -373,14 +387,18 @@ pub(crate) fn plain_commit() -> Transaction {
     Transaction { commit: Some(Commit::default()), ..Transaction::default() }
 }
 
-/// Returns whether the edit of one path has the operation `remove`. The recursion is as deep as the
-/// schema.
-fn only_removes(nodes: &[EditNode]) -> bool {
-    let Some(last) = nodes.last() else { return false };
-    match last.operation {
-        EditOperation::Remove => true,
-        EditOperation::None => only_removes(last.children()),
-        _ => false,
+/// Returns the target of an edit of one path, if its operation is `remove`.
+fn removed_path(edit: &Edit) -> Option<KeyPath> {
+    let mut path = KeyPath::default();
+    let mut node = edit.nodes.last()?;
+
+    loop {
+        path.0.push((node.node, node.key().cloned()));
+        match node.operation {
+            EditOperation::Remove => return Some(path),
+            EditOperation::None => node = node.children().last()?,
+            _ => return None,
+        }
     }
 }
 

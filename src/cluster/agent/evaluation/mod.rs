@@ -325,7 +325,7 @@ impl Evaluation {
             faults
         };
         Ok(if faults.is_empty() {
-            candidate.forget_idle_edits(&self.schema);
+            candidate.detect_idle_edits(&self.schema);
             Ok(untouched.unwrap_or(candidate))
         } else {
             Err(fault::of_data(faults))

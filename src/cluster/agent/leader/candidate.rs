@@ -190,7 +190,10 @@ impl LeaderRole {
                 _,
             ) => unreachable!("an edit of a candidate leads to a candidate or to errors"),
         };
-        let has_edits = !candidate.footprint().is_empty();
+
+        // Without the lock, nothing shows that a candidate without changes is still in use.
+        let is_abandoned = candidate.is_idle() && head.lock(LockTarget::Candidate).is_none();
+        let has_edits = !candidate.footprint().is_empty() && !is_abandoned;
         let edited = SharedCandidate { candidate, ..candidate_for(head, asked) };
         let step = has_edits.then(|| {
             CandidateStep::between(

@@ -79,7 +79,12 @@ impl SessionRole {
     /// were just committed.
     pub(in crate::agent) fn candidate_follows(&mut self, around: &Surroundings, committed: bool) {
         let Some(own) = &mut self.candidate else { return };
-        if committed {
+
+        // Without the lock, nothing shows that a candidate without changes is still in use.
+        let is_abandoned = own.lock.is_none()
+            && own.candidate.is_idle()
+            && own.candidate.base_revision() != around.state.revision;
+        if committed || is_abandoned {
             own.candidate
                 .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
         } else {
@@ -227,6 +232,8 @@ impl SessionRole {
         if own.candidate.is_modified() {
             return Err(vec![fault::candidate_has_changes()]);
         }
+        // The new owner must not inherit edits that have changed nothing.
+        own.candidate.discard(around.state.revision, &around.own_view());
         own.lock = Some((from.session, holder));
         around.switchover.own_edits.locked();
         around.view_is_stale = true;

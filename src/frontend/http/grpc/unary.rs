@@ -182,16 +182,12 @@ impl GnmiCall {
         for step in steps {
             match step {
                 SetStep::Edit(edit) => candidate.change(vec![edit]).await?,
-                SetStep::Removal(edit) => match candidate.change(vec![edit]).await {
-                    // In gNMI, the deletion of a missing path succeeds.
-                    Err(error) if error.tag == ErrorTag::DataMissing => {}
-                    result => result?,
-                },
+                // In gNMI, the deletion of a missing path succeeds.
+                SetStep::Removal(edit) => candidate.remove(edit).await?,
                 SetStep::RemovalOfMatches(path) => {
-                    let schema = Arc::clone(self.session.schema());
-                    let tree = candidate.read().await?;
-                    let removals = self.session.work(move || path.removals(&schema, &tree)).await;
-                    candidate.change(removals).await?;
+                    let searched = path.searched_subtrees();
+                    let find = move |schema: &_, tree: &_| path.removals(schema, tree);
+                    candidate.remove_matches(searched, find).await?;
                 }
                 SetStep::Everything(edit) => candidate.replace(edit).await?,
             }

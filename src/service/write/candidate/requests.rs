@@ -1,5 +1,6 @@
 //! The operations of NETCONF on a private candidate (draft-ietf-netconf-privcand).
 
+use super::following::Overwritten;
 use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
@@ -21,12 +22,16 @@ const CANDIDATE: Datastore = Datastore::Candidate;
 impl PrivateCandidate<'_> {
     /// Returns the whole content, for a read that checks the rights of the user.
     pub(crate) async fn content(&mut self) -> Result<Tree, RequestError> {
+        self.followed_content(Overwritten::Yield).await
+    }
+
+    async fn followed_content(&mut self, overwritten: Overwritten) -> Result<Tree, RequestError> {
         self.take_back_undone().await;
 
         if !self.has_changes() {
             let service = &self.session.service;
             let view = service.newest(Some(service.limits.reads.consistency)).await?;
-            self.candidate = unedited(&view, &self.scope)?;
+            self.follow(&view, overwritten).await?;
         }
         Ok(self.candidate.tree().clone())
     }
@@ -62,7 +67,11 @@ impl PrivateCandidate<'_> {
     ) -> Result<Accepted, NotAccepted> {
         let session = self.session;
         let access = session.authorize_request(&request).await?;
-        let content = self.content().await?;
+
+        // A copy of an abandoned candidate must not bring back old data.
+        let is_copied = request.name() == "copy-config" && request.target() != Some(CANDIDATE);
+        let overwritten = if is_copied { Overwritten::Yield } else { Overwritten::Keep };
+        let content = self.followed_content(overwritten).await?;
 
         if request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
             return self.validate().await;

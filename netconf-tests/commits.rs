@@ -4,6 +4,7 @@
 
 mod access;
 mod front_ends;
+mod restores;
 
 use self::front_ends::{Device, FrontEnd};
 use crate::audit::count;

@@ -12,6 +12,7 @@ pub(crate) mod frontend;
 pub(crate) mod kit;
 pub(crate) mod limits;
 pub(crate) mod peer;
+pub(crate) mod policy;
 pub(crate) mod runtime;
 pub(crate) mod service;
 pub(crate) mod transport;

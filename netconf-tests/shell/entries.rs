@@ -5,7 +5,7 @@ use super::{Logins, quorate, script};
 use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, Settings};
 use crate::support::http;
-use crate::support::session::{REPLACE, get_config};
+use crate::support::session::get_config;
 
 #[test]
 fn an_entry_is_copied_or_renamed_in_its_place() {
@@ -133,50 +133,4 @@ fn the_saved_reply_of_a_restricted_user_deletes_no_hidden_data() {
         quorate(&agent, "import --merge reply").result().unwrap();
     }
     people.check("root read /a:box => box{name=a secret=s}");
-}
-
-#[test]
-fn no_protocol_lets_a_partial_export_delete_hidden_data() {
-    let file = http::settings().file + "[datastores]\nurl-dir = 'files'\nstartup = true\n";
-    let agent = Agent::start_with(Settings { file, ..settings() });
-    let mut people = People::at(&agent);
-    people.reset("deny * /a:box/a:secret; permit *; for admin; permit *", "box{name=a secret=s}");
-
-    people.check(
-        "ann copy-config{target{url=file:///part} source{running}} => ok
-         root copy-config{target{url=file:///copy} source{url=file:///part}} => ok
-         root validate{source{url=file:///part}} => ok
-         root edit-config{target{running} url=file:///part} => ok
-         ann copy-config{target{running} source{url=file:///part}} => denied",
-    );
-
-    let export = std::fs::read_to_string(agent.path("files/part")).unwrap();
-    for source in ["<url>file:///part</url>", "<url>file:///copy</url>", &export] {
-        let copy = |target| {
-            format!(
-                "<copy-config><target><{target}/></target><source>{source}</source></copy-config>"
-            )
-        };
-        let edit =
-            format!("<edit-config><target><running/></target>{REPLACE}{source}</edit-config>");
-
-        for request in [copy("running"), copy("candidate"), copy("startup"), edit] {
-            let error = people.session("root").request(&request).error();
-            assert_eq!(error.app_tag.as_deref(), Some("quorate:partial-export"), "{request}");
-        }
-    }
-
-    let client = http::Client::at(&agent);
-    let reply = client.user("ann").get("/restconf/data?content=config").body;
-    for path in ["/restconf/data", "/restconf/ds/ietf-datastores:startup"] {
-        let refusal = client.user("boss").request("PUT", path, &[], &reply).body;
-        assert!(refusal.contains("quorate:partial-export"), "{refusal}");
-    }
-    assert_eq!(client.user("ann").request("PUT", "/restconf/data", &[], &reply).status, 403);
-
-    people.check(
-        "root read /a:box => box{name=a secret=s}
-         root edit box{secret@delete} => ok
-         ann copy-config{target{running} source{url=file:///part}} => ok",
-    );
 }

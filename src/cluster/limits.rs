@@ -158,6 +158,9 @@ pub(crate) const NACM_RULES_MAX: usize = 100_000;
 /// while the history still has their users.
 pub(crate) const UNLOGGED_CHANGES_MAX: usize = 256;
 
+/// The list entries in which the agent looks for a remaining password after a commit.
+pub(crate) const PASSWORD_SEARCH_STEPS: u64 = 2_000;
+
 // Virtual addresses
 
 /// Milliseconds after the end of a permit until the gate is closed: one step, a tick of the kernel,

@@ -1,5 +1,6 @@
 //! A front end without NETCONF, on a real node. It needs nothing but `ClientSession`.
 
+use crate::policy::incoming::Incoming;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::service::subscription::{Notice, Subscription};
 use crate::service::write::requests::{Accepted, NotAccepted};
@@ -48,7 +49,7 @@ async fn patch(
     let edit =
         read_text(json, session.schema(), Operations::Allowed(DefaultOperation::Merge)).unwrap();
     let mut candidate = session.candidate(1 << 20);
-    candidate.edit(edit).await.map_err(|error| vec![error])?;
+    candidate.edit(Incoming::unmarked(edit)).await.map_err(|error| vec![error])?;
     candidate.transact(transaction).await.map_err(NotAccepted::into_errors)
 }
 

@@ -1,8 +1,9 @@
-//! The marks of an export, and their checks. These keep the node-local data of one member from reaching
-//! another one by accident, and a partial export from deleting what it lacks.
+//! Gathers the facts for the marks of an export, and for the check of incoming configuration.
 
 use super::ClientSession;
+use crate::policy::incoming::{Admitted, Destination, Incoming};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::export_mark::PartialMark;
 use quorate_model::management::request::ViewScope;
 
 impl ClientSession {
@@ -18,20 +19,9 @@ impl ClientSession {
         self.current_rights().await.is_some_and(|rights| !rights.may_read_everything())
     }
 
-    /// Checks that this user may replace a datastore by an export that is marked as partial.
-    ///
-    /// # Errors
-    /// The user reads all data, so the export would delete those that were hidden from its user.
-    pub(crate) async fn check_partial_restore(&self) -> Result<(), RequestError> {
-        // A user with hidden data may restore an own export, with the rights for its changes.
-        if self.exports_partly().await {
-            return Ok(());
-        }
-
-        let message = "this export is partial, so it would delete all that its user could not \
-                       read: merge it instead, or use the export of a user who may read all";
-        Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
-            .tagged("quorate:partial-export"))
+    /// Returns the mark for a partial export of this user.
+    pub(crate) fn own_partial_mark(&self) -> PartialMark {
+        PartialMark { user: Some(self.user.to_string()) }
     }
 
     /// Checks that a request for the candidate or for startup is not meant for another view.
@@ -45,36 +35,21 @@ impl ClientSession {
         Err(RequestError::new(ErrorType::Protocol, ErrorTag::InvalidValue, message))
     }
 
-    /// Checks that this member may load a text that names `member`. A name that the cluster does
-    /// not know is accepted, because a new device may replace the exporting one under another name.
-    ///
-    /// # Errors
-    /// The text has the node-local data of another member.
-    pub(crate) fn check_import(&self, member: Option<&str>) -> Result<(), RequestError> {
-        self.check_import_into(None, member)
-    }
-
-    /// Does the same for the view of `target`, which is this member by default.
-    pub(super) fn check_import_into(
+    /// Admits content for the view of `member`, which is this one by default.
+    pub(super) fn admit<T>(
         &self,
-        target: Option<&str>,
+        incoming: Incoming<T>,
         member: Option<&str>,
-    ) -> Result<(), RequestError> {
-        let Some(member) = member else { return Ok(()) };
-        let Some(own) = self.exporting_member() else { return Ok(()) };
-        let own = target.unwrap_or(&own);
-
-        let scope = ViewScope { member: Some(member.into()), is_local: false };
-        if member == own || self.service.agent.view().running_in(&scope).is_err() {
-            return Ok(());
+    ) -> Result<Admitted<T>, RequestError> {
+        let view = self.service.agent.view();
+        if view.members.is_none() {
+            return incoming.admit(Destination::Any);
         }
 
-        let message = format!(
-            "this export has the node-local data of {member}, and this is {own}: load it on \
-             {member}, or take only its shared data by adding `--shared` to the same import, or \
-             `shared` to the same `load`; the web page has a box for that"
-        );
-        Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
-            .tagged("quorate:other-member"))
+        let name = member.unwrap_or(&view.cluster.node_name);
+        let is_known = |name: &str| {
+            view.running_in(&ViewScope { member: Some(name.into()), is_local: false }).is_ok()
+        };
+        incoming.admit(Destination::Member { name, is_known: &is_known })
     }
 }

@@ -7,6 +7,7 @@ use super::auth::logins::PasswordAttempt;
 use super::write::commit::Save;
 use super::write::resources::plain_commit;
 use crate::limits::{HTTP_PATIENCE_S, PRIVATE_CANDIDATE_BYTES_MAX};
+use crate::policy::incoming::Incoming;
 use crate::runtime::login::Login;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_cluster::agent::event::EndCause;
@@ -178,7 +179,7 @@ async fn commit(
     candidate.change(vec![edit]).await?;
 
     let request = candidate.request_for(plain_commit()).await?;
-    session.request(request, options).await
+    session.request(Incoming::unmarked(request), options).await
 }
 
 /// Returns the value of a mandatory leaf of the input.

@@ -199,7 +199,7 @@ fn as_document(reply: &str, member: &str) -> String {
     let data = reply.split_once("<data>").and_then(|(_, rest)| rest.rsplit_once("</data>"));
     let (mut text, mut depth, mut is_after_end) =
         (format!("<config xmlns=\"{BASE_NAMESPACE}\">"), 1, false);
-    for mark in (ExportMarks { member: Some(member), is_partial: false }).in_xml() {
+    for mark in (ExportMarks { member: Some(member.to_owned()), partial: None }).in_xml() {
         text += &format!("\n  {mark}");
     }
     for piece in data.unwrap_or_default().0.split('<').skip(1) {

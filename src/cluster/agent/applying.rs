@@ -170,7 +170,7 @@ impl Agent {
                 self.leader.overtake_slots(&mut self.around, revision);
                 self.pass_on();
             }
-            self.session.audit(&mut self.around, position.index, &before.shared, &entry.body);
+            self.session.audit(&mut self.around, position.index, &before, &entry.body);
             self.session.candidate_follows(&self.around, committed_candidate);
             self.session.note_undone(&self.around, &entry.body);
             self.member.deliver_revision(&mut self.around, &before, &entry.body);

@@ -9,6 +9,7 @@ use crate::application::message::{self, ApplicationRequest, invalid, parameters}
 use crate::application::requests;
 use crate::application::requests::{CallParameters, Get};
 use crate::limits::APPLICATION_PART_BYTES;
+use crate::policy::incoming::Incoming;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::applications::link::ApplicationLink;
@@ -325,7 +326,7 @@ impl ApplicationUser {
         mailbox.inspect(|mailbox| mailbox.set_editing(Some(session.id)));
         let outcome = tokio::select! {
             biased;
-            outcome = self.session.request(request, options) => outcome,
+            outcome = self.session.request(Incoming::unmarked(request), options) => outcome,
             never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
         };
         mailbox.inspect(|mailbox| mailbox.set_editing(None));

@@ -3,8 +3,10 @@
 use super::exchange::{Exchange, reply_encoding};
 use super::reply::HttpReply;
 use crate::limits::{IMPORT_BYTES_MAX, PRIVATE_CANDIDATE_BYTES_MAX};
-use crate::service::write::candidate::{LoadError, LoadedText, PrivateCandidate};
-use crate::service::write::candidate::{LoadMode, LoadedPart};
+use crate::policy::incoming::Incoming;
+use crate::service::write::candidate::{
+    LoadError, LoadMode, LoadedPart, LoadedText, PrivateCandidate,
+};
 use crate::service::write::conflict;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::service::write::resources::plain_commit;
@@ -50,7 +52,7 @@ impl Exchange<'_> {
 
         let request =
             candidate.request_for(commit.transaction.unwrap_or_else(plain_commit)).await?;
-        let result = self.session.request(request, options).await;
+        let result = self.session.request(Incoming::unmarked(request), options).await;
         let accepted = result.map_err(NotAccepted::into_errors)?;
         Ok(HttpReply::empty(204)
             .with_commit(accepted)

@@ -2,11 +2,13 @@
 
 use super::exchange::{Exchange, reply_encoding};
 use super::reply::HttpReply;
+use crate::policy::incoming::Incoming;
 use crate::service::publisher::dynamic::own_operation;
 use crate::service::read::compare::ComparedData;
 use crate::service::write::requests::{Accepted, NotAccepted};
 use quorate_model::management::call::Call;
 use quorate_model::management::error::ErrorTag;
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::input::decoded::Invocation;
 use quorate_model::management::request::{ClusterRequest, Request};
 use quorate_model::yang::path::InstancePath;
@@ -145,6 +147,7 @@ impl Exchange<'_> {
         }
 
         let options = self.options().await?;
+        let request = Incoming::new(request, ExportMarks::of_request(&self.body));
         let accepted =
             self.session.request(request, options).await.map_err(NotAccepted::into_errors)?;
         Ok(accepted)

@@ -16,7 +16,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::document::patch::resource_path;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::{is_partial_in_request, marked_in_request};
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::path_edit::key_path;
 use quorate_model::management::read::{Read, ReadOutput};
 use quorate_model::management::request::{ConfigSource, Datastore, Request};
@@ -54,13 +54,6 @@ impl Exchange<'_> {
         let commit = CommitOptions::parse(&mut query, || self.persist_id(&options))?;
         query.finish()?;
 
-        if options.scope.member.is_none() {
-            self.session.check_import(marked_in_request(&self.body).as_deref())?;
-        }
-        if self.head.method == Method::PUT && resource.path.0.is_empty() {
-            Box::pin(self.check_restore()).await?;
-        }
-
         let persist = commit.persist.clone();
         let head = EditHead { resource, commit, options };
         let reply = if self.body_type()?.is_patch {
@@ -82,20 +75,11 @@ impl Exchange<'_> {
         if !Preconditions::of(self.head).is_empty() {
             return Err(HttpFault::invalid("a PUT to startup cannot have conditions"));
         }
-        self.check_restore().await?;
 
         let running = self.readable_running().await?;
         let source = self.parse(move |body| startup_source(body, running)).await?;
         self.control(Request::CopyConfig { source, target: Datastore::Startup }).await?;
         Ok(HttpReply::empty(204))
-    }
-
-    /// Checks that the body may replace all the content of a datastore.
-    async fn check_restore(&self) -> Result<(), RequestError> {
-        if is_partial_in_request(&self.body) {
-            self.session.check_partial_restore().await?;
-        }
-        Ok(())
     }
 
     /// Returns running as the user sees it, or `None` if the user may not read at all.
@@ -226,6 +210,7 @@ impl Exchange<'_> {
             precondition: self.precondition(&resource.path, targets),
             base,
             edits,
+            marks: ExportMarks::of_request(&self.body),
             transaction: commit.transaction,
         };
 

@@ -3,6 +3,7 @@
 use super::Conversation;
 use crate::frontend::ending::Ending;
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
+use crate::policy::incoming::Incoming;
 use crate::service::read::compare::ComparedData;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
@@ -72,11 +73,6 @@ impl<'a> Conversation<'a> {
         request: Request,
         mut options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
-        self.session.check_import(self.machine.exported_by())?;
-        if self.machine.restores_partial() {
-            Box::pin(self.session.check_partial_restore()).await?;
-        }
-
         let (TxidWishes { etags, with_etag }, staging) =
             (self.machine.take_txid(), Staging::of(&request));
         let changes_running = request.changes_running();
@@ -91,7 +87,9 @@ impl<'a> Conversation<'a> {
             self.session.check_conditions(&etags).await?;
         }
         let session = self.session;
-        let accepted = match self.private().filter(|_| request.touches_candidate()) {
+        let touches_candidate = request.touches_candidate();
+        let request = Incoming::new(request, self.machine.export_marks());
+        let accepted = match self.private().filter(|_| touches_candidate) {
             Some(private) => Box::pin(private.request(request, options)).await?,
             None => session.request(request, options).await?,
         };

@@ -13,6 +13,7 @@ use self::configure::Configuring;
 use self::console::{Console, Typed, Unseen};
 use super::ending::Ending;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
+use crate::policy::incoming::Incoming;
 use crate::runtime::connection::{Connection, SessionRefusal, ShellEnd, ShellRequest};
 use crate::service::write::candidate::{LoadError, PrivateCandidate};
 use crate::service::write::commit::Save;
@@ -20,7 +21,7 @@ use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::management::error::RequestError;
-use quorate_model::management::export_mark::marked_member;
+use quorate_model::management::export_mark::{ExportMarks, marked_member};
 use quorate_model::management::path_edit::combined;
 use quorate_model::management::request::Request;
 use quorate_model::yang::path::InstancePath;
@@ -306,7 +307,7 @@ impl<'a> ShellSession<'a> {
     async fn run_lines(&mut self, text: &str) -> ShellResult {
         for line in text.lines() {
             // An export can be pasted as commands, without `load`.
-            self.candidate.check_import(marked_member(line).as_deref())?;
+            self.candidate.announce(ExportMarks { member: marked_member(line), partial: None })?;
             let words = split(line).inspect_err(|_| self.note_wrong_syntax())?;
             for words in words.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
                 let command = command::parse(self.schema, self.level(), words);
@@ -424,7 +425,8 @@ impl<'a> ShellSession<'a> {
 
     async fn request(&mut self, request: Request) -> ShellResult<Accepted> {
         self.console.flush().await?;
-        let result = self.session.request(request, RequestOptions::new(Save::Yes)).await;
+        let result =
+            self.session.request(Incoming::unmarked(request), RequestOptions::new(Save::Yes)).await;
         self.accepted(result)
     }
 

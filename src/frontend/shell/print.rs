@@ -126,9 +126,11 @@ impl ShellSession<'_> {
             return Ok(lines);
         }
         let own = self.session.exporting_member();
-        let marks =
-            ExportMarks { member: own.as_deref().map(|own| member.unwrap_or(own)), is_partial };
-        Ok(with_export_marks(lines, marks, pipes.format))
+        let marks = ExportMarks {
+            member: own.map(|own| member.map_or(own, str::to_owned)),
+            partial: is_partial.then(|| self.session.own_partial_mark()),
+        };
+        Ok(with_export_marks(lines, &marks, pipes.format))
     }
 
     async fn formatted(

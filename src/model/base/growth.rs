@@ -80,7 +80,7 @@ pub fn may_go_on() -> bool {
 }
 
 /// Returns steps that end only for lack of memory.
-pub(crate) fn steps() -> Steps<'static> {
+pub fn steps() -> Steps<'static> {
     Steps::granted_by(&|| if may_go_on() { STEPS_PER_LOOK } else { 0 })
 }
 

@@ -6,6 +6,8 @@ use serde_json::json;
 const PHRASE: &str = "with the node-local data of member ";
 const ANNOTATION: &str = "\"quorate-cluster:member\"";
 const PARTIAL_ANNOTATION: &str = "\"quorate-cluster:partial\"";
+const USER_PHRASE: &str = "hide from this user, ";
+const USER_ANNOTATION: &str = "\"quorate-cluster:user\"";
 
 /// The number of lines at the beginning of a text among which the mark counts.
 const HEAD_LINES: usize = 10;
@@ -28,22 +30,53 @@ pub const PARTIAL_PREFIX: &str = "partial";
 /// change what clients parse.
 pub const PARTIAL_JSON_START: &str = "{\"ietf-restconf:data\":\t";
 
-/// The marks of one export.
-#[derive(Debug, Clone, Copy)]
-pub struct ExportMarks<'a> {
+/// The marks of one export. There is no default, so that no parser can forget them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExportMarks {
     /// The member whose node-local data it has.
-    pub member: Option<&'a str>,
-    pub is_partial: bool,
+    pub member: Option<String>,
+    pub partial: Option<PartialMark>,
 }
 
-impl ExportMarks<'_> {
+/// The mark of an export that may lack hidden data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PartialMark {
+    /// The user who made it. Standard replies and the exports of earlier versions name none.
+    pub user: Option<String>,
+}
+
+impl ExportMarks {
+    /// The marks of data that are not an export.
+    pub const NONE: Self = Self { member: None, partial: None };
+
+    /// Returns the marks of a file.
+    pub fn of_text(text: &str) -> Self {
+        Self { member: marked_member(text), partial: partial_mark(text.lines().take(HEAD_LINES)) }
+    }
+
+    /// Returns the marks of the export or the reply in a request.
+    pub fn of_request(message: &[u8]) -> Self {
+        let head = message.get(..HEAD_BYTES).unwrap_or(message);
+
+        // Few requests have a mark, and each edit comes here.
+        let may_have_mark = memchr::memchr3(b'!', b'@', b'\t', head).is_some()
+            || memchr::memmem::find(head, PARTIAL_NAMESPACE.as_bytes()).is_some();
+        if !may_have_mark {
+            return Self::NONE;
+        }
+
+        // The envelope can have any number of lines.
+        let head = String::from_utf8_lossy(head);
+        Self { member: marked_member(&head), partial: partial_mark(head.lines()) }
+    }
+
     /// Returns the lines for commands and for text with braces.
-    pub fn in_text(self) -> Vec<String> {
+    pub fn in_text(&self) -> Vec<String> {
         self.phrases().map(|phrase| format!("# {phrase}")).collect()
     }
 
     /// Returns the lines for XML.
-    pub fn in_xml(self) -> Vec<String> {
+    pub fn in_xml(&self) -> Vec<String> {
         // A comment must not contain two hyphens in a row.
         self.phrases()
             .map(|phrase| format!("<!-- {} -->", phrase.replace("--", "-\\u002d")))
@@ -51,16 +84,27 @@ impl ExportMarks<'_> {
     }
 
     /// Returns the first member of the outermost JSON object, if there is a mark.
-    pub fn in_json(self) -> Option<String> {
-        let member = self.member.map(|name| format!("{ANNOTATION}: {}", json!(name)));
-        let partial = self.is_partial.then(|| format!("{PARTIAL_ANNOTATION}: true"));
-        let annotations = Vec::from_iter(member.into_iter().chain(partial)).join(", ");
-        (!annotations.is_empty()).then(|| format!("\"@\": {{{annotations}}}"))
+    pub fn in_json(&self) -> Option<String> {
+        let mut annotations = Vec::new();
+        if let Some(name) = &self.member {
+            annotations.push(format!("{ANNOTATION}: {}", json!(name)));
+        }
+        if let Some(PartialMark { user }) = &self.partial {
+            annotations.push(format!("{PARTIAL_ANNOTATION}: true"));
+            annotations
+                .extend(user.iter().map(|name| format!("{USER_ANNOTATION}: {}", json!(name))));
+        }
+
+        (!annotations.is_empty()).then(|| format!("\"@\": {{{}}}", annotations.join(", ")))
     }
 
-    fn phrases(self) -> impl Iterator<Item = String> {
-        let member = self.member.map(|name| format!("{PHRASE}{}", json!(name)));
-        member.into_iter().chain(self.is_partial.then(|| PARTIAL.to_owned()))
+    fn phrases(&self) -> impl Iterator<Item = String> {
+        let member = self.member.iter().map(|name| format!("{PHRASE}{}", json!(name)));
+        let partial = self.partial.iter().map(|mark| match &mark.user {
+            Some(name) => format!("{PARTIAL}, {}", json!(name)),
+            None => PARTIAL.to_owned(),
+        });
+        member.chain(partial)
     }
 }
 
@@ -78,12 +122,24 @@ pub fn marked_member(text: &str) -> Option<String> {
             line.trim_start().strip_prefix("# ")?.strip_prefix(PHRASE)
         }
     })?;
-    serde_json::Deserializer::from_str(rest).into_iter().next()?.ok()
+    leading_string(rest)
 }
 
-/// Returns whether a text says that it is partial.
-pub fn is_marked_partial(text: &str) -> bool {
-    text.lines().take(HEAD_LINES).any(has_partial_mark)
+fn partial_mark<'a>(mut lines: impl Iterator<Item = &'a str> + Clone) -> Option<PartialMark> {
+    if !lines.clone().any(has_partial_mark) {
+        return None;
+    }
+
+    let rest = lines.find_map(|line| match line.split_once(USER_ANNOTATION) {
+        Some((_, rest)) => rest.trim_start().strip_prefix(':'),
+        None => Some(line.split_once(USER_PHRASE)?.1),
+    });
+    Some(PartialMark { user: rest.and_then(leading_string) })
+}
+
+/// Parses the JSON string with which a text begins.
+fn leading_string(text: &str) -> Option<String> {
+    serde_json::Deserializer::from_str(text).into_iter().next()?.ok()
 }
 
 fn has_partial_mark(text: &str) -> bool {
@@ -97,30 +153,13 @@ fn has_partial_mark(text: &str) -> bool {
     marks.iter().any(|mark| text.contains(mark))
 }
 
-/// Returns the member that the export in a request names.
-pub fn marked_in_request(message: &[u8]) -> Option<String> {
-    let head = head_of(message);
-    // Few requests have a mark, and each edit comes here.
-    memchr::memchr2(b'!', b'@', head)?;
-    marked_member(&String::from_utf8_lossy(head))
-}
-
-/// Returns whether the export or the reply in a request says that it is partial.
-pub fn is_partial_in_request(message: &[u8]) -> bool {
-    // The envelope can have any number of lines.
-    has_partial_mark(&String::from_utf8_lossy(head_of(message)))
-}
-
-fn head_of(message: &[u8]) -> &[u8] {
-    message.get(..HEAD_BYTES).unwrap_or(message)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{ExportMarks, marked_member};
+    use super::{ExportMarks, PartialMark, marked_member};
 
-    fn marks(name: &str) -> ExportMarks<'_> {
-        ExportMarks { member: Some(name), is_partial: true }
+    fn marks(name: &str) -> ExportMarks {
+        let name = Some(name.to_owned());
+        ExportMarks { member: name.clone(), partial: Some(PartialMark { user: name }) }
     }
 
     fn text_mark(name: &str) -> String {
@@ -128,7 +167,7 @@ mod tests {
     }
 
     fn xml_mark(name: &str) -> String {
-        marks(name).in_xml().remove(0)
+        marks(name).in_xml().concat()
     }
 
     fn json_mark(name: &str) -> String {
@@ -144,9 +183,9 @@ mod tests {
                 format!("{{{}, \"m:a\": 1}}", json_mark(name)),
             ];
             for text in texts {
-                assert_eq!(marked_member(&text).as_deref(), Some(name), "{text}");
+                assert_eq!(ExportMarks::of_text(&text), marks(name), "{text}");
             }
-            assert_eq!(xml_mark(name).matches("--").count(), 2);
+            assert_eq!(xml_mark(name).matches("--").count(), 4);
         }
     }
 

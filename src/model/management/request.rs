@@ -178,17 +178,6 @@ impl Request {
         )
     }
 
-    /// Returns whether the data in the request replace all the content of a datastore.
-    pub fn replaces_all(&self) -> bool {
-        match self {
-            Self::CopyConfig { source, .. } => matches!(source, ConfigSource::Inline(_)),
-            Self::EditConfig { edit, .. } | Self::EditData { edit, .. } => {
-                edit.default_operation == DefaultOperation::Replace
-            }
-            _ => false,
-        }
-    }
-
     /// Returns the persist-id of the confirmed commit that the request confirms, extends or cancels.
     pub fn persist_id(&self) -> Option<&str> {
         match self {

@@ -138,6 +138,17 @@ impl<'a> Nacm<'a> {
         Ok(Some(used.filter_map(|group| group.leaf("name")).flat_map(|name| [name, "*"]).collect()))
     }
 
+    /// Returns the groups that the rule-lists name.
+    pub fn groups_with_rules(self) -> BTreeSet<&'a str> {
+        self.entries("rule-list").flat_map(|list| list.values("group")).collect()
+    }
+
+    /// Returns the users that the groups list.
+    pub fn listed_users(self) -> BTreeSet<&'a str> {
+        let groups = self.container("groups").into_iter().flat_map(|all| all.entries("group"));
+        groups.flat_map(|group| group.values("user-name")).collect()
+    }
+
     /// Returns the value of `enable-nacm`.
     pub(crate) fn is_enabled(self) -> bool {
         self.leaf("enable-nacm") != Some("false")
@@ -151,7 +162,7 @@ impl<'a> Nacm<'a> {
     }
 
     /// Returns whether there is a rule-list.
-    pub(crate) fn has_rule_lists(self) -> bool {
+    pub fn has_rule_lists(self) -> bool {
         self.list("rule-list").is_some()
     }
 

@@ -6,11 +6,10 @@ use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{NodeId, OrderedBy, Schema};
-use crate::yang::tree::KeyPath;
 use crate::yang::tree::container::ContainerBuilder;
 use crate::yang::tree::{
     Child, ChildRef, Container, ContainerExistence, ContainerRef, Diff, Entries, EntriesBuilder,
-    EntriesChange, EntriesRef, EntryChange, Key, NodeChange, Seed, Text, Tree, TreeValue,
+    EntriesChange, EntriesRef, EntryChange, Key, KeyPath, NodeChange, Seed, Text, Tree, TreeValue,
     diff_within,
 };
 
@@ -62,7 +61,7 @@ impl Readable {
     ///
     /// # Errors
     /// `steps` are used up.
-    pub(crate) fn new(
+    pub fn new(
         rights: &Rights,
         source: &Tree,
         earlier: Option<&Self>,

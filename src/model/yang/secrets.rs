@@ -1,9 +1,10 @@
 //! Finds the nodes whose values are secrets. A user needs a rule to read them.
 
+use crate::base::steps::{Steps, Stopped};
 use super::hashes::{is_hash, respelled};
 use super::path_text::parse_schema_path;
 use super::schema::{NacmExtension, NodeId, NodeKind, Schema, StringForm, Type, TypeId};
-use super::tree::{Child, Container};
+use super::tree::{Child, ChildRef, Container, ContainerRef, Tree};
 use std::collections::BTreeSet;
 
 /// The module of `HASHED_VALUE`.
@@ -64,6 +65,8 @@ pub struct SecretNodes {
     pub(crate) respelled: BTreeSet<NodeId>,
     /// The other configuration with `HASHED_VALUE`.
     pub(super) unhashable: BTreeSet<NodeId>,
+    /// The configuration of the type `crypt-hash`.
+    crypt_hashes: Vec<NodeId>,
     /// All secret nodes, with their descendants.
     all: BTreeSet<NodeId>,
 }
@@ -88,6 +91,10 @@ impl SecretNodes {
                 } else {
                     found.unhashable.insert(id);
                 }
+            }
+
+            if node.config && node.type_id().is_some_and(|id| schema.may_hold_passwords(id)) {
+                found.crypt_hashes.push(id);
             }
 
             // A parent has a smaller number than its children.
@@ -133,6 +140,20 @@ impl Schema {
     pub(crate) fn is_secret(&self, node: NodeId) -> bool {
         self.secrets.all.contains(&node)
             || self.type_of(node).is_some_and(|id| self.may_hold_passwords(id))
+    }
+
+    /// Returns whether a configuration has a password hash. Each list entry on the way is a step.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub fn has_passwords(&self, tree: &Tree, steps: &Steps<'_>) -> Result<bool, Stopped> {
+        for leaf in self.secrets.crypt_hashes.iter().chain(&self.secrets.hashed) {
+            let upwards = std::iter::successors(Some(*leaf), |id| self.node(*id).parent);
+            if has_instance(tree.root.as_ref(), &Vec::from_iter(upwards), steps)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns whether users type a secret into this leaf as it is. That does not follow from a secret
@@ -217,6 +238,29 @@ impl Schema {
                 && !self.is_secret(*id)
                 && !self.ancestors(*id).chain([*id]).any(blocks_reading)
         })
+    }
+}
+
+/// Returns whether a node exists below `content`. `upwards` has the node and then its ancestors.
+fn has_instance(
+    content: ContainerRef<'_>,
+    upwards: &[NodeId],
+    steps: &Steps<'_>,
+) -> Result<bool, Stopped> {
+    let Some((child, below)) = upwards.split_last() else { return Ok(true) };
+
+    match content.get(*child) {
+        Some(ChildRef::Container(inner)) => has_instance(inner, below, steps),
+        Some(ChildRef::List(list)) => {
+            for (_, entry) in list.iter() {
+                steps.take(1)?;
+                if has_instance(entry, below, steps)? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        }
+        value => Ok(value.is_some()),
     }
 }
 

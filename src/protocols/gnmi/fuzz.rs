@@ -128,7 +128,8 @@ fn try_as_set(schema: &Schema, tree: &Tree, input: &[u8]) -> bool {
         let edit = match step {
             SetStep::Edit(edit) | SetStep::Removal(edit) => edit_of(schema, tree, vec![edit]),
             SetStep::RemovalOfMatches(path) => edit_of(schema, tree, path.removals(schema, tree)),
-            SetStep::Everything(edit) => Ok(edit),
+            SetStep::Everything(edit, _) | SetStep::Origin(_, edit, _) => Ok(edit),
+            SetStep::Marks(_) => continue,
         };
 
         // An edit may fail, but it must not panic.

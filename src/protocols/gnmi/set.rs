@@ -17,10 +17,11 @@ use quorate_model::base::limits::{PERSIST_ID_BYTES_MAX, RECEIVED_FREE_BYTES};
 use quorate_model::base::steps::Steps;
 use quorate_model::base::time::EventTime;
 use quorate_model::datastore::edit::Edit;
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::path_edit::PathEdit;
 use quorate_model::management::request::{Commit, Confirmed};
 use quorate_model::yang::path::InstancePath;
-use quorate_model::yang::schema::Schema;
+use quorate_model::yang::schema::{NodeId, Schema};
 use std::sync::Arc;
 use tonic::{Code, Status};
 
@@ -65,7 +66,11 @@ pub enum SetStep {
     /// A delete with wildcards. Its edits depend on the data after the steps before it.
     RemovalOfMatches(Arc<ResolvedPath>),
     /// Replaces the whole configuration.
-    Everything(Edit),
+    Everything(Edit, ExportMarks),
+    /// Replaces these top-level nodes by a marked export.
+    Origin(Vec<NodeId>, Edit, ExportMarks),
+    /// The marks of an export that the following steps merge.
+    Marks(ExportMarks),
 }
 
 impl SetPlan {

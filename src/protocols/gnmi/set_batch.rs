@@ -8,6 +8,7 @@ use super::set_values::SetValue;
 use super::status::status_of;
 use quorate_model::base::growth;
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::path_edit::{PathEdit, creation};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, Schema};
@@ -98,6 +99,7 @@ impl BatchBuilder<'_> {
     ) -> Result<(), Status> {
         // A delete is a replace with no data.
         let schema = self.schema;
+        let marks = value.as_ref().map_or(ExportMarks::NONE, SetValue::marks);
         let mut root = Container::default();
         if let Some(mut value) = value {
             root =
@@ -111,14 +113,21 @@ impl BatchBuilder<'_> {
         if operation != Operation::Update {
             let Some(tops) = tops else {
                 let edit = Edit::of_data(schema, root.as_ref(), DefaultOperation::Replace);
-                self.steps.push(SetStep::Everything(edit));
+                self.steps.push(SetStep::Everything(edit, marks));
                 return Ok(());
             };
+            if marks != ExportMarks::NONE {
+                let edit = Edit::of_data(schema, root.as_ref(), DefaultOperation::Merge);
+                self.steps.push(SetStep::Origin(tops, edit, marks));
+                return Ok(());
+            }
 
             // The data of other origins must stay.
             for node in tops {
                 self.push_removal(path_of(node));
             }
+        } else if marks != ExportMarks::NONE {
+            self.steps.push(SetStep::Marks(marks));
         }
 
         for (node, data) in root.iter() {

@@ -6,6 +6,7 @@ use super::without_module;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_model::base::text::decode;
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::yang::build::{ParsedContent, add_entry};
 use quorate_model::yang::error::{DataError, DataErrorKind};
 use quorate_model::yang::json::parse::{JsonParser, canonical};
@@ -70,6 +71,11 @@ impl<'a> SetValue<'a> {
 
         self.check_syntax()?;
         self.parser.object(None, &self.json)
+    }
+
+    /// Returns the marks of the value, which may be an export.
+    pub(super) fn marks(&self) -> ExportMarks {
+        ExportMarks::of_request(self.json.as_bytes())
     }
 
     /// Returns the value as the data of a node, or of one entry.

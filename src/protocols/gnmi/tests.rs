@@ -57,7 +57,9 @@ fn show_step(step: SetStep) -> String {
             format!("{:?} {}", edit.operation, show_path(&schema(), &target))
         }
         SetStep::RemovalOfMatches(path) => format!("matches of {}", path.text),
-        SetStep::Everything(_) => "everything".to_owned(),
+        SetStep::Everything(..) => "everything".to_owned(),
+        SetStep::Origin(..) => "origin".to_owned(),
+        SetStep::Marks(_) => "marks".to_owned(),
     }
 }
 

@@ -11,23 +11,23 @@ use super::{is_base_element, nmda, partial_lock, stated_namespace};
 use crate::limits::RELAYED_REQUEST_BYTES_MAX;
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::base::ids::RequestDigest;
-use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
-use quorate_model::base::limits::TRANSACTION_ID_CHARS_MAX;
+use quorate_model::base::limits::{NODE_NAME_BYTES_MAX, TRANSACTION_ID_CHARS_MAX};
 use quorate_model::datastore::edit::DefaultOperation;
 use quorate_model::document::payload::PayloadError;
 use quorate_model::management::access::{PARTIAL_LOCK_MODULE, PRIVATE_CANDIDATE_MODULE};
 use quorate_model::management::call::Call;
 use quorate_model::management::compare::{self, Compare};
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::{is_partial_in_request, marked_in_request};
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::input::cluster::ClusterInput;
 use quorate_model::management::input::{missing_element, unknown_element};
 use quorate_model::management::notification::{self, Subscribe};
 use quorate_model::management::operational::{cluster, monitoring};
 use quorate_model::management::passwords::with_prefixes;
 use quorate_model::management::read::{Consistency, Read};
-use quorate_model::management::request::{ClientName, ClusterRequest, Request, Resolution};
-use quorate_model::management::request::{ConfigSource, Datastore, UrlRequest, ViewScope};
+use quorate_model::management::request::{
+    ClientName, ClusterRequest, ConfigSource, Datastore, Request, Resolution, UrlRequest, ViewScope,
+};
 use quorate_model::management::server::{Dialect, Features};
 use quorate_model::xml::{Event, Reader, XmlError};
 use quorate_model::yang::path::InstancePath;
@@ -112,10 +112,8 @@ pub(crate) struct RpcAttributes {
     request: RequestDigest,
     /// The whole message, if it is for the state or an operation of the member in `member`.
     pub(super) for_member: Option<Vec<u8>>,
-    /// The member whose export the request contains, unless the request names the member that gets it.
-    pub(super) exported_by: Option<String>,
-    /// True if the request replaces a datastore by data that are marked as partial.
-    pub(super) restores_partial: bool,
+    /// The marks of the configuration in the request, if it has any.
+    pub(super) marks: Option<ExportMarks>,
     /// The name of the operation, if its content is not valid.
     pub(super) refused_operation: SmolStr,
     pub(super) txid: TxidWishes,
@@ -375,11 +373,9 @@ pub(super) fn parse_beside(
                 let text = with_prefixes(schema, &text);
                 attributes.request = request_digest(text.as_bytes(), attributes.member.as_deref());
             }
-            if let Operation::Request(asked) = &operation {
-                attributes.exported_by =
-                    marked_in_request(message).filter(|_| attributes.member.is_none());
-                attributes.restores_partial =
-                    asked.replaces_all() && is_partial_in_request(message);
+            if let Operation::Request(_) = &operation {
+                attributes.marks = Some(ExportMarks::of_request(message))
+                    .filter(|marks| *marks != ExportMarks::NONE);
             }
             if attributes.member.is_some() && operation.needs_member() {
                 if message.len() > RELAYED_REQUEST_BYTES_MAX {

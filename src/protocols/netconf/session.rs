@@ -18,11 +18,11 @@ use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::call::Call;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::notification::Subscribe;
 use quorate_model::management::operational::cluster;
 use quorate_model::management::read::{Consistency, Read, ReadResult};
-use quorate_model::management::request::ViewScope;
-use quorate_model::management::request::{ClientName, ClusterRequest, Request};
+use quorate_model::management::request::{ClientName, ClusterRequest, Request, ViewScope};
 use quorate_model::management::server::Server;
 use quorate_model::management::view::{Counters, count};
 use quorate_model::yang::tree::Tree;
@@ -296,14 +296,10 @@ impl Session {
         self.has_private_candidate
     }
 
-    /// Returns the member whose export the open request contains.
-    pub fn exported_by(&self) -> Option<&str> {
-        self.asked.as_ref()?.attributes.exported_by.as_deref()
-    }
-
-    /// Returns whether the open request replaces a datastore by data that are marked as partial.
-    pub fn restores_partial(&self) -> bool {
-        self.asked.as_ref().is_some_and(|asked| asked.attributes.restores_partial)
+    /// Returns the marks of the configuration in the open request.
+    pub fn export_marks(&self) -> ExportMarks {
+        let marks = self.asked.as_ref().and_then(|asked| asked.attributes.marks.clone());
+        marks.unwrap_or(ExportMarks::NONE)
     }
 
     /// Takes the transaction ids of the open request.

@@ -66,7 +66,7 @@ pub fn data_lines(
 }
 
 /// Adds the marks to the lines of a whole configuration, which must not be empty.
-pub fn with_export_marks(mut lines: Lines, marks: ExportMarks<'_>, format: DataFormat) -> Lines {
+pub fn with_export_marks(mut lines: Lines, marks: &ExportMarks, format: DataFormat) -> Lines {
     let opening = if format == DataFormat::Json { lines.next() } else { None };
     let marks = match format {
         DataFormat::Braces | DataFormat::Commands => marks.in_text(),

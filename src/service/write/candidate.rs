@@ -2,6 +2,7 @@
 
 mod copying;
 mod following;
+mod incoming;
 mod loading;
 #[cfg(feature = "gnmi")]
 mod removals;
@@ -12,6 +13,7 @@ use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
 use self::unconfirmed::UnconfirmedChanges;
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;
+use crate::policy::incoming::Incoming;
 use crate::runtime::memory;
 use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
@@ -20,7 +22,6 @@ use crate::service::{ClientSession, not_ready};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::limits::SHORT_EDIT_NODES;
 use quorate_model::base::steps::Steps;
-use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::Edit;
@@ -266,30 +267,6 @@ impl PrivateCandidate<'_> {
         self.session.work(digests).await
     }
 
-    /// Makes an edit of the kind that `<edit-config>` has.
-    pub(crate) async fn edit(&mut self, edit: Edit) -> Result<(), RequestError> {
-        let (_, access) = self.begin("edit-config").await?;
-        // The extra byte makes even an empty edit count.
-        self.add(access, edit, self.bytes + 1).await
-    }
-
-    /// Replaces the whole content. Data that the user cannot read are in no export, so they stay.
-    pub(crate) async fn replace(&mut self, edit: Edit) -> Result<(), RequestError> {
-        let (_, access) = self.begin("edit-config").await?;
-        if access.rights().is_none() {
-            return self.add(access, edit, 1).await;
-        }
-
-        let shown = self.readable(&access, self.candidate.tree()).await?;
-        let schema = Arc::clone(self.session.schema());
-        let narrow = move || edit_between(&schema, &shown, &tree_of(&schema, shown.seed, &edit)?);
-        let edit = self.session.work(narrow).await?;
-
-        self.add(access.clone(), edit, self.bytes + 1).await?;
-        self.touch_readable(&access);
-        Ok(())
-    }
-
     /// Drops the changes of node-local data, and keeps those of shared data.
     pub(crate) async fn keep_only_shared(&mut self) -> Result<(), RequestError> {
         let Some(running) = self.session.service.agent.view().members.clone() else {
@@ -405,7 +382,7 @@ impl PrivateCandidate<'_> {
         let needs_confirmation = transaction.needs_confirmation();
 
         let request = self.request_for(transaction).await?;
-        let accepted = self.session.request(request, options).await?;
+        let accepted = self.session.request(Incoming::unmarked(request), options).await?;
 
         if needs_confirmation {
             Box::pin(self.set_aside(&accepted)).await;

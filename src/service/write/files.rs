@@ -1,6 +1,7 @@
 //! Reads, writes and deletes the files that a `<url>` names (RFC 6241, 8.8).
 
 use crate::limits::URL_FILES_MAX;
+use crate::policy::incoming::{Admitted, Incoming};
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::random;
 use crate::service::ClientSession;
@@ -11,7 +12,7 @@ use quorate_model::datastore::edit::Edit;
 use quorate_model::document::{DocumentError, Operations, read_text};
 use quorate_model::management::access::{BASE_MODULE, check_operation};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::export_mark::{ExportMarks, is_marked_partial, marked_member};
+use quorate_model::management::export_mark::{ExportMarks, PartialMark};
 use quorate_model::nacm::rights::Rights;
 use quorate_model::nacm::write::WriteDenied;
 use quorate_model::yang::path::InstancePath;
@@ -21,18 +22,11 @@ use quorate_protocols::limits::{MESSAGE_BYTES_MAX, REPLY_CHUNK_BYTES};
 use std::io::{self, Write};
 use std::sync::Arc;
 
-/// The configuration in a file.
-pub(super) struct ImportedFile {
-    pub(super) edit: Edit,
-    /// True if the file says that it lacks data that were hidden from its user.
-    pub(super) is_partial: bool,
-}
-
 /// The content for a new file.
 pub(super) struct ExportedContent {
     pub(super) printer: Printer,
-    /// True if it comes from a partial file.
-    pub(super) is_partial: bool,
+    /// The mark of the file from which it comes.
+    pub(super) partial: Option<PartialMark>,
 }
 
 /// An action on a file.
@@ -70,7 +64,7 @@ impl ClientSession {
         &self,
         file: String,
         operations: Operations,
-    ) -> Result<ImportedFile, RequestError> {
+    ) -> Result<Admitted<Edit>, RequestError> {
         let files = self.files()?;
         let schema = Arc::clone(self.schema());
         let sees_all =
@@ -87,17 +81,14 @@ impl ClientSession {
                 return Err(invalid_file(&file, "the file is empty"));
             }
 
-            let is_partial = is_marked_partial(&text);
             match read_text(&text, &schema, operations) {
-                Ok(edit) => Ok((ImportedFile { edit, is_partial }, marked_member(&text))),
+                Ok(edit) => Ok(Incoming::new(edit, ExportMarks::of_text(&text))),
                 Err(error) if sees_all => Err(invalid_file(&file, &error.to_string())),
                 Err(error) => Err(invalid_file(&file, &without_reason(&error))),
             }
         };
 
-        let (imported, member) = self.work(read).await?;
-        self.check_import(member.as_deref())?;
-        Ok(imported)
+        self.admit(self.work(read).await?, None)
     }
 
     /// Creates or replaces a file.
@@ -111,8 +102,8 @@ impl ClientSession {
         let schema = Arc::clone(self.schema());
         let rights = access.rights().cloned();
         let member = self.exporting_member();
-        let is_partial = content.is_partial || access.is_partial();
-        let marks = ExportMarks { member: member.as_deref(), is_partial }.in_xml();
+        let own_mark = access.is_partial().then(|| self.own_partial_mark());
+        let marks = ExportMarks { member, partial: content.partial.or(own_mark) }.in_xml();
 
         let write = move || {
             check_export(&files, &file, &schema, rights.as_deref())?;

@@ -7,6 +7,7 @@ mod files;
 mod partial_lock;
 pub(crate) mod requests;
 pub(crate) mod resources;
+mod restoring;
 pub(crate) mod startup;
 pub(super) mod transfers;
 

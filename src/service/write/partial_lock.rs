@@ -1,6 +1,7 @@
 //! Selects the nodes of a partial lock (RFC 5717), in the data that the user may read.
 
 use crate::limits::PARTIAL_LOCK_STEPS_MAX;
+use crate::policy::incoming::Incoming;
 use crate::service::ClientSession;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::base::steps::Steps;
@@ -39,7 +40,8 @@ impl ClientSession {
         let schema = Arc::clone(self.schema());
         let searched = tree.clone();
         let nodes = self.work(move || selected_nodes(&schema, &searched, &selects)).await?;
-        let accepted = self.request(Request::Partial(PartialStep::Lock(nodes)), options).await?;
+        let request = Incoming::unmarked(Request::Partial(PartialStep::Lock(nodes)));
+        let accepted = self.request(request, options).await?;
 
         let Some(lock) = self.granted_lock(&accepted, &tree) else {
             let message = "the session is over";

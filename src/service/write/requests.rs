@@ -1,11 +1,13 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
 use crate::peer::authority::{self, AuthorityError};
+use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
 use crate::service::access::Authorized;
 use crate::service::auth::host_keys;
 use crate::service::write::commit::{Save, changes_running};
+use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use crate::service::{ClientSession, not_ready};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
@@ -105,30 +107,36 @@ impl ClientSession {
     /// result.
     pub(crate) async fn request(
         &self,
-        mut request: Request,
+        request: Incoming<Request>,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
-        let record = self.record_request(&mut request);
-        let result = self.carry_out(request, options).await;
+        let mut admitted = match options.scope.member {
+            Some(_) => request.admit(Destination::Any)?,
+            None => self.admit(request, None)?,
+        };
+
+        let record = self.record_request(&mut admitted.content);
+        let result = self.carry_out(admitted, options).await;
         record.finish_request(&result);
         result
     }
 
     async fn carry_out(
         &self,
-        request: Request,
+        admitted: Admitted<Request>,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
+        let request = &admitted.content;
         self.open().await?;
-        let access = self.authorize_request(&request).await?;
+        let access = self.authorize_request(request).await?;
         if request.touches_candidate() || request.names(Datastore::Startup) {
             self.check_own_view(&options.scope)?;
         }
 
-        if !self.needs_transfer(&request, None) {
-            return self.ask_agent(access, request, options).await;
+        if !self.needs_transfer(request, None) {
+            return pass_on(self, access, admitted, options).await;
         }
-        Box::pin(self.request_with_transfer(access, request, options)).await
+        Box::pin(self.request_with_transfer(access, admitted, options)).await
     }
 
     /// Carries out a request that the agent understands as it is.

@@ -2,6 +2,7 @@
 //! the commit.
 
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
+use crate::policy::incoming::Incoming;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
@@ -18,6 +19,7 @@ use quorate_model::datastore::partial_locks::exists;
 use quorate_model::management::access::BASE_MODULE;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::etags::check_contents;
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::input::invalid_value;
 use quorate_model::management::path_edit::in_sequence;
 use quorate_model::management::request::{
@@ -49,6 +51,8 @@ pub(crate) struct ResourceEdit {
     pub(crate) datastore: Datastore,
     pub(crate) resource: KeyPath,
     pub(crate) edits: Vec<Compact<Edit>>,
+    /// The marks of the text that has the edits.
+    pub(crate) marks: ExportMarks,
     pub(crate) precondition: Option<Precondition>,
     pub(crate) base: Option<EditBase>,
     /// The commit, if a plain one is not enough. It needs a whole view of running.
@@ -142,7 +146,11 @@ impl ClientSession {
         mut edit: ResourceEdit,
         mut options: RequestOptions,
     ) -> Result<EditedResource, EditRefusal> {
-        // A request that names this member is the same as one that names none.
+        // A client that names the member may give it the data of any other one.
+        if options.scope.member.is_some() {
+            edit.marks.member = None;
+        }
+        // Otherwise, a request that names this member is the same as one that names none.
         options.scope.member.take_if(|member| self.is_on_member(member));
 
         let is_whole_view = edit.datastore == Datastore::Running && !options.scope.is_local;
@@ -200,7 +208,10 @@ impl ClientSession {
             };
 
             let result = match prepared {
-                Ok(request) => self.request(request, conditional).await.map_err(EditRefusal::from),
+                Ok(request) => {
+                    let request = Incoming::new(request, edit.marks.clone());
+                    self.request(request, conditional).await.map_err(EditRefusal::from)
+                }
                 // The client may know more than this member.
                 Err(_) if attempts.is_first() && may_repeat => continue,
                 Err(refusal) if options.transaction.is_none() => {
@@ -243,7 +254,7 @@ impl ClientSession {
         options.conditions.contents.push((KeyPath::default(), Digest::default()));
 
         let request = self.candidate(0).in_view(&options.scope).request_for(plain_commit()).await?;
-        Ok(self.request(request, options).await?)
+        Ok(self.request(Incoming::unmarked(request), options).await?)
     }
 
     /// Checks the conditions of an edit on this member. Adds the digests to `options` by which the
@@ -300,7 +311,7 @@ impl ClientSession {
             let removed = removed_path(&next);
             depends_on_data |= next.depends_on_data();
 
-            match (candidate.edit(next).await, removed) {
+            match (candidate.edit(Incoming::new(next, edit.marks.clone())).await, removed) {
                 (Ok(()), _) => {}
                 // The resource must exist, but a node without a parent is removed already.
                 (Err(error), Some(path)) if is_missing_below(&error, &edit.resource) => {

@@ -1,12 +1,14 @@
 //! Requests that name startup, a file (RFC 6241, 8.7 and 8.8) or a private candidate as their
 //! source. The agent has none of these, so the session reads and writes them.
 
+use crate::policy::incoming::Admitted;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::commit::Save;
-use crate::service::write::files::{ExportedContent, ImportedFile};
+use crate::service::write::files::ExportedContent;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::restoring::{facts, pass_on};
 use crate::service::write::startup::Startup;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::apply::tree_of;
@@ -43,12 +45,12 @@ impl ClientSession {
     pub(super) async fn request_with_transfer(
         &self,
         access: Authorized,
-        request: Request,
+        request: Admitted<Request>,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
-        let has_file = names_file(&request);
+        let has_file = names_file(&request.content);
         let result = match Box::pin(self.transfer(&access, request, None)).await {
-            Ok(Some(request)) => Box::pin(self.ask_agent(access, request, options)).await,
+            Ok(Some(request)) => Box::pin(pass_on(self, access, request, options)).await,
             Ok(None) => Ok(Accepted::default()),
             Err(refusal) => Err(refusal),
         };
@@ -85,9 +87,11 @@ impl ClientSession {
     pub(super) async fn transfer(
         &self,
         access: &Authorized,
-        request: Request,
+        admitted: Admitted<Request>,
         private: Option<&Tree>,
-    ) -> Result<Option<Request>, NotAccepted> {
+    ) -> Result<Option<Admitted<Request>>, NotAccepted> {
+        let Admitted { content: request, partial } = admitted;
+        let marked = |content| Admitted { content, partial: partial.clone() };
         let is_mirror = matches!(self.service.startup, Startup::Mirror);
         if self.saves_running(&request, private).await? {
             self.save(None).await?;
@@ -96,17 +100,17 @@ impl ClientSession {
 
         match request {
             Request::Url(UrlRequest::Edit { file, target, test_option, default_operation }) => {
-                let ImportedFile { edit, is_partial } =
-                    self.import(file, Operations::Allowed(default_operation)).await?;
-                if is_partial && default_operation == DefaultOperation::Replace {
-                    self.check_partial_restore().await?;
-                }
-
-                let edit = self.service.server.features.dialect.meaning_of(edit);
-                return Ok(Some(Request::EditConfig { target, test_option, edit }));
+                let dialect = self.service.server.features.dialect;
+                let imported = self.import(file, Operations::Allowed(default_operation)).await?;
+                let edit = imported.map(|edit| dialect.meaning_of(edit));
+                return Ok(Some(edit.map(|edit| Request::EditConfig {
+                    target,
+                    test_option,
+                    edit,
+                })));
             }
             Request::Url(UrlRequest::Export { file, source, mode }) => {
-                let content = self.content_of(source, mode, private).await?;
+                let content = self.content_of(marked(source), mode, private).await?;
                 self.export(access, file, content).await?;
             }
             Request::Url(UrlRequest::Delete { file }) => self.delete_file(file).await?,
@@ -123,25 +127,20 @@ impl ClientSession {
                 target: Datastore::Running,
             } if is_mirror => {}
             Request::CopyConfig { source, target: Datastore::Startup } => {
-                let source = self.resolve_source(access, source, private).await?;
+                let source = self.resolve_source(access, marked(source), private).await?;
                 let tree = self.next_startup(access, source).await?;
                 self.save(Some(tree)).await?;
             }
             Request::DeleteConfig { .. } => self.save(Some(Tree::empty(self.seed()))).await?,
             Request::CopyConfig { source, target } => {
-                let source = self.resolve_source(access, source, private).await?;
-                return Ok(Some(Request::CopyConfig { source, target }));
-            }
-            // A validation deletes nothing, so the file may be partial.
-            Request::Validate { source: ConfigSource::Url(file) } => {
-                let edit = self.import(file, Operations::Forbidden).await?.edit;
-                return Ok(Some(Request::Validate { source: ConfigSource::Inline(edit) }));
+                let source = self.resolve_source(access, marked(source), private).await?;
+                return Ok(Some(source.map(|source| Request::CopyConfig { source, target })));
             }
             Request::Validate { source } => {
-                let source = self.resolve_source(access, source, private).await?;
-                return Ok(Some(Request::Validate { source }));
+                let source = self.resolve_source(access, marked(source), private).await?;
+                return Ok(Some(source.map(|source| Request::Validate { source })));
             }
-            other => return Ok(Some(other)),
+            content => return Ok(Some(Admitted { content, partial })),
         }
         Ok(None)
     }
@@ -175,20 +174,17 @@ impl ClientSession {
     async fn resolve_source(
         &self,
         access: &Authorized,
-        source: ConfigSource,
+        source: Admitted<ConfigSource>,
         private: Option<&Tree>,
-    ) -> Result<ConfigSource, RequestError> {
+    ) -> Result<Admitted<ConfigSource>, RequestError> {
         let is_mirror = matches!(self.service.startup, Startup::Mirror);
-        let edit = match source {
+        let edit = match source.content {
             ConfigSource::Url(file) => {
                 let imported = self.import(file, Operations::Forbidden).await?;
-                if imported.is_partial {
-                    self.check_partial_restore().await?;
-                }
-                imported.edit
+                return Ok(imported.map(ConfigSource::Inline));
             }
             ConfigSource::Datastore(Datastore::Startup) if is_mirror => {
-                return Ok(ConfigSource::Datastore(Datastore::Running));
+                return Ok(source.map(|_| ConfigSource::Datastore(Datastore::Running)));
             }
             ConfigSource::Datastore(Datastore::Startup) => {
                 self.as_edit(access, Datastore::Startup, private).await?
@@ -196,9 +192,9 @@ impl ClientSession {
             ConfigSource::Datastore(Datastore::Candidate) if private.is_some() => {
                 self.as_edit(access, Datastore::Candidate, private).await?
             }
-            known => return Ok(known),
+            _ => return Ok(source),
         };
-        Ok(ConfigSource::Inline(edit))
+        Ok(Admitted { content: ConfigSource::Inline(edit), partial: None })
     }
 
     /// Returns the edit that replaces everything by the part of a datastore that the user may read.
@@ -212,11 +208,13 @@ impl ClientSession {
         let view = self.view_with(view, store, private.cloned()).await?;
         let whole = view.datastore(store).cloned().unwrap_or_default();
         let tree = self.readable(access, store, whole).await?;
+        Ok(self.replacing_edit(tree).await)
+    }
 
+    async fn replacing_edit(&self, tree: Tree) -> Edit {
         let schema = Arc::clone(self.schema());
-        Ok(self
-            .work(move || Edit::of_data(&schema, tree.root.as_ref(), DefaultOperation::Replace))
-            .await)
+        self.work(move || Edit::of_data(&schema, tree.root.as_ref(), DefaultOperation::Replace))
+            .await
     }
 
     /// Returns the content for startup, if the user may make this change and the next start can use
@@ -224,16 +222,21 @@ impl ClientSession {
     async fn next_startup(
         &self,
         access: &Authorized,
-        source: ConfigSource,
+        source: Admitted<ConfigSource>,
     ) -> Result<Tree, NotAccepted> {
-        let edit = match source {
+        let mut edit = match source.content {
             ConfigSource::Inline(edit) => self.hashed(edit).await?,
             _ => self.as_edit(access, Datastore::Candidate, None).await?,
         };
-        let validation = Request::Validate { source: ConfigSource::Inline(edit.clone()) };
+
+        let stored = self.startup(&self.service.agent.view()).await?.unwrap_or_default();
+        if source.partial.is_some() {
+            let restore =
+                facts(self, access, Datastore::Startup, stored.clone(), source.partial).await?;
+            edit = self.work(move || restore.narrowed(&edit)).await?;
+        }
 
         // The leader never sees startup, so the session checks the rights to this change.
-        let stored = self.startup(&self.service.agent.view()).await?.unwrap_or_default();
         let before = Candidate::new(Revision(0), &stored);
         let rights = access.rights().cloned();
         let after = self.compute(move |service, steps| {
@@ -247,6 +250,8 @@ impl ClientSession {
             self.noted(access, error)
         })?;
 
+        let content = self.replacing_edit(after.tree().clone()).await;
+        let validation = Request::Validate { source: ConfigSource::Inline(content) };
         self.ask_agent(access.clone(), validation, RequestOptions::new(Save::No)).await?;
         Ok(self.with_owners(access, &stored, after.tree().clone()))
     }
@@ -254,15 +259,15 @@ impl ClientSession {
     /// Returns the content of a new file.
     async fn content_of(
         &self,
-        source: ConfigSource,
+        source: Admitted<ConfigSource>,
         mode: RetrievalMode,
         private: Option<&Tree>,
     ) -> Result<ExportedContent, RequestError> {
         let schema = Arc::clone(self.schema());
         let seed = self.seed();
 
-        let ImportedFile { edit, is_partial } = match source {
-            ConfigSource::Inline(edit) => ImportedFile { edit, is_partial: false },
+        let Admitted { content: edit, partial } = match source.content {
+            ConfigSource::Inline(content) => Admitted { content, partial: source.partial },
             ConfigSource::Url(file) => self.import(file, Operations::Forbidden).await?,
             ConfigSource::Datastore(source) => {
                 let read = Read::GetConfig { source, filter: None, mode };
@@ -271,7 +276,7 @@ impl ClientSession {
                     unreachable!("this read returns a tree")
                 };
                 let printer = Printer::new(schema, &tree).adding(late);
-                return Ok(ExportedContent { printer, is_partial: false });
+                return Ok(ExportedContent { printer, partial: None });
             }
         };
 
@@ -279,7 +284,7 @@ impl ClientSession {
         let edit = self.hashed_unchecked(edit).await?;
         let build = move || -> Result<ExportedContent, RequestError> {
             let tree = tree_of(&schema, seed, &edit)?;
-            Ok(ExportedContent { printer: Printer::new(schema, &tree), is_partial })
+            Ok(ExportedContent { printer: Printer::new(schema, &tree), partial })
         };
         self.work(build).await
     }

@@ -69,6 +69,7 @@ pub(crate) const MODULES: &[Module] = &[
             "api",
         ],
     ),
+    pure("policy", &["base", "yang", "datastore", "nacm", "management", "document"]),
     pure("kit", &["base", "xml", "yang", "management", "document", "application"]),
     pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure(
@@ -144,6 +145,7 @@ pub(crate) const MODULES: &[Module] = &[
             "storage",
             "api",
             "application",
+            "policy",
             "shell",
             "agent",
             "runtime",
@@ -166,6 +168,7 @@ pub(crate) const MODULES: &[Module] = &[
             "gnmi",
             "notification",
             "application",
+            "policy",
             "shell",
             "agent",
             "runtime",

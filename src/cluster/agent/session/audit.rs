@@ -4,14 +4,15 @@ use crate::agent::access::UnloggedChange;
 use crate::agent::context::Phase;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::Surroundings;
-use crate::limits::UNLOGGED_CHANGES_MAX;
+use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
 use crate::replication::entry::Body;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
+use quorate_model::base::steps::Steps;
 use quorate_model::datastore::running::Running;
 use quorate_model::management::audit::AUDIT;
 use quorate_model::management::audit::paths::changed_paths;
-use quorate_model::nacm::configuration::{changed_rules, has_rules};
+use quorate_model::nacm::configuration::{Nacm, changed_rules, has_rules};
 use quorate_model::nacm::rule::locks_everybody_out;
 use quorate_model::yang::tree::Tree;
 use std::collections::VecDeque;
@@ -23,7 +24,7 @@ impl SessionRole {
         &mut self,
         around: &mut Surroundings,
         index: LogIndex,
-        before: &Tree,
+        before: &Running,
         body: &Body,
     ) {
         let revision = around.state.revision;
@@ -48,7 +49,7 @@ impl SessionRole {
 
         self.log_commit_after(
             around,
-            matches!(body, Body::Decision(_)).then_some(before),
+            matches!(body, Body::Decision(_)).then_some(&before.shared),
             revision,
             txid,
         );
@@ -59,15 +60,11 @@ impl SessionRole {
             );
         }
 
-        if has_rules(&around.schema, before)
-            && !has_rules(&around.schema, &around.state.running.shared)
-        {
-            logging::warn!(
-                "a commit has deleted the access rules: only administrators can write now"
-            );
+        if let Body::Decision(_) = body {
+            warn_of_lost_access(around, before);
         }
 
-        if changed_rules(&around.schema, before, &around.state.running.shared)
+        if changed_rules(&around.schema, &before.shared, &around.state.running.shared)
             .is_some_and(locks_everybody_out)
         {
             logging::warn!(
@@ -132,6 +129,33 @@ impl SessionRole {
             paths = paths(),
             "change committed"
         );
+    }
+}
+
+/// Warns if the newest commit has deleted all access rules or all passwords. A partial backup that
+/// has lost its mark does that.
+fn warn_of_lost_access(around: &Surroundings, before: &Running) {
+    let schema = around.state.models(&around.schema);
+    let before = before.view(around.state.name_of(around.parameters.incarnation));
+    let after = around.own_view();
+    let undo = || format!("quorate cluster rollback {}", around.state.revision.0.saturating_sub(1));
+
+    let has_rule_lists = |tree| Nacm::of(schema, tree).is_some_and(Nacm::has_rule_lists);
+    if has_rules(schema, &before) && !has_rules(schema, &after) {
+        logging::warn!(
+            undo = undo(),
+            "a commit has deleted the access rules: only administrators can write now"
+        );
+    } else if has_rule_lists(&before) && !has_rule_lists(&after) {
+        logging::warn!(
+            undo = undo(),
+            "a commit has deleted the access rules: only the defaults apply"
+        );
+    }
+
+    let has_passwords = |tree| schema.has_passwords(tree, &Steps::only(PASSWORD_SEARCH_STEPS)).ok();
+    if has_passwords(&after) == Some(false) && has_passwords(&before) == Some(true) {
+        logging::warn!(undo = undo(), "a commit has deleted all passwords");
     }
 }
 

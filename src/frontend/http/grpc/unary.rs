@@ -4,6 +4,7 @@ mod get;
 
 use super::GnmiCall;
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
+use crate::policy::incoming::Incoming;
 use crate::runtime::clock;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::commit::Save;
@@ -139,7 +140,7 @@ impl GnmiCall {
             memory: Some(self.memory.reservation()),
             ..RequestOptions::new(Save::Yes)
         };
-        match session.request(request, options).await {
+        match session.request(Incoming::unmarked(request), options).await {
             Ok(_) => Ok(()),
             Err(refusal) => Err(status_of(session.schema(), &refusal.into_errors())),
         }
@@ -189,7 +190,13 @@ impl GnmiCall {
                     let find = move |schema: &_, tree: &_| path.removals(schema, tree);
                     candidate.remove_matches(searched, find).await?;
                 }
-                SetStep::Everything(edit) => candidate.replace(edit).await?,
+                SetStep::Everything(edit, marks) => {
+                    candidate.replace(Incoming::new(edit, marks)).await?;
+                }
+                SetStep::Origin(tops, edit, marks) => {
+                    candidate.replace_tops(tops, Incoming::new(edit, marks)).await?;
+                }
+                SetStep::Marks(marks) => candidate.announce(marks)?,
             }
 
             // Short steps never wait, so many of them would keep other tasks from running.

@@ -1,10 +1,12 @@
 //! Loads the text of a configuration, for the command line and the web page.
 
 use super::PrivateCandidate;
+use crate::policy::incoming::{Admitted, Destination, Incoming};
 use quorate_model::base::text::decode;
 use quorate_model::document::confd;
 use quorate_model::management::error::RequestError;
-use quorate_model::management::export_mark::{is_marked_partial, marked_member};
+use quorate_model::management::export_mark::ExportMarks;
+use quorate_model::management::path_edit::combined;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
@@ -41,29 +43,31 @@ impl PrivateCandidate<'_> {
             let text = decode(&bytes).map_err(|error| ShellFault::new(error.to_string()))?;
             let (text, warnings) = confd::adapted(&text, &schema);
             let loaded = load::parse(&schema, &level, mode, &text)?;
-            Ok((loaded, marked_member(&text), is_marked_partial(&text), warnings))
+            Ok((Incoming::new(loaded, ExportMarks::of_text(&text)), warnings))
         };
-        let (loaded, exporter, is_partial, warnings) =
-            self.session.work(parse).await.map_err(LoadError::Text)?;
+        let (incoming, warnings) = self.session.work(parse).await.map_err(LoadError::Text)?;
 
-        if is_partial && mode == LoadMode::Override {
-            self.session.check_partial_restore().await?;
-        }
-
-        match part {
-            LoadedPart::All => self.check_import(exporter.as_deref())?,
+        let Admitted { content: loaded, partial } = match part {
+            LoadedPart::All => self.admit(incoming)?,
             // Earlier changes of node-local data would be dropped with those of the text.
             LoadedPart::Shared if self.has_changes() => {
                 let message = "there are changes: commit or discard them first";
                 return Err(LoadError::Text(ShellFault::new(message)));
             }
-            LoadedPart::Shared => {}
-        }
+            LoadedPart::Shared => incoming.admit(Destination::Any)?,
+        };
 
         match loaded {
+            Loaded::Sequence(edits) if mode == LoadMode::Replace && partial.is_some() => {
+                let schema = Arc::clone(self.session.schema());
+                let content = self.session.work(move || combined(&schema, edits)).await?;
+                self.edit_admitted(Admitted { content, partial }).await?;
+            }
             Loaded::Sequence(edits) => self.change(edits).await?,
-            Loaded::Edit(edit) if mode == LoadMode::Override => self.replace(edit).await?,
-            Loaded::Edit(edit) => self.edit(edit).await?,
+            Loaded::Edit(content) if mode == LoadMode::Override => {
+                self.replace_admitted(Admitted { content, partial }).await?;
+            }
+            Loaded::Edit(content) => self.edit_admitted(Admitted { content, partial }).await?,
         }
 
         if part == LoadedPart::Shared {
@@ -71,10 +75,5 @@ impl PrivateCandidate<'_> {
             narrowed.inspect_err(|_| self.discard())?;
         }
         Ok(warnings)
-    }
-
-    /// Checks that the followed view may get a text that `exporter` has written.
-    pub(crate) fn check_import(&self, exporter: Option<&str>) -> Result<(), RequestError> {
-        self.session.check_import_into(self.member(), exporter)
     }
 }

@@ -2,8 +2,10 @@
 
 use super::following::Overwritten;
 use super::{PrivateCandidate, SizedCandidate, unedited};
+use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::service::write::restoring::pass_on;
 use crate::service::write::transfers::names_file;
 use crate::service::write::{CONFLICT_TAG, is_conflict};
 use quorate_model::datastore::edit::Edit;
@@ -39,17 +41,23 @@ impl PrivateCandidate<'_> {
     /// Carries out a request in which `candidate` means this one.
     pub(crate) async fn request(
         &mut self,
-        mut request: Request,
+        request: Incoming<Request>,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         let session = self.session;
-        let has_file = names_file(&request);
+        let mut admitted = match options.scope.member {
+            Some(_) => request.admit(Destination::Any)?,
+            None => self.admit(request)?,
+        };
+
+        let request = &mut admitted.content;
+        let has_file = names_file(request);
         // These operations are recorded in the methods that all front ends share.
         let is_recorded_later =
             matches!(request.name(), "commit" | "edit-config" | "edit-data" | "validate");
-        let record = (has_file || !is_recorded_later).then(|| session.record_request(&mut request));
+        let record = (has_file || !is_recorded_later).then(|| session.record_request(request));
 
-        let mut result = self.carry_out(request, options).await;
+        let mut result = self.carry_out(admitted, options).await;
         if has_file {
             result = session.conceal_file(result).await;
         }
@@ -62,36 +70,38 @@ impl PrivateCandidate<'_> {
 
     async fn carry_out(
         &mut self,
-        mut request: Request,
+        mut admitted: Admitted<Request>,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
         let session = self.session;
-        let access = session.authorize_request(&request).await?;
+        let request = &admitted.content;
+        let access = session.authorize_request(request).await?;
 
         // A copy of an abandoned candidate must not bring back old data.
         let is_copied = request.name() == "copy-config" && request.target() != Some(CANDIDATE);
         let overwritten = if is_copied { Overwritten::Yield } else { Overwritten::Keep };
         let content = self.followed_content(overwritten).await?;
 
-        if request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
+        if *request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
             return self.validate().await;
         }
-        if session.needs_transfer(&request, Some(&content)) {
-            let Some(rest) = session.transfer(&access, request, Some(&content)).await? else {
+        if session.needs_transfer(request, Some(&content)) {
+            let Some(rest) = session.transfer(&access, admitted, Some(&content)).await? else {
                 return Ok(Accepted::default());
             };
-            request = rest;
+            admitted = rest;
         }
 
+        let Admitted { content: request, partial } = admitted;
         match request {
             Request::EditConfig { target: CANDIDATE, test_option, edit } => {
-                self.tested_edit(access, edit, test_option).await?
+                self.tested_edit(access, Admitted { content: edit, partial }, test_option).await?
             }
             Request::EditData { target: CANDIDATE, edit } => {
-                self.add(access, edit, self.bytes).await?
+                self.add_admitted(access, Admitted { content: edit, partial }, self.bytes).await?
             }
             Request::CopyConfig { source: ConfigSource::Inline(edit), target: CANDIDATE } => {
-                self.add(access, edit, 0).await?
+                self.add_admitted(access, Admitted { content: edit, partial }, 0).await?
             }
             Request::CopyConfig { target: CANDIDATE, .. }
             | Request::DeleteConfig { .. }
@@ -102,7 +112,9 @@ impl PrivateCandidate<'_> {
                 let transaction = Transaction { commit: Some(commit), ..Transaction::default() };
                 return self.transact_with(transaction, options).await.map_err(advising_update);
             }
-            other => return session.ask_agent(access, other, options).await,
+            content => {
+                return pass_on(session, access, Admitted { content, partial }, options).await;
+            }
         }
         Ok(Accepted::default())
     }
@@ -140,11 +152,11 @@ impl PrivateCandidate<'_> {
     async fn tested_edit(
         &mut self,
         access: Authorized,
-        edit: Edit,
+        edit: Admitted<Edit>,
         test: TestOption,
     ) -> Result<(), NotAccepted> {
         let before = SizedCandidate { candidate: self.candidate.clone(), bytes: self.bytes };
-        self.add(access, edit, self.bytes).await?;
+        self.add_admitted(access, edit, self.bytes).await?;
 
         let tested = if matches!(test, TestOption::TestThenSet | TestOption::TestOnly) {
             self.validate().await.map(drop)

@@ -1,0 +1,168 @@
+//! Decides what a replacement may delete if it, or its user, does not see all data.
+//!
+//! Data that the user cannot read stay. Data that a partial export lacks are deleted only if its
+//! exporter would have seen them.
+
+#[cfg(test)]
+mod tests;
+
+use crate::limits::EXPORTER_CLASSES_MAX;
+use quorate_model::base::growth::{self, NoMemory};
+use quorate_model::base::identity::Identity;
+use quorate_model::base::steps::Stopped;
+use quorate_model::datastore::apply::{apply_as_written, tree_of};
+use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
+use quorate_model::management::changes::{ChangeKind, TreeChange, changes};
+use quorate_model::management::editing::edit_between;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::export_mark::PartialMark;
+use quorate_model::management::instances::instance_steps;
+use quorate_model::nacm::configuration::{Nacm, has_rules};
+use quorate_model::nacm::readable::Readable;
+use quorate_model::nacm::rights::{Rights, UserClass};
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::Tree;
+use std::sync::Arc;
+
+/// The facts about one replacement.
+pub(crate) struct Restore {
+    pub(crate) schema: Arc<Schema>,
+    pub(crate) user: Arc<str>,
+    /// True if no rule hides data from the user.
+    pub(crate) reads_everything: bool,
+    /// Running, for its access rules.
+    pub(crate) running: Tree,
+    /// The part of the target that the user may read.
+    pub(crate) shown: Tree,
+    /// The top-level nodes that are emptied before the edit.
+    pub(crate) cleared: Vec<NodeId>,
+    pub(crate) partial: Option<PartialMark>,
+}
+
+/// Returns whether an edit deletes what it lacks, in the datastore or in a top-level node.
+pub(crate) fn replaces(edit: &Edit) -> bool {
+    edit.default_operation == DefaultOperation::Replace
+        || edit.nodes.iter().any(|top| top.operation == EditOperation::Replace)
+}
+
+impl Restore {
+    /// Returns an edit that has the effect of `edit` on the readable data, and touches no others.
+    ///
+    /// # Errors
+    /// The edit is a partial export, and would delete data that its exporter may not have seen.
+    pub(crate) fn narrowed(&self, edit: &Edit) -> Result<Edit, RequestError> {
+        let mut start = self.shown.clone();
+        for top in &self.cleared {
+            start.root.remove(*top);
+        }
+        let wanted = apply_as_written(&self.schema, &start, edit)?.tree;
+
+        if let Some(mark) = &self.partial
+            && let Some(path) = self.doubtful_deletion(mark, edit, &wanted)?
+        {
+            let message = "this export is partial, so it would delete data that its user may not \
+                           have seen: merge it instead, or use the export of a user who may read all";
+            let error =
+                RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message);
+            return Err(error.tagged("quorate:partial-export").at(path));
+        }
+        edit_between(&self.schema, &self.shown, &wanted)
+    }
+
+    /// Returns a deleted node that the export may lack only because it was hidden.
+    fn doubtful_deletion(
+        &self,
+        mark: &PartialMark,
+        edit: &Edit,
+        wanted: &Tree,
+    ) -> Result<Option<InstancePath>, NoMemory> {
+        let deleted = deleted_paths(&self.schema, &self.shown, wanted)?;
+        if deleted.is_empty() || self.reads_everything {
+            return Ok(deleted.into_iter().next());
+        }
+
+        // An own export that lacks the rules is from a time when its user had fewer rights.
+        let deletes_rules =
+            has_rules(&self.schema, &self.shown) && !has_rules(&self.schema, wanted);
+        if mark.user.as_deref() == Some(&self.user) && !deletes_rules {
+            return Ok(None);
+        }
+
+        let export = tree_of(&self.schema, wanted.seed, edit).unwrap_or_default();
+        let hidden =
+            self.hidden_from_exporter(mark, &export, &deleted).map_err(|Stopped| NoMemory)?;
+        Ok(hidden.or(deleted.first().filter(|_| deletes_rules)).cloned())
+    }
+
+    /// Returns one of `paths` that is hidden from some user who may read all that is in `export`.
+    fn hidden_from_exporter<'a>(
+        &self,
+        mark: &PartialMark,
+        export: &Tree,
+        paths: &'a [InstancePath],
+    ) -> Result<Option<&'a InstancePath>, Stopped> {
+        let steps = growth::steps();
+
+        // The export may be from another device, so the defaults of RFC 8341 count as well.
+        for rules in [&self.running, &Tree::default()] {
+            let Some(nacm) = Nacm::of(&self.schema, rules) else { continue };
+
+            for identity in possible_exporters(nacm, mark)? {
+                let rights = Rights::new(&self.schema, nacm, &identity, &steps)?;
+                let is_hidden = |path: &&InstancePath| rights.readable_steps(path) != path.0.len();
+                let Some(hidden) = paths.iter().find(is_hidden) else { continue };
+
+                if Readable::new(&rights, export, None, &steps)?.tree == *export {
+                    return Ok(Some(hidden));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns one user of each class that the rules distinguish. Transports can add any groups to a
+/// user, so it tries each group and each pair.
+fn possible_exporters(nacm: Nacm<'_>, mark: &PartialMark) -> Result<Vec<Identity>, Stopped> {
+    let named = Identity::of_user(mark.user.as_deref().unwrap_or_default());
+    let in_groups = |groups: &[&str]| Identity {
+        groups: groups.iter().copied().map(Into::into).collect(),
+        ..named.clone()
+    };
+
+    let groups = nacm.groups_with_rules();
+    let singles = groups.iter().map(|group| in_groups(&[group]));
+    let listed = nacm.listed_users().into_iter().map(Identity::of_user);
+    let pairs = groups.iter().flat_map(|one| groups.iter().map(move |other| [*one, *other]));
+    let pairs = pairs.take(EXPORTER_CLASSES_MAX).map(|pair| in_groups(&pair));
+
+    let mut classes = Vec::new();
+    let mut exporters = Vec::new();
+    for identity in [named.clone()].into_iter().chain(singles).chain(listed).chain(pairs) {
+        let class = UserClass::of(nacm, &identity, &growth::steps())?;
+        if !classes.contains(&class) {
+            classes.push(class);
+            exporters.push(identity);
+        }
+        if exporters.len() == EXPORTER_CLASSES_MAX {
+            break;
+        }
+    }
+    Ok(exporters)
+}
+
+/// Returns the outermost nodes that only `old` has.
+fn deleted_paths(schema: &Schema, old: &Tree, new: &Tree) -> Result<Vec<InstancePath>, NoMemory> {
+    let mut paths = Vec::new();
+    for TreeChange { parent, node, kind } in changes(schema, old, new)? {
+        let ChangeKind::Data { old, new: None } = kind else { continue };
+
+        for step in instance_steps(schema, node, old) {
+            let path = parent.child(node, step.selector);
+            growth::take(2 * size_of_val(path.0.as_slice()))?;
+            paths.push(path);
+        }
+    }
+    Ok(paths)
+}

@@ -1,0 +1,137 @@
+//! Carries out the requests that replace data by a partial export.
+
+use crate::policy::incoming::Admitted;
+use crate::policy::restore::{Restore, replaces};
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
+use crate::service::write::is_conflict;
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
+use quorate_model::management::error::RequestError;
+use quorate_model::management::export_mark::PartialMark;
+use quorate_model::management::path_edit::in_sequence;
+use quorate_model::management::request::{Datastore, Request, ViewScope};
+use quorate_model::yang::tree::{KeyPath, Tree};
+use std::sync::Arc;
+
+/// Passes an admitted request to the agent.
+pub(super) async fn pass_on(
+    session: &ClientSession,
+    access: Authorized,
+    admitted: Admitted<Request>,
+    options: RequestOptions,
+) -> Result<Accepted, NotAccepted> {
+    let Admitted { content: mut request, partial } = admitted;
+
+    if let Some(mark) = partial
+        && let Some(target) = request.target()
+        && let Some(edit) = request.edit_mut().filter(|edit| replaces(edit))
+    {
+        let export = Arc::new(std::mem::take(edit));
+        let restore = PartialRestore { session, access, mark, export, request };
+        return match target {
+            Datastore::Running => Box::pin(restore.replace_running(options)).await,
+            _ => Box::pin(restore.replace_candidate(options)).await,
+        };
+    }
+    session.ask_agent(access, request, options).await
+}
+
+/// Gathers the facts for a replacement of `content`, which is that of `target`.
+pub(super) async fn facts(
+    session: &ClientSession,
+    access: &Authorized,
+    target: Datastore,
+    content: Tree,
+    partial: Option<PartialMark>,
+) -> Result<Restore, RequestError> {
+    Ok(Restore {
+        shown: session.readable(access, target, content).await?,
+        schema: Arc::clone(session.schema()),
+        user: Arc::clone(&session.user),
+        reads_everything: !access.is_partial(),
+        running: session.service.agent.view().running.clone(),
+        cleared: Vec::new(),
+        partial,
+    })
+}
+
+/// A request whose partial export has been taken out of it.
+struct PartialRestore<'a> {
+    session: &'a ClientSession,
+    access: Authorized,
+    mark: PartialMark,
+    export: Arc<Edit>,
+    request: Request,
+}
+
+impl PartialRestore<'_> {
+    /// The verdict holds for one content of running, so it begins again if others commit first.
+    async fn replace_running(self, options: RequestOptions) -> Result<Accepted, NotAccepted> {
+        let session = self.session;
+        let mut attempts = session.attempts();
+
+        loop {
+            let view = attempts.next_view().await?;
+            let content = view.running_in(&options.scope)?;
+            let whole = view.running_in(&ViewScope { is_local: false, ..options.scope.clone() })?;
+            let restore = self.facts(Datastore::Running, content.clone()).await?;
+
+            let export = Arc::clone(&self.export);
+            let decide = move || -> Result<_, RequestError> {
+                let narrowed = restore.narrowed(&export)?;
+                // The right to `<copy-config>` is enough only for the request as it came.
+                let edit = if restore.shown == content { (*export).clone() } else { narrowed };
+                Ok((edit, whole.digest(&*restore.schema)))
+            };
+            let (edit, digest) = session.work(decide).await?;
+
+            let mut conditional = options.clone();
+            if session.has_conditions() {
+                conditional.conditions.contents.push((KeyPath::default(), digest));
+            }
+
+            // A caller with conditions of its own must check them again.
+            let may_repeat = options.conditions.contents.is_empty();
+            match self.submit(edit, conditional).await {
+                Err(NotAccepted::Errors(errors))
+                    if may_repeat && errors.iter().any(is_conflict) => {}
+                result => return result,
+            }
+        }
+    }
+
+    async fn replace_candidate(self, options: RequestOptions) -> Result<Accepted, NotAccepted> {
+        let view = self.session.service.leased().await?;
+        let content = view.datastore(Datastore::Candidate).cloned().unwrap_or_default();
+        let restore = self.facts(Datastore::Candidate, content).await?;
+
+        let export = Arc::clone(&self.export);
+        let decide = move || -> Result<Edit, RequestError> {
+            let schema = &restore.schema;
+            let changes = restore.narrowed(&export)?;
+
+            // The values that do not change count as written, too.
+            let data = tree_of(schema, restore.shown.seed, &export).unwrap_or_default();
+            let values = Edit::of_data(schema, data.root.as_ref(), DefaultOperation::Merge);
+            let both = changes.nodes.into_iter().chain(values.nodes);
+            Ok(Edit { nodes: in_sequence(schema, both, EditOperation::Merge)?, ..Edit::default() })
+        };
+        let edit = self.session.work(decide).await?;
+
+        self.submit(edit, options).await
+    }
+
+    async fn facts(&self, target: Datastore, content: Tree) -> Result<Restore, RequestError> {
+        facts(self.session, &self.access, target, content, Some(self.mark.clone())).await
+    }
+
+    async fn submit(&self, edit: Edit, options: RequestOptions) -> Result<Accepted, NotAccepted> {
+        let mut request = self.request.clone();
+        if let Some(content) = request.edit_mut() {
+            *content = edit;
+        }
+        self.session.ask_agent(self.access.clone(), request, options).await
+    }
+}

@@ -67,6 +67,12 @@ fn the_archive_has_all_members_and_no_secrets() {
 
     let files = collect(agent, "--with-configuration ");
     assert!(files["configuration.txt"].contains("name plain;"));
+    assert!(files["configuration.txt"].contains("********"));
+    for node in ["box/vault", "login/password"] {
+        let line = format!("Masked: /quorate-test-access:{node}\n");
+        assert!(files["summary.txt"].contains(&line), "{}", files["summary.txt"]);
+    }
+
     let token = cluster.nodes[0].token();
     for (name, text) in files {
         for secret in ["sesame", "$6$", PASSWORD_HASH, "PRIVATE KEY", token.trim()] {

@@ -1,10 +1,12 @@
 //! Finds the nodes whose values are secrets. A user needs a rule to read them.
 
 use crate::base::steps::{Steps, Stopped};
+mod suspects;
+
 use super::hashes::{is_hash, respelled};
 use super::path_text::parse_schema_path;
-use super::schema::{NacmExtension, NodeId, NodeKind, Schema, StringForm, Type, TypeId};
-use super::tree::{Child, ChildRef, Container, ContainerRef, Tree};
+use super::schema::{NodeId, NodeKind, Schema, StringForm, Type, TypeId};
+use super::tree::{ChildRef, ContainerRef, Tree};
 use std::collections::BTreeSet;
 
 /// The module of `HASHED_VALUE`.
@@ -26,26 +28,6 @@ const SECRET_ENDINGS: [&str; 12] = [
     "secret",
     "secret-key",
     "shared-key",
-];
-
-/// Further endings that suggest a secret. They hide nothing.
-const SUSPECT_ENDINGS: [&str; 16] = [
-    "api-key",
-    "auth-key",
-    "cak",
-    "community-string",
-    "credentials",
-    "encryption-key",
-    "key-string",
-    "md5-key",
-    "passwd",
-    "password-hash",
-    "pin",
-    "preshared-key",
-    "priv-key",
-    "pwd",
-    "snmp-community",
-    "token",
 ];
 
 /// The secrets of a schema, apart from the passwords of the type `crypt-hash`.
@@ -166,78 +148,12 @@ impl Schema {
             && (!has_secret_parent || is_secret_in_model(self, node))
     }
 
-    /// Returns whether diagnostic output must hide a node: it is a secret, its name suggests one, or
-    /// it is data with the extension `default-deny-all`.
-    pub fn is_confidential(&self, id: NodeId) -> bool {
-        let is_denied = |id: NodeId| {
-            let node = self.node(id);
-            node.nacm == NacmExtension::DefaultDenyAll
-                && !matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
-        };
-        let name = &self.node(id).name;
-        // BGP has communities too, so `readable_secrets` does not warn of this name.
-        let is_suspect = has_ending(name, &SECRET_ENDINGS)
-            || has_ending(name, &SUSPECT_ENDINGS)
-            || **name == *"community";
-
-        self.is_secret(id) || is_suspect || self.ancestors(id).chain([id]).any(is_denied)
-    }
-
     /// Returns whether what a user types into this leaf must not appear on the screen.
     pub fn is_typed_unseen(&self, node: NodeId) -> bool {
         let is_named_so =
             has_ending(&self.node(node).name, &SECRET_ENDINGS) && holds_text(self, node);
         let is_password = self.type_of(node).is_some_and(|it| self.may_hold_passwords(it));
         self.takes_secret_text(node) || is_password || is_named_so && !self.node(node).is_key()
-    }
-
-    /// Returns data without the nodes for which `is_confidential` holds. The recursion is as deep as the
-    /// schema.
-    pub fn without_confidential(&self, mut content: Container) -> Container {
-        let concerned =
-            content.iter().map(|(node, _)| node).filter(|node| self.has_confidential(*node));
-        for node in Vec::from_iter(concerned) {
-            let is_hidden =
-                [node].iter().chain(self.keys(node)).any(|id| self.is_confidential(*id));
-            let kept = match content.remove(node) {
-                _ if is_hidden => continue,
-                Some(Child::Container(inner)) => Child::Container(self.without_confidential(inner)),
-                Some(Child::List(all)) => {
-                    let mut entries = all.clone();
-                    for (key, entry) in all.iter() {
-                        entries.insert(key.clone(), self.without_confidential(entry.clone()));
-                    }
-                    Child::List(entries)
-                }
-                // The models say nothing about the content of anydata.
-                Some(Child::Any(_) | Child::Leaf(_) | Child::LeafList(_)) | None => continue,
-            };
-            content.set(node, kept);
-        }
-        content
-    }
-
-    fn has_confidential(&self, id: NodeId) -> bool {
-        let node = self.node(id);
-        self.is_confidential(id)
-            || matches!(node.kind, NodeKind::Anydata { .. } | NodeKind::Anyxml { .. })
-            || node.children.iter().any(|child| self.has_confidential(*child))
-    }
-
-    /// Returns the leafs that every user may read by default, although their names suggest secrets.
-    pub fn readable_secrets(&self) -> impl Iterator<Item = NodeId> {
-        let blocks_reading = |id: NodeId| {
-            let node = self.node(id);
-            node.nacm == NacmExtension::DefaultDenyAll
-                || matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
-        };
-        node_ids(self).filter(move |id| {
-            let name = &self.node(*id).name;
-            holds_text(self, *id)
-                && (has_ending(name, &SECRET_ENDINGS) || has_ending(name, &SUSPECT_ENDINGS))
-                && !self.is_secret(*id)
-                && !self.ancestors(*id).chain([*id]).any(blocks_reading)
-        })
     }
 }
 
@@ -300,9 +216,8 @@ fn is_at(schema: &Schema, id: NodeId, path: &str) -> bool {
     }
 }
 
-/// Returns whether a name ends with one of these sequences of words. `sharedKey` and `shared_key` count
-/// as `shared-key`.
-fn has_ending(name: &str, endings: &[&str]) -> bool {
+/// Converts `sharedKey` and `shared_key` to `shared-key`.
+fn hyphenated(name: &str) -> String {
     let mut words = String::with_capacity(name.len());
     let mut follows_lowercase = false;
     for character in name.chars() {
@@ -312,7 +227,12 @@ fn has_ending(name: &str, endings: &[&str]) -> bool {
         follows_lowercase = character.is_ascii_lowercase();
         words.push(if character == '_' { '-' } else { character.to_ascii_lowercase() });
     }
+    words
+}
 
+/// Returns whether a name ends with one of these sequences of words.
+fn has_ending(name: &str, endings: &[&str]) -> bool {
+    let words = hyphenated(name);
     let mut beginnings = endings.iter().filter_map(|ending| words.strip_suffix(ending));
     beginnings.any(|beginning| beginning.is_empty() || beginning.ends_with('-'))
 }

@@ -23,6 +23,7 @@ use quorate_model::yang::tree::{Child, Container};
 use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::shell::pipes::DataFormat;
 use quorate_protocols::shell::show::data_lines;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -131,6 +132,7 @@ impl ClientSession {
             None => vec![None],
         };
 
+        let mut masked = BTreeSet::new();
         for member in views {
             let read = Read::GetConfig {
                 source: Datastore::Running,
@@ -150,7 +152,7 @@ impl ClientSession {
 
             let schema = Arc::clone(self.schema());
             let add = move || {
-                let shown = schema.without_confidential(running);
+                let shown = schema.with_secrets_masked(running, &mut masked);
                 let lines = || {
                     data_lines(
                         &schema,
@@ -159,9 +161,16 @@ impl ClientSession {
                         DataFormat::Braces,
                     )
                 };
-                archive.with_lines(&member.unwrap_or_default(), "configuration.txt", &lines)
+                let folder = member.unwrap_or_default();
+                archive
+                    .with_lines(&folder, "configuration.txt", &lines)
+                    .map(|added| (added, masked))
             };
-            archive = self.work(add).await?;
+            (archive, masked) = self.work(add).await?;
+        }
+
+        for node in masked {
+            summary.push(format!("Masked: {}", self.schema().path_names(node)));
         }
         Ok(archive)
     }

@@ -1,0 +1,220 @@
+//! Finds the nodes that look like secrets, for diagnostic output. Ordinary reads show them.
+
+use super::{SECRET_ENDINGS, has_ending, holds_text, hyphenated, node_ids};
+use crate::yang::schema::{NacmExtension, NodeId, NodeKind, Schema, Type};
+use crate::yang::tree::{Child, Container, Text};
+use std::collections::BTreeSet;
+
+/// The text in place of a masked value.
+const MASK: &str = "********";
+
+/// Further endings that suggest a secret. They hide nothing.
+const SUSPECT_ENDINGS: [&str; 16] = [
+    "api-key",
+    "auth-key",
+    "cak",
+    "community-string",
+    "credentials",
+    "encryption-key",
+    "key-string",
+    "md5-key",
+    "passwd",
+    "password-hash",
+    "pin",
+    "preshared-key",
+    "priv-key",
+    "pwd",
+    "snmp-community",
+    "token",
+];
+
+/// Words that suggest a secret anywhere in the name of a text leaf, as in `ospfv2-key`.
+const SUSPECT_WORDS: [&str; 13] = [
+    "authkey",
+    "key",
+    "keystring",
+    "md5",
+    "pass",
+    "passcode",
+    "passphrase",
+    "passwd",
+    "password",
+    "privkey",
+    "psk",
+    "pwd",
+    "secret",
+];
+
+/// Last words of leafs that only describe a secret, as in `key-chain`.
+const DESCRIBING_WORDS: [&str; 14] = [
+    "algorithm",
+    "chain",
+    "description",
+    "file",
+    "format",
+    "id",
+    "index",
+    "keychain",
+    "name",
+    "policy",
+    "ref",
+    "reference",
+    "time",
+    "type",
+];
+
+/// Last words of leafs that get their meaning from their parent, as in `key/value`.
+const CONTENT_WORDS: [&str; 8] =
+    ["ascii", "clear", "cleartext", "encrypted", "hex", "string", "text", "value"];
+
+impl Schema {
+    /// Returns whether diagnostic output must hide a node: it is a secret, its name suggests one, or
+    /// it is data with the extension `default-deny-all`.
+    pub fn is_confidential(&self, id: NodeId) -> bool {
+        let is_denied = |id: NodeId| {
+            let node = self.node(id);
+            node.nacm == NacmExtension::DefaultDenyAll
+                && !matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+        };
+        let name = &self.node(id).name;
+        // BGP has communities too, so `readable_secrets` does not warn of this name.
+        let is_suspect = has_ending(name, &SECRET_ENDINGS)
+            || has_ending(name, &SUSPECT_ENDINGS)
+            || **name == *"community"
+            || self.looks_secret(id);
+
+        self.is_secret(id) || is_suspect || self.ancestors(id).chain([id]).any(is_denied)
+    }
+
+    /// Returns whether the name and the type of a leaf suggest a secret.
+    fn looks_secret(&self, id: NodeId) -> bool {
+        let node = self.node(id);
+        if !holds_text(self, id) {
+            return false;
+        }
+        if has_ending(&node.name, &SECRET_ENDINGS) || has_ending(&node.name, &SUSPECT_ENDINGS) {
+            return true;
+        }
+
+        // The key of a list is often just called `key`, and so is a reference to it.
+        let facts = node.type_id().map(|id| self.type_facts(id));
+        if node.is_key() || matches!(facts, Some(Type::Leafref { .. })) {
+            return false;
+        }
+
+        let is_content_of_secret = has_ending(&node.name, &CONTENT_WORDS)
+            && node.parent.is_some_and(|parent| has_suspect_word(&self.node(parent).name));
+        has_suspect_word(&node.name) || is_content_of_secret
+    }
+
+    /// Masks the leafs for which `is_confidential` holds, and removes other such nodes. Adds both
+    /// to `masked`. The recursion is as deep as the schema.
+    pub fn with_secrets_masked(
+        &self,
+        mut content: Container,
+        masked: &mut BTreeSet<NodeId>,
+    ) -> Container {
+        let concerned =
+            content.iter().map(|(node, _)| node).filter(|node| self.has_confidential(*node));
+
+        for node in Vec::from_iter(concerned) {
+            let is_hidden =
+                [node].iter().chain(self.keys(node)).any(|id| self.is_confidential(*id));
+
+            match content.remove(node) {
+                Some(Child::Container(inner)) if !is_hidden => {
+                    content.set(node, Child::Container(self.with_secrets_masked(inner, masked)));
+                }
+                Some(Child::List(all)) if !is_hidden => {
+                    let mut entries = all.clone();
+                    for (key, entry) in all.iter() {
+                        entries
+                            .insert(key.clone(), self.with_secrets_masked(entry.clone(), masked));
+                    }
+                    content.set(node, Child::List(entries));
+                }
+                Some(Child::Leaf(_)) => {
+                    content.set(node, Child::Leaf(Text::new_static(MASK)));
+                    masked.insert(node);
+                }
+                // That includes anydata, because the models say nothing about its content.
+                _ => {
+                    masked.insert(node);
+                }
+            }
+        }
+        content
+    }
+
+    fn has_confidential(&self, id: NodeId) -> bool {
+        let node = self.node(id);
+        self.is_confidential(id)
+            || matches!(node.kind, NodeKind::Anydata { .. } | NodeKind::Anyxml { .. })
+            || node.children.iter().any(|child| self.has_confidential(*child))
+    }
+
+    /// Returns the leafs that every user may read by default, although their names suggest secrets.
+    pub fn readable_secrets(&self) -> impl Iterator<Item = NodeId> {
+        let blocks_reading = |id: NodeId| {
+            let node = self.node(id);
+            node.nacm == NacmExtension::DefaultDenyAll
+                || matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+        };
+        node_ids(self).filter(move |id| {
+            self.looks_secret(*id)
+                && !self.is_secret(*id)
+                && !self.ancestors(*id).chain([*id]).any(blocks_reading)
+        })
+    }
+}
+
+fn has_suspect_word(name: &str) -> bool {
+    let name = hyphenated(name);
+    let mut words = name.split('-');
+    let is_public = words.clone().any(|word| word == "public");
+
+    let is_suspect = |word: &str| {
+        let unnumbered = word.trim_end_matches(|last: char| last.is_ascii_digit());
+        SUSPECT_WORDS.contains(&word) || SUSPECT_WORDS.contains(&unnumbered)
+    };
+    words.any(is_suspect) && !is_public && !has_ending(&name, &DESCRIBING_WORDS)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::yang::libyang::compile_for_test;
+
+    /// Checks whether the last leaf in these statements is masked and reported.
+    #[track_caller]
+    fn check(statements: &str, is_suspect: bool) {
+        let model = format!("module m {{ namespace urn:m; prefix m; {statements} }}");
+        let schema = compile_for_test(&[("m", &model)]);
+        let leaf = super::node_ids(&schema)
+            .filter(|id| *schema.module_of(*id).name == *"m")
+            .last()
+            .unwrap();
+
+        assert_eq!(schema.is_confidential(leaf), is_suspect, "{statements}");
+        assert_eq!(schema.readable_secrets().any(|id| id == leaf), is_suspect, "{statements}");
+        assert!(!schema.is_secret(leaf));
+    }
+
+    #[test]
+    fn the_keys_of_routing_protocols_are_suspect() {
+        for name in
+            ["key", "ospfv2-key", "md5-key-string", "keystring", "newPasswordConfirm", "key1"]
+        {
+            check(&format!("leaf {name} {{ type string; }}"), true);
+        }
+        check("container key-string { leaf hexadecimal-string { type string; } }", true);
+    }
+
+    #[test]
+    fn names_and_numbers_of_keys_are_not_suspect() {
+        for name in ["key-chain", "ospfv2-key-id", "public-key", "monkey", "value"] {
+            check(&format!("leaf {name} {{ type string; }}"), false);
+        }
+        check("leaf key { type uint32; }", false);
+        check("list label { key key; leaf key { type string; } }", false);
+    }
+}

@@ -6,7 +6,9 @@
 
 pub(crate) mod application;
 pub mod cli;
+pub(crate) mod credentials;
 pub(crate) mod daemon;
+pub(crate) mod device;
 pub(crate) mod frontend;
 #[cfg(feature = "kit")]
 pub(crate) mod kit;

@@ -1,6 +1,6 @@
 //! `quorate hash-password`: prints a password hash for the configuration file.
 
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::hashing;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
@@ -35,7 +35,7 @@ impl HashPasswordArguments {
             read_line(&mut io::stdin().lock())?
         };
         ensure!(!password.is_empty(), "the password is empty");
-        let hash = PasswordHash::of(&password)?;
+        let hash = hashing::new_hash(&password)?;
         writeln!(io::stdout(), "{}", hash.as_str())?;
         Ok(ExitCode::SUCCESS)
     }

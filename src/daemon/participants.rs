@@ -3,11 +3,11 @@
 
 use super::startup::start::Registered;
 use crate::application::attach::configuration_path;
+use crate::device::record::{ApplicationRecord, CommitOutcome};
+use crate::device::registry::Registry;
 use crate::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
 use crate::runtime::clock;
-use crate::service::applications::record::{ApplicationRecord, CommitOutcome};
-use crate::service::applications::registry::Registry;
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::hashing;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::change::{Author, Change, Configuration, new_change, new_configuration};
 use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
@@ -331,7 +331,7 @@ impl Worker {
     /// Parses an amendment, and hashes its passwords.
     fn edit_of(&self, xml: &str) -> Result<Edit, String> {
         let mut edit = read_fragment(xml, &self.schema).map_err(|error| error.to_string())?;
-        self.passwords.hash_edit(&mut edit, &PasswordHash::text_of)?;
+        self.passwords.hash_edit(&mut edit, &hashing::new_hash_text)?;
         Ok(edit)
     }
 

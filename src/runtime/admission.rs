@@ -8,7 +8,8 @@ use quorate_model::admission::connections::{Close, ConnectionId, Connections, Li
 use quorate_model::admission::memory::{HolderId, MemoryBudget, Owner, Received, Refuse};
 use quorate_model::admission::pool::HandshakeProgress;
 use quorate_model::admission::sessions::{Priority, SessionLimiter};
-use quorate_model::admission::{Episode, Limits, Source};
+use quorate_model::admission::source_of;
+use quorate_model::admission::{Episode, Limits};
 use quorate_model::base::limits::RECEIVED_FREE_BYTES;
 use quorate_model::management::view::Transport;
 use std::collections::BTreeMap;
@@ -431,12 +432,4 @@ impl<S: Service> Service for LimitedService<S> {
     fn with_idle_timeout(&self, idle_timeout: Option<Duration>) -> Self {
         Self { idle_timeout, ..self.clone() }
     }
-}
-
-/// Returns the source of an address. Limits apply to sources, not to single addresses.
-pub(crate) fn source_of(address: IpAddr) -> Source {
-    Source::of(match address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
-    })
 }

@@ -1,16 +1,16 @@
 //! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
-use super::computations::memory_shortage;
 use super::revocation::is_release;
 use super::{ClientSession, SessionService};
+use crate::device::link::ApplicationLink;
 use crate::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
+use crate::runtime::computations::memory_shortage;
 use crate::runtime::lock;
 use crate::runtime::memory;
 use crate::runtime::rare_line::RareLine;
-use crate::service::applications::link::ApplicationLink;
 use crate::service::write::resources::for_writer;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};

@@ -5,15 +5,12 @@
 
 mod access;
 mod alarms;
-pub(crate) mod applications;
 pub(crate) mod audit;
 pub(crate) mod auth;
 mod cluster_rights;
-pub(crate) mod computations;
-pub(crate) mod device;
 pub(crate) mod events;
 mod exports;
-mod fair_queue;
+pub(crate) mod follower;
 pub(crate) mod home_targets;
 mod operations;
 mod own_password;
@@ -36,20 +33,20 @@ pub(crate) use self::session::ClientSession;
 
 use self::access::SharedAccess;
 use self::alarms::AlarmState;
-use self::applications::registry::Registry;
 use self::auth::accounts::Accounts;
-use self::auth::private_keys::KeyLeafs;
 use self::auth::system_users::SystemUsers;
-use self::computations::Computations;
-use self::device::Device;
 use self::events::EventStream;
 use self::home_targets::HomeTargets;
 use self::publisher::Publisher;
 use self::read::own_state::OwnState;
 use self::write::startup::Startup;
 use crate::application::home_target::HomeTransport;
+use crate::credentials::private_keys::KeyLeafs;
+use crate::device::Device;
+use crate::device::registry::Registry;
 use crate::limits::WRITE_STALL_TIMEOUT_S;
 use crate::runtime::admission::AdmissionControl;
+use crate::runtime::computations::Computations;
 use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::moving::MovingAddresses;
@@ -59,7 +56,6 @@ use crate::runtime::tasks::boxed;
 use ipnet::IpNet;
 use quorate_model::base::web_logins::SignOutTable;
 use quorate_model::management::alarms::transports::{TransportSource, TransportState};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::metrics::WebRequests;
 use quorate_model::management::passwords::PasswordLeafs;
 use quorate_model::management::read::Consistency;
@@ -352,10 +348,4 @@ impl SessionService {
     pub(crate) fn device(&self) -> &Device {
         &self.device
     }
-}
-
-/// Returns the error for an operation that the node cannot carry out in its current phase.
-fn not_ready(why: String) -> RequestError {
-    RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, why)
-        .tagged("quorate:not-ready")
 }

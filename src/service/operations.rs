@@ -4,8 +4,8 @@ use super::ClientSession;
 use crate::application::calls::{
     Caller, call_parameters, is_stored, missing_instance, output_of, stored_part,
 };
+use crate::device::handler::no_handler;
 use crate::runtime::lock;
-use crate::service::device::handler::no_handler;
 use crate::service::read::get_changes;
 use crate::service::{own_password, support};
 use quorate_model::base::steps::{Steps, Stopped};

@@ -62,7 +62,7 @@ impl ClientSession {
         let new = match value.strip_prefix(CLEAR_TEXT) {
             Some(password) => password,
             // A hash would get around the shortest length.
-            None if super::auth::password::PasswordHash::from_running(value).is_some() => {
+            None if crate::credentials::password::PasswordHash::from_running(value).is_some() => {
                 return None;
             }
             None => value.as_str(),

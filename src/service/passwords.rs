@@ -2,10 +2,11 @@
 //! it.
 
 use super::auth::accounts::DefinedIn;
-use super::auth::authorized_keys::AuthorizedKeys;
-use super::auth::model_users::public_keys;
-use super::auth::password::PasswordHash;
 use super::{ClientSession, SessionService};
+use crate::credentials::authorized_keys::AuthorizedKeys;
+use crate::credentials::model_users::public_keys;
+use crate::credentials::password::PasswordHash;
+use crate::service::auth::hashing;
 use quorate_model::base::limits::{CLEAR_PASSWORDS_MAX, PASSWORD_ROUNDS_MAX};
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::{Edit, EditNode, EditOperation, EditValue};
@@ -136,7 +137,7 @@ impl ClientSession {
                 useless.retain(|other| other.value != password);
                 hashes.push(stored);
             } else {
-                let hash = self.work(move || PasswordHash::text_of(password.without_prefix()));
+                let hash = self.work(move || hashing::new_hash_text(password.without_prefix()));
                 hashes.push(hash.await.map_err(not_stored)?);
             }
         }

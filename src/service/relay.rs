@@ -1,7 +1,7 @@
 //! Requests for the state and the operations of another member (PROTOCOL E2). That member applies
 //! the access rules, in a session of the same client.
 
-use super::{ClientSession, SessionService, not_ready};
+use super::{ClientSession, SessionService};
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::login::Login;
@@ -9,7 +9,7 @@ use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::agent::sharing::{Asker, ShareAnswer, ShareRequest};
 use quorate_cluster::limits::RELAY_MS;
 use quorate_cluster::replication::shared::{RelayedReply, RelayedRequest};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::view::Transport;
 use std::time::Duration;
 use tokio::time::timeout;

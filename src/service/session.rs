@@ -1,7 +1,7 @@
 //! The session of one client, from its opening to its end.
 
+use super::SessionService;
 use super::revocation::AccessWatch;
-use super::{SessionService, not_ready};
 use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::admission::{MemoryAccount, MemoryReservation};
 use crate::runtime::clock;
@@ -9,7 +9,7 @@ use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
 use quorate_cluster::agent::event::{Answer, Client, EndCause, SessionEvent};
 use quorate_model::base::ids::{SessionId, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::error::RequestError;
+use quorate_model::management::error::{RequestError, not_ready};
 use quorate_model::management::view::Counters;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::schema::Schema;

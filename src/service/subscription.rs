@@ -2,8 +2,8 @@
 
 use crate::limits::EVENT_TURN_MS;
 use crate::runtime::clock;
+use crate::runtime::computations::{FilterError, filter_failed};
 use crate::service::ClientSession;
-use crate::service::computations::{FilterError, filter_failed};
 use crate::service::events::StreamBusy;
 use crate::service::events::reader::{EventReader, EventsLost, ReplayStart, SharedRecord};
 use crate::service::revocation::StreamPermit;

@@ -43,7 +43,8 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[];
 /// arguments.
 const SHELL_WORDS: &[&str] = &[
     "tokio",
-    "russh",
+    "russh::client",
+    "russh::server",
     "rustix",
     "Instant",
     "SystemTime",
@@ -86,10 +87,13 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
     ("::raft", &["src/cluster/raft/"]),
     ("quick_xml", &["src/model/xml/"]),
     // The configuration checks the keys of users when it is read.
-    ("russh", &["src/transport/", "src/service/auth/", "src/daemon/configuration/"]),
-    ("rustls", &["src/peer/", "src/transport/", "src/service/auth/"]),
+    (
+        "russh",
+        &["src/transport/", "src/credentials/", "src/service/auth/", "src/daemon/configuration/"],
+    ),
+    ("rustls", &["src/peer/", "src/transport/", "src/credentials/", "src/service/auth/"]),
     ("tokio_rustls", &["src/peer/", "src/transport/"]),
-    ("rcgen", &["src/peer/", "src/transport/"]),
+    ("rcgen", &["src/credentials/x509/fuzz.rs", "src/peer/", "src/transport/"]),
 ];
 
 /// The document that defines the labels in comments.

@@ -4,7 +4,7 @@ use super::MockArguments;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::folder::SETTINGS_FILE;
 use crate::runtime::{operator_file, random};
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::hashing;
 use anyhow::{Context, bail};
 use quorate_model::base::table::Table;
 use serde::Serialize;
@@ -97,7 +97,7 @@ fn common_settings(folder: &Path, models: &Settings, password: &str) -> anyhow::
 
     let mut users = settings.get("users").and_then(Value::as_array).cloned().unwrap_or_default();
     users.retain(|user| user.get("name").is_none_or(|name| name != USER));
-    users.push(json!({ "name": USER, "password-hash": PasswordHash::of(password)?.as_str(), "admin": true }));
+    users.push(json!({ "name": USER, "password-hash": hashing::new_hash(password)?.as_str(), "admin": true }));
 
     let own = json!({
         "data-dir": "data",

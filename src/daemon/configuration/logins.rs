@@ -2,9 +2,9 @@
 
 use super::file::ConfigurationFile;
 use super::value::Bounded;
+use crate::credentials::login_policy::LoginPolicy;
+use crate::credentials::model_users::UsersSetting;
 use crate::limits::{BANNER_BYTES_MAX, LOCKOUT_S};
-use crate::service::auth::model_users::UsersSetting;
-use crate::service::auth::policy::LoginPolicy;
 use serde::Deserialize;
 
 /// The table `[logins]`.

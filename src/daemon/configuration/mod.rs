@@ -23,6 +23,9 @@ use self::value::{
     FeatureChoice, HostPort, ListenChoice, ListenList, LogFormat, LogLevel, Mode, ModuleChoice,
     NodeName, PeerListen, UnixListen,
 };
+use crate::credentials::authorized_keys::AuthorizedKey;
+use crate::credentials::login_policy::LoginPolicy;
+use crate::credentials::password::PasswordHash;
 use crate::limits::{
     DATA_CONVERTER_TIMEOUT_S, FILTER_BUDGET_MS, HELLO_TIMEOUT_S, SSH_AUTH_ATTEMPTS_MAX,
     SSH_AUTH_TIMEOUT_S,
@@ -30,9 +33,6 @@ use crate::limits::{
 use crate::peer::authority::fingerprint;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
-use crate::service::auth::authorized_keys::AuthorizedKey;
-use crate::service::auth::password::PasswordHash;
-use crate::service::auth::policy::LoginPolicy;
 use crate::service::write::startup::STARTUP_NEEDS_SINGLE;
 use quorate_cluster::limits::{READ_WAIT_MS, SESSION_LEASE_S};
 use quorate_cluster::replication::message::CommonSettings;

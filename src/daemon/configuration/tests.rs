@@ -6,7 +6,7 @@ use super::value::{
 };
 use super::{ClusterSettings, Join, LocalData, Overrides, Settings, SettingsError};
 use crate::service::MinorityReads;
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::hashing;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::token::JoinToken;
 use quorate_model::management::read::Consistency;
@@ -212,7 +212,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 16] {
 fn user() -> file::UserTable {
     file::UserTable {
         name: "admin".to_owned(),
-        password_hash: Some(HashValue(PasswordHash::of("secret").unwrap())),
+        password_hash: Some(HashValue(hashing::new_hash("secret").unwrap())),
         authorized_keys: vec![KeyValue::try_from(KEY.to_owned()).unwrap()],
         authorized_keys_file: None,
         admin: Some(true),

@@ -1,10 +1,10 @@
 //! The settings under `[tls]` and `[http]`.
 
 use super::value::ListenList;
+use crate::credentials::x509::names::{CertToName, MapType};
 use crate::runtime::storage_keys::StorageKeys;
 use crate::transport::device::NetworkDevice;
 use crate::transport::tls::files::TlsFileNames;
-use crate::transport::tls::names::{CertToName, MapType};
 use crate::transport::tls::{TlsUse, TlsVersion};
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,7 +1,7 @@
 //! Types for single values of the configuration. They check the value when it is read.
 
-use crate::service::auth::authorized_keys;
-use crate::service::auth::password::{PasswordHash, PasswordHashError};
+use crate::credentials::authorized_keys;
+use crate::credentials::password::{PasswordHash, PasswordHashError};
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -28,11 +28,10 @@ use super::set_aside::{
     SET_ASIDE, first_line_for, set_aside, set_aside_file, short, without_values,
 };
 use crate::daemon::configuration::Settings;
-use crate::daemon::kept_files::FileSeries;
-use crate::daemon::kept_files::{backup, content_of_backup, delete_oldest, kept_files};
+use crate::daemon::kept_files::{FileSeries, backup, content_of_backup, delete_oldest, kept_files};
 use crate::daemon::readiness::Supervisor;
 use crate::limits::{CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX};
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::hashing;
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::agent::replay::replay;
 use quorate_cluster::limits::LOG_ENTRY_BYTES_MAX;
@@ -414,7 +413,7 @@ impl ModelChange<'_> {
     fn read(&self, text: &[u8], initial: &Initial) -> Result<FittedConfiguration, String> {
         let (mut edit, mut misfits) =
             read_fitting(text, self.schema).map_err(|error| error.to_string())?;
-        let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &PasswordHash::text_of);
+        let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &hashing::new_hash_text);
         if count > 0 {
             tracing::warn!(
                 count,

@@ -1,7 +1,7 @@
 //! Reads the files of `initial-config`.
 
 use crate::daemon::configuration::Settings;
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::hashing;
 use anyhow::{Context, anyhow};
 use quorate_model::base::text::decode;
 use quorate_model::datastore::apply::apply_edit;
@@ -49,7 +49,7 @@ fn read_file(
 
     let mut edit = read_text(&text, schema, operations).map_err(|error| not_valid(path, &error))?;
     PasswordLeafs::of(schema)
-        .hash_edit(&mut edit, &PasswordHash::text_of)
+        .hash_edit(&mut edit, &hashing::new_hash_text)
         .map_err(|why| anyhow!("cannot store a password of {}: {why}", path.display()))?;
     Ok(edit)
 }

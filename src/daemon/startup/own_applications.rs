@@ -1,7 +1,7 @@
 //! The applications that come with the agent.
 
 use crate::application::attach::Attach;
-use crate::service::applications::registry::Registry;
+use crate::device::registry::Registry;
 use quorate_model::yang::schema::Schema;
 use serde_json::json;
 

@@ -1,9 +1,9 @@
 //! Prepares startup and the directory for `<url>`.
 
+use crate::credentials::private_keys::KeyLeafs;
 use crate::daemon::configuration::{Settings, StartupChoice};
 use crate::runtime::plain_files::PlainFiles;
-use crate::service::auth::password::PasswordHash;
-use crate::service::auth::private_keys::KeyLeafs;
+use crate::service::auth::hashing;
 use crate::service::write::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
 use anyhow::{Context, anyhow, ensure};
 use quorate_model::datastore::edit::Edit;
@@ -54,7 +54,7 @@ pub(super) fn to_load(
     };
     let Some(mut edit) = file.read(schema).with_context(advice)? else { return Ok(None) };
     // Values that an earlier version has saved must stay, or running would differ from startup.
-    PasswordLeafs::prefixed(schema).hash_stored(&mut edit, &PasswordHash::text_of);
+    PasswordLeafs::prefixed(schema).hash_stored(&mut edit, &hashing::new_hash_text);
     Ok(Some(initial.filter(|_| edit.nodes.is_empty()).cloned().unwrap_or(edit)))
 }
 

@@ -1,7 +1,8 @@
 //! Turns the configured users into accounts of the SSH server.
 
+use crate::credentials::account::Account;
 use crate::daemon::configuration::User;
-use crate::service::auth::accounts::{Account, read_keys_file};
+use crate::service::auth::accounts::read_keys_file;
 use std::io;
 use std::path::PathBuf;
 
@@ -43,12 +44,12 @@ pub(crate) fn accounts(users: &[User]) -> Result<Vec<Account>, UsersError> {
 mod tests {
     use super::{User, accounts};
     use crate::service::auth::accounts::{Accounts, DefinedIn};
-    use crate::service::auth::password::PasswordHash;
+    use crate::service::auth::hashing;
 
     fn user() -> User {
         User {
             name: "admin".to_owned(),
-            password_hash: Some(PasswordHash::of("secret").unwrap()),
+            password_hash: Some(hashing::new_hash("secret").unwrap()),
             authorized_keys: Vec::new(),
             authorized_keys_file: None,
             admin: true,

@@ -10,19 +10,19 @@ use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
 use crate::application::types::check_types;
+use crate::device::link::ApplicationLink;
+use crate::device::order::CommitOrder;
+use crate::device::output::QueuedMessage;
+use crate::device::record::ApplicationRecord;
+use crate::device::registry::Enrolment;
+use crate::device::{Offered, UnconfirmedPush};
 use crate::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS,
 };
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
-use crate::service::applications::follower::Follower;
-use crate::service::applications::link::ApplicationLink;
-use crate::service::applications::order::CommitOrder;
-use crate::service::applications::output::QueuedMessage;
-use crate::service::applications::record::ApplicationRecord;
-use crate::service::applications::registry::Enrolment;
-use crate::service::device::{Offered, UnconfirmedPush};
+use crate::service::follower::Follower;
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
 use quorate_cluster::level::AMENDMENTS;

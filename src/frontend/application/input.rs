@@ -1,10 +1,10 @@
 //! Reads the messages of an application.
 
 use crate::application::message::{self, ConnectionFault, ReceivedMessage};
+use crate::device::traces::Tap;
 use crate::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_PART_BYTES};
 use crate::runtime::admission::MemoryAccount;
-use crate::service::applications::traces::Tap;
-use crate::service::computations::Computations;
+use crate::runtime::computations::Computations;
 use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 

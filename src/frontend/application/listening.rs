@@ -3,8 +3,8 @@
 use super::connection::Parting;
 use crate::application::message::{self, invalid, printable};
 use crate::application::state::keys_text;
+use crate::device::link::ApplicationLink;
 use crate::service::ClientSession;
-use crate::service::applications::link::ApplicationLink;
 use crate::service::subscribers::SubscriberWatch;
 use crate::service::subscription::{Notice, SubscriptionFailed, SubscriptionStart};
 use quorate_cluster::notification::shown::ShownEvent;

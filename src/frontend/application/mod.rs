@@ -10,6 +10,8 @@ use self::connection::{ApplicationConnection, Parting};
 use self::input::MessageReader;
 use crate::application::accounts::AccountRules;
 use crate::application::message;
+use crate::device::output::{QueuedMessage, write_messages};
+use crate::device::traces::Traces;
 use crate::limits::{
     APPLICATION_ACCOUNT_CONNECTIONS_MAX, APPLICATION_CONNECTIONS_MAX, APPLICATION_REQUESTS_MAX,
     APPLICATION_STOP_MS, APPLICATION_USER_CONNECTIONS_MAX,
@@ -19,8 +21,6 @@ use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::lock;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
-use crate::service::applications::output::{QueuedMessage, write_messages};
-use crate::service::applications::traces::Traces;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::identity::Identity;
 use std::sync::{Arc, Mutex};

@@ -18,6 +18,7 @@ pub mod sessions;
 use self::connections::ConnectionLimits;
 use crate::base::limits::{ADMISSION_EPISODE_MS, RECEIVED_BYTES_MAX, RESERVED_FILES, SESSIONS_MAX};
 use crate::base::time::Timestamp;
+use core::net::IpAddr;
 
 /// The limits of connections, sessions and received messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,6 +86,14 @@ impl Episode {
         let last = self.last.replace(now);
         last.is_none_or(|last| now.ms_since(last) >= ADMISSION_EPISODE_MS)
     }
+}
+
+/// Returns the source of an address. Limits apply to sources, not to single addresses.
+pub fn source_of(address: IpAddr) -> Source {
+    Source::of(match address {
+        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(address) => address.to_bits(),
+    })
 }
 
 #[cfg(test)]

@@ -101,6 +101,12 @@ pub fn no_matches() -> RequestError {
     .tagged("no-matches")
 }
 
+/// Returns the error for an operation that the node cannot carry out in its current phase.
+pub fn not_ready(why: String) -> RequestError {
+    RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, why)
+        .tagged("quorate:not-ready")
+}
+
 impl RequestError {
     /// Returns the error for a name that is not among those of the members.
     pub fn no_member(name: &str, members: &[&str]) -> Self {

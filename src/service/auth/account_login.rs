@@ -1,10 +1,11 @@
 //! Decides whether a remote client would still be admitted with the proof that it has shown.
 
-use super::accounts::{Account, Accounts, DefinedIn, read_keys_file};
-use super::authorized_keys::AuthorizedKey;
-use super::password::PasswordHash;
+use super::accounts::{Accounts, DefinedIn, read_keys_file};
 use super::recent::RecentRead;
 use super::revoked_keys::RevokedKeys;
+use crate::credentials::account::Account;
+use crate::credentials::authorized_keys::AuthorizedKey;
+use crate::credentials::password::PasswordHash;
 use crate::limits::RECHECKED_PASSWORDS_MAX;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::login::{CertifiedUser, Login, LoginCheck, LoginChecking, LoginState};

@@ -1,18 +1,19 @@
 //! The users that can log in remotely, with their passwords and keys.
 
 use super::account_login::SharedChecks;
-use super::authorized_keys::{AuthorizedKey, AuthorizedKeys};
-use super::lockout::WrongPasswords;
-use super::policy::LoginPolicy;
 use super::revoked_keys::RevokedKeys;
 use super::system_users::SystemUsers;
+use crate::credentials::account::{ADMIN_GROUP, Account};
+use crate::credentials::authorized_keys::{AuthorizedKey, AuthorizedKeys};
+use crate::credentials::lockout::WrongPasswords;
+use crate::credentials::login_policy::LoginPolicy;
+use crate::credentials::password::PasswordEffort;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::LeftBehind;
 use crate::runtime::login::Login;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, operator_file};
-use crate::service::auth::password::{PasswordEffort, PasswordHash};
-use crate::service::device::logins::DeviceLogins;
+use crate::service::auth::device_logins::DeviceLogins;
 use quorate_model::base::identity::{ADMINISTRATOR_MARK, Identity};
 use quorate_model::management::view::Transport;
 use smol_str::SmolStr;
@@ -21,27 +22,8 @@ use std::fs::File;
 use std::hash::RandomState;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
-
-/// The group of all users with `admin = true`.
-pub(super) const ADMIN_GROUP: &str = "admin";
-
-/// One user.
-#[derive(Debug, Clone)]
-pub(crate) struct Account {
-    pub(crate) name: String,
-    /// `None` means that the user cannot log in with a password.
-    pub(crate) password: Option<PasswordHash>,
-    pub(crate) keys: Vec<AuthorizedKey>,
-    /// A file with more keys. It is read at each attempt, so that keys can be added and removed
-    /// while the agent runs.
-    pub(crate) keys_file: Option<PathBuf>,
-    /// True if the user may use the operations of the module `quorate-cluster`.
-    pub(crate) admin: bool,
-    /// The groups for access control. An administrator is also in `ADMIN_GROUP`.
-    pub(crate) groups: Vec<String>,
-}
 
 /// All users: those of the configuration file, and those in running. Both can change while the
 /// server runs. If both define a name, only the file counts.
@@ -56,7 +38,7 @@ pub(crate) struct Accounts {
     users: RwLock<Arc<Users>>,
     system_users: OnceLock<SystemUsers>,
     device_logins: OnceLock<Arc<DeviceLogins>>,
-    pub(super) backoff: Arc<std::sync::Mutex<super::backoff::Backoff>>,
+    pub(super) backoff: Arc<std::sync::Mutex<crate::credentials::backoff::Backoff>>,
     unreadable_keys: RareLine,
     refused_lines: RareLine,
     defined_twice: RareLine,
@@ -289,7 +271,8 @@ pub(crate) fn read_keys_file(path: &Path) -> io::Result<AuthorizedKeys> {
 #[cfg(test)]
 mod tests {
     use super::{Account, Accounts, DefinedIn};
-    use crate::service::auth::password::PasswordHash;
+    use crate::service::auth::hashing;
+
     use russh::keys::PublicKey;
     use russh::keys::ssh_key::private::Ed25519Keypair;
 
@@ -311,7 +294,7 @@ mod tests {
     #[test]
     fn a_password_is_only_accepted_for_its_own_user() {
         let accounts = Accounts::new(vec![
-            Account { password: Some(PasswordHash::of("secret").unwrap()), ..account("admin") },
+            Account { password: Some(hashing::new_hash("secret").unwrap()), ..account("admin") },
             Account { keys: vec![key(1).into()], ..account("robot") },
         ]);
         assert!(accounts.is_password("admin", "secret"));

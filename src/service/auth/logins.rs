@@ -2,14 +2,15 @@
 
 use super::account_login::LoginProof;
 use super::accounts::{Accounts, DefinedIn};
-use super::backoff::Backoff;
+use super::device_logins::DeviceLogins;
+use crate::credentials::backoff::Backoff;
+use crate::device::logins::Credential;
 use crate::limits::{
     KNOWN_REFUSAL_MS, REMEMBERED_APPLICATION_LOGIN_MS, REMEMBERED_LOCAL_LOGIN_MS,
     REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
 };
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock, random};
-use crate::service::device::logins::{Credential, DeviceLogins};
 use quorate_model::base::time::Timestamp;
 use ring::hmac;
 use std::collections::BTreeMap;

@@ -1,14 +1,9 @@
 //! Follows the file of revoked SSH keys and certificates, which is that of `RevokedKeys` in
 //! sshd_config(5).
 
-#[cfg(test)]
-mod fuzz;
-mod krl;
-mod list;
-
+use crate::credentials::revoked_keys::list::KeyRevocations;
 use crate::limits::{FILE_TIME_STEP_MS, REVOKED_KEYS_BYTES_MAX};
 use crate::runtime::{clock, lock};
-use list::KeyRevocations;
 use quorate_model::base::time::Timestamp;
 use ring::digest::{SHA256, digest};
 use russh::keys::{Certificate, PublicKey};

@@ -1,9 +1,10 @@
 //! The users in running, as this node has published it.
 
-use super::accounts::{Account, Users};
-use super::password::PasswordHash;
-use super::policy::LoginPolicy;
-use super::user_list::{UserList, UserModel};
+use super::accounts::Users;
+use crate::credentials::account::Account;
+use crate::credentials::login_policy::LoginPolicy;
+use crate::credentials::password::PasswordHash;
+use crate::credentials::user_list::{UserList, UserModel};
 use crate::limits::STRANGER_NAME_CHARS_MAX;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::rare_line::RareLine;

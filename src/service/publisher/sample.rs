@@ -2,8 +2,8 @@
 
 use crate::limits::LAST_ANSWER_MS;
 use crate::runtime::clock;
+use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
-use crate::service::computations::filter_failed;
 use quorate_model::base::steps::Steps;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::error::RequestError;

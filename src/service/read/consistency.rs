@@ -2,10 +2,10 @@
 
 use crate::limits::READ_WAITS_FOR_LEADER;
 use crate::runtime::handle::{AgentHandle, MaybeStale};
-use crate::service::{ClientSession, MinorityReads, ReadPolicy, SessionService, not_ready};
+use crate::service::{ClientSession, MinorityReads, ReadPolicy, SessionService};
 use quorate_cluster::agent::UNFOUNDED;
 use quorate_cluster::agent::takeover::{advises_takeover, with_takeover_advice};
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::health::has_ready_leader;
 use quorate_model::management::read::Consistency;
 use quorate_model::management::view::{NodePhase, View};

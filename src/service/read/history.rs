@@ -1,6 +1,6 @@
 //! Earlier revisions, and the changes between them.
 
-use crate::service::fair_queue::QueuePermit;
+use crate::runtime::fair_queue::QueuePermit;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
 use crate::service::{ClientSession, SessionService};

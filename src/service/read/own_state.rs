@@ -1,7 +1,7 @@
 //! The operational state of the agent itself, as opposed to that of the device.
 
+use crate::device::registry::Registry;
 use crate::service::alarms::AlarmState;
-use crate::service::applications::registry::Registry;
 use crate::service::events::EventStream;
 use crate::service::home_targets::HomeTargets;
 use crate::service::publisher::Publisher;

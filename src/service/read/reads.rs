@@ -2,10 +2,10 @@
 
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
+use crate::device::link::ApplicationLink;
+use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
-use crate::service::applications::link::ApplicationLink;
-use crate::service::computations::filter_failed;
 use crate::service::read::consistency::ReadView;
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::steps::Steps;

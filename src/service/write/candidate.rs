@@ -15,10 +15,10 @@ use self::unconfirmed::UnconfirmedChanges;
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::policy::incoming::Incoming;
 use crate::runtime::memory;
+use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use crate::service::{ClientSession, not_ready};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::limits::SHORT_EDIT_NODES;
 use quorate_model::base::steps::Steps;
@@ -30,7 +30,7 @@ use quorate_model::management::changes::{TreeChange, changes};
 use quorate_model::management::editing::{
     clears_list, edit_back, edit_between, edit_of, edited, updated,
 };
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::member_changes::{check_idle_rollback, with_local_data_of};
 use quorate_model::management::path_edit::{PathEdit, key_path};
 use quorate_model::management::read::Consistency;

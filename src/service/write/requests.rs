@@ -4,18 +4,18 @@ use crate::peer::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
+use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::auth::host_keys;
 use crate::service::write::commit::{Save, changes_running};
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
-use crate::service::{ClientSession, not_ready};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::ages::{ClientEtags, Versions};
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::management::access::concealed;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::etags::check_etags;
 use quorate_model::management::request::{
     ClientName, ClusterRequest, Datastore, Request, ViewScope,

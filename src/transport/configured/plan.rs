@@ -1,17 +1,17 @@
 //! Reads the endpoints in `/netconf-server`, with their keys in `/keystore` and their authorities in `/truststore`.
 
+use crate::credentials::certificates::{certificates, host_key, private_key};
+use crate::credentials::private_keys::{Seal, binary};
+use crate::credentials::x509::names::{CertToName, MapType};
+use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::CONFIGURED_ENDPOINTS_MAX;
 use crate::runtime::connection::Service;
-use crate::service::auth::certificates::{certificates, host_key, private_key};
-use crate::service::auth::private_keys::{Seal, binary};
 use crate::transport::call_home::{CallPlan, StartWith};
 use crate::transport::listener::Protocol;
 use crate::transport::ssh::Acceptor;
 use crate::transport::tls::clients::CertifiedClients;
 use crate::transport::tls::connection::{IdentitySource, TlsContext};
 use crate::transport::tls::handshake::TlsIdentity;
-use crate::transport::tls::names::{CertToName, MapType};
-use crate::transport::tls::trust::ClientTrust;
 use quorate_model::base::time::WallTime;
 use quorate_model::management::alarms::transports::TransportState;
 use quorate_model::yang::schema::{NodeId, Schema};

@@ -1,6 +1,6 @@
 //! Checks the user certificates of OpenSSH (ssh-keygen(1), `CERTIFICATES`).
 
-use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
+use crate::credentials::authorized_keys::{AuthorizedKey, KeyUse};
 use russh::keys::{Algorithm, Certificate, HashAlg};
 
 /// Returns the certified key with its options, if an authority among `keys` vouches for `user`.

@@ -2,6 +2,8 @@
 
 use super::SshContext;
 use super::{certificate, channel, patch};
+use crate::credentials::authorized_keys::{AuthorizedKey, KeyUse};
+use crate::device::logins::Credential;
 use crate::limits::{SSH_CHANNELS_MAX, SSH_REFUSED_KEYS_MAX, STRANGER_NAME_CHARS_MAX};
 use crate::runtime::admission::{ConnectionPlace, InSession};
 use crate::runtime::audit::{LOST_BY_LIMIT, LoginLine};
@@ -11,9 +13,7 @@ use crate::runtime::login::LoginState;
 use crate::runtime::tasks::{Tasks, spawn_blocking};
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::DefinedIn;
-use crate::service::auth::authorized_keys::{AuthorizedKey, KeyUse};
 use crate::service::auth::logins::PasswordAttempt;
-use crate::service::device::logins::Credential;
 use quorate_model::base::screen::ScreenSize;
 use quorate_model::management::audit::AUDIT;
 use quorate_model::management::view::Transport;

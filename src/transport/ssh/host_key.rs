@@ -1,10 +1,10 @@
 //! The host keys, by which clients identify this node. Each of them has a different type.
 
 use super::host_algorithms;
+use crate::credentials::certificates::host_key;
 use crate::limits::SSH_RSA_BITS_MIN;
 use crate::runtime::operator_file;
 use crate::runtime::storage_keys::StorageKeys;
-use crate::service::auth::certificates::host_key;
 use crate::service::auth::host_keys::new_key;
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::ssh_key::public::RsaPublicKey;

@@ -1,12 +1,13 @@
 //! Tests the server with the client of the same library, over a loopback connection.
 
 use super::{ReservedSsh, SshError, SshServer, SshSettings};
+use crate::credentials::account::Account;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service, SessionRefusal};
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
-use crate::service::auth::accounts::{Account, Accounts};
-use crate::service::auth::password::PasswordHash;
+use crate::service::auth::accounts::Accounts;
+use crate::service::auth::hashing;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::admission::Limits;
 use quorate_model::admission::connections::ConnectionLimits;
@@ -106,7 +107,7 @@ async fn start_limited(
     adapt(&mut settings);
     let accounts = Arc::new(Accounts::new(vec![Account {
         name: "admin".to_owned(),
-        password: Some(PasswordHash::of(PASSWORD).unwrap()),
+        password: Some(hashing::new_hash(PASSWORD).unwrap()),
         keys: vec![key(1).public_key().clone().into(), rsa_key().public_key().clone().into()],
         keys_file: None,
         admin: true,

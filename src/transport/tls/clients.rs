@@ -1,7 +1,6 @@
 //! Notices that the certificate of a client that has logged in is no longer accepted.
 
-use super::known_time::CheckTime;
-use super::trust::{Acceptance, ClientTrust};
+use crate::credentials::x509::trust::{Acceptance, CheckTime, ClientTrust};
 use crate::runtime::lock;
 use crate::runtime::login::CertifiedUser;
 use quorate_model::base::time::WallTime;

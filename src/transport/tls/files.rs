@@ -3,13 +3,13 @@
 use super::TlsUse;
 use super::clients::CertifiedClients;
 use super::handshake::TlsIdentity;
-use super::names::CertToName;
-use super::revocation::RevocationList;
-use super::trust::ClientTrust;
+use crate::credentials::certificates::{certificates, private_key, revocation_lists};
+use crate::credentials::x509::names::CertToName;
+use crate::credentials::x509::revocation::RevocationList;
+use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::CERTIFICATE_FILE_BYTES_MAX;
 use crate::runtime::lock;
 use crate::runtime::storage_keys::StorageKeys;
-use crate::service::auth::certificates::{certificates, private_key, revocation_lists};
 use quorate_model::management::alarms::transports::TransportState;
 use std::fs::{self, File};
 use std::io::Read;

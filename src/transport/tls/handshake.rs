@@ -1,11 +1,10 @@
 //! The certificate of the server, and one handshake with it.
 
-use super::known_time::CheckTime;
-use super::names::fingerprint;
-use super::signatures::verify_ecdsa;
-use super::trust::{Acceptance, ClientTrust, wall_time};
 use super::{TlsUse, TlsVersion};
-use crate::service::auth::certificates::parse;
+use crate::credentials::certificates::parse;
+use crate::credentials::x509::names::fingerprint;
+use crate::credentials::x509::signatures::verify_ecdsa;
+use crate::credentials::x509::trust::{Acceptance, CheckTime, ClientTrust, wall_time};
 use quorate_model::base::time::WallTime;
 use quorate_model::management::alarms::transports::TransportState;
 use ring::digest::{self, SHA256, SHA384, SHA512};

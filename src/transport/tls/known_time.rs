@@ -1,6 +1,7 @@
 //! The time by which certificates are judged. A device without a battery starts in 1970, or at
 //! the date on which its system was built.
 
+use crate::credentials::x509::trust::CheckTime;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::tasks::spawn_blocking;
 use crate::runtime::{clock, lock};
@@ -44,14 +45,6 @@ struct ClockHistory {
     last_commit: WallTime,
     /// The date of the last commit, if a set clock has shown that it lies in the future.
     wrong_commit: Option<WallTime>,
-}
-
-/// The time for one check.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::transport) struct CheckTime {
-    pub(super) at: WallTime,
-    /// True if the clock is not set. The real time is later then.
-    pub(super) is_last_known: bool,
 }
 
 impl ClockHistory {

@@ -2,20 +2,11 @@
 
 pub(super) mod clients;
 pub(crate) mod connection;
-mod constraints;
 pub(crate) mod files;
-#[cfg(test)]
-mod fuzz;
 pub(super) mod handshake;
 pub(crate) mod known_time;
-mod list_scope;
-pub(crate) mod names;
-mod path;
 pub(super) mod receiver;
-mod revocation;
 mod self_signed;
-mod signatures;
-pub(super) mod trust;
 
 use self::connection::{IdentitySource, TlsContext};
 use self::files::{TlsFileNames, TlsFiles};

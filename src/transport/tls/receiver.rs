@@ -1,10 +1,9 @@
 //! Judges the certificate of a syslog receiver, by the rules that hold for those of clients.
 
 use super::handshake::{check_ecdsa, public_key};
-use super::known_time::CheckTime;
-use super::path::ChainPurpose;
-use super::trust::ClientTrust;
-use crate::service::auth::certificates::parse;
+use crate::credentials::certificates::parse;
+use crate::credentials::x509::path::ChainPurpose;
+use crate::credentials::x509::trust::{CheckTime, ClientTrust};
 use ring::digest::{SHA256, SHA384, SHA512};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_name;

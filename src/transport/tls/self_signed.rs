@@ -1,6 +1,6 @@
 //! Creates a certificate for a server that has none.
 
-use super::names::fingerprint;
+use crate::credentials::x509::names::fingerprint;
 use crate::runtime::host;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
@@ -49,7 +49,7 @@ pub(super) fn create(
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     let beside = path.with_extension("crt");
     if beside.exists()
-        && !crate::service::auth::certificates::certificates(&std::fs::read(&beside)?)
+        && !crate::credentials::certificates::certificates(&std::fs::read(&beside)?)
             .is_ok_and(|all| all.iter().all(is_ours))
     {
         anyhow::bail!(
@@ -82,7 +82,7 @@ fn own_addresses() -> impl Iterator<Item = IpAddr> {
 }
 
 fn is_ours(der: &rustls::pki_types::CertificateDer<'_>) -> bool {
-    let Ok(certificate) = crate::service::auth::certificates::parse(der) else { return false };
+    let Ok(certificate) = crate::credentials::certificates::parse(der) else { return false };
     let issuer = certificate.issuer().to_string();
 
     // Earlier releases wrote the second form.

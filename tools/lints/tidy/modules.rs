@@ -69,6 +69,7 @@ pub(crate) const MODULES: &[Module] = &[
             "api",
         ],
     ),
+    pure("credentials", &["base", "admission", "yang", "datastore", "management", "application"]),
     pure("policy", &["base", "yang", "datastore", "nacm", "management", "document"]),
     pure("kit", &["base", "xml", "yang", "management", "document", "application"]),
     pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
@@ -128,6 +129,20 @@ pub(crate) const MODULES: &[Module] = &[
         ],
     ),
     shell(
+        "device",
+        &[
+            "base",
+            "yang",
+            "datastore",
+            "management",
+            "replication",
+            "api",
+            "application",
+            "agent",
+            "runtime",
+        ],
+    ),
+    shell(
         "service",
         &[
             "base",
@@ -150,9 +165,24 @@ pub(crate) const MODULES: &[Module] = &[
             "agent",
             "runtime",
             "peer",
+            "credentials",
+            "device",
         ],
     ),
-    shell("transport", &["base", "admission", "yang", "management", "agent", "runtime", "service"]),
+    shell(
+        "transport",
+        &[
+            "base",
+            "admission",
+            "yang",
+            "management",
+            "agent",
+            "runtime",
+            "service",
+            "credentials",
+            "device",
+        ],
+    ),
     shell(
         "frontend",
         &[
@@ -173,6 +203,8 @@ pub(crate) const MODULES: &[Module] = &[
             "agent",
             "runtime",
             "service",
+            "credentials",
+            "device",
         ],
     ),
     shell(
@@ -200,6 +232,8 @@ pub(crate) const MODULES: &[Module] = &[
             "misfits",
             "transport",
             "frontend",
+            "credentials",
+            "device",
         ],
     ),
     shell(
@@ -217,6 +251,7 @@ pub(crate) const MODULES: &[Module] = &[
             "runtime",
             "service",
             "daemon",
+            "credentials",
         ],
     ),
 ];

@@ -3,9 +3,9 @@
 use super::link::LinkError;
 use super::receiver::Order;
 use crate::application::calls::{Caller, call_parameters};
+use crate::device::handler::Handler;
 use crate::limits::SHORT_DELIVERY_BYTES;
 use crate::runtime::memory;
-use crate::service::device::handler::Handler;
 use crate::service::{ClientSession, SessionService};
 use quorate_model::management::call::Call;
 use quorate_model::management::error::RequestError;

@@ -1,0 +1,6 @@
+//! The lists of revoked SSH keys and certificates, as text and in the binary form of OpenSSH.
+
+#[cfg(test)]
+mod fuzz;
+mod krl;
+pub(crate) mod list;

@@ -1,0 +1,152 @@
+//! Collects the state that a request needs from all sources.
+
+use super::provider::Provider;
+use super::{Device, StateWorker, lock};
+use crate::application::state::{FailedProvider, ProvidedState};
+use quorate_model::management::filter::demand::Demand;
+use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::operational::device::DeviceReport;
+use quorate_model::yang::schema::NodeId;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+/// The state that a request needs.
+#[derive(Default)]
+pub(crate) struct GatheredState {
+    /// One for each source.
+    pub(crate) reports: Vec<DeviceReport>,
+    /// The providers of whose answer a part is left out.
+    pub(crate) partial: Vec<KeyedPath>,
+    /// The nodes of the providers that have answered.
+    pub(crate) answered: Vec<NodeId>,
+    pub(crate) failed: Vec<FailedProvider>,
+    /// The nodes for which sources were consulted.
+    pub(crate) sources: Vec<NodeId>,
+}
+
+impl Device {
+    /// Returns the state that `demand` needs, from the sources whose node `is_wanted`. All
+    /// providers are asked at once.
+    pub(crate) async fn gather(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_wanted: impl Fn(NodeId) -> bool,
+    ) -> GatheredState {
+        self.gather_from(user, demand, is_wanted, |_| true).await
+    }
+
+    /// Returns the state that `demand` needs, without the providers of other applications whose
+    /// path has keys. Returns `None` unless this application has such a provider itself.
+    pub(crate) async fn gather_near(
+        &self,
+        application: &str,
+        user: &str,
+        demand: &Demand,
+    ) -> Option<GatheredState> {
+        if !self.has_keyed_provider(application) {
+            return None;
+        }
+
+        let is_asked =
+            |provider: &Provider| provider.link.name() == application || !provider.has_keys();
+        Some(self.gather_from(user, demand, |_| true, is_asked).await)
+    }
+
+    fn has_keyed_provider(&self, application: &str) -> bool {
+        let providers = &lock(&self.table).providers;
+        providers.iter().any(|provider| provider.link.name() == application && provider.has_keys())
+    }
+
+    async fn gather_from(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_wanted: impl Fn(NodeId) -> bool,
+        is_asked: impl Fn(&Provider) -> bool,
+    ) -> GatheredState {
+        let StateWorker { schema, seed, .. } = &self.worker;
+        let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);
+        let mut state = GatheredState::default();
+
+        self.remove_expired();
+        for pushed in lock(&self.table).pushed.values() {
+            if pushed.nodes.iter().any(needs) {
+                state.reports.push(pushed.report());
+                state.sources.extend(&pushed.nodes);
+            }
+        }
+
+        let is_asked = |provider: &Provider| needs(&provider.offer.path.node) && is_asked(provider);
+        let (paths, reads): (Vec<_>, _) =
+            self.provider_reads(user, demand, &is_asked).into_iter().unzip();
+        for (path, answer) in paths.into_iter().zip(all_of(reads).await) {
+            state.add_answer(path, answer);
+        }
+
+        self.copies.gather(&mut state, needs).await;
+
+        // A source may have more entries than the request asks for.
+        for report in &mut state.reports {
+            report.root = demand.narrow(schema, *seed, report.root.as_ref());
+        }
+        state
+    }
+
+    /// Returns the reads of the providers. Each begins when it is polled.
+    pub(super) fn provider_reads(
+        &self,
+        user: &str,
+        demand: &Demand,
+        is_asked: &dyn Fn(&Provider) -> bool,
+    ) -> Vec<(KeyedPath, impl Future<Output = Result<ProvidedState, FailedProvider>> + use<>)> {
+        let mut reads = Vec::new();
+        for provider in lock(&self.table).providers.iter().filter(|provider| is_asked(provider)) {
+            let path = provider.offer.path.clone();
+            let mut keys = demand.keys_at(&self.worker.schema, path.node);
+            if !path.keys.agree_with(&keys) {
+                continue;
+            }
+            keys.extend(path.keys.0.clone());
+
+            let user = Arc::from(user);
+            let provider = Arc::clone(provider);
+            reads.push((path, async move { provider.read(user, keys).await }));
+        }
+        reads
+    }
+}
+
+impl GatheredState {
+    fn add_answer(&mut self, path: KeyedPath, answer: Result<ProvidedState, FailedProvider>) {
+        self.sources.push(path.node);
+        match answer {
+            Ok(provided) => {
+                self.answered.push(path.node);
+                if provided.loss.is_some() {
+                    self.partial.push(path);
+                }
+                self.reports.push(provided.report);
+            }
+            Err(failed) => self.failed.push(failed),
+        }
+    }
+}
+
+/// Runs the futures at the same time in this task, and returns their outputs in their order.
+pub(super) async fn all_of<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+    let mut all: Vec<_> = futures.into_iter().map(|future| (Box::pin(future), None)).collect();
+
+    poll_fn(|context| {
+        for (future, output) in all.iter_mut().filter(|(_, output)| output.is_none()) {
+            if let Poll::Ready(ready) = future.as_mut().poll(context) {
+                *output = Some(ready);
+            }
+        }
+        if all.iter().all(|(_, output)| output.is_some()) { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+
+    all.into_iter().filter_map(|(_, output)| output).collect()
+}

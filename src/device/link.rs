@@ -1,0 +1,245 @@
+//! The way to one connected application: sends it requests, and hands out their responses.
+
+use super::output::QueuedMessage;
+use super::record::ApplicationRecord;
+use crate::application::message::{self, ResponsePiece};
+use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
+use crate::runtime::fair_queue::QueuePermit;
+use crate::runtime::lock;
+use quorate_model::api::hook::CallId;
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::tree::Tree;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+/// The pieces of one response that wait for their receiver. Then the connection is not read.
+const PIECES_WAITING: usize = 2;
+
+/// The way to one connected application.
+#[derive(Clone)]
+pub(crate) struct ApplicationLink(Arc<LinkState>);
+
+struct LinkState {
+    name: String,
+    record: Arc<ApplicationRecord>,
+    outbox: mpsc::Sender<QueuedMessage>,
+    responses: Mutex<Responses>,
+    /// The oldest one comes first. The application is working on it.
+    questions: watch::Sender<VecDeque<OpenQuestion>>,
+    /// The last subscription of which the application was told, if it follows subscribers.
+    told: watch::Sender<Option<u64>>,
+}
+
+#[derive(Default)]
+struct Responses {
+    last_id: u64,
+    /// The receivers of the responses, by the id of their request.
+    expected: BTreeMap<u64, mpsc::Sender<ResponsePiece>>,
+    /// The turns of cancelled requests that the application has not answered, by their id.
+    cancelled: BTreeMap<u64, Arc<QueuePermit>>,
+    /// The calls whose clients may not have their reply yet. Each sender ends when it is written.
+    replies: BTreeMap<u64, watch::Receiver<()>>,
+    is_closed: bool,
+}
+
+/// A request with a change that the application has not answered.
+#[derive(Clone)]
+pub(crate) struct OpenQuestion {
+    pub(crate) id: u64,
+    /// The call of the agent, and the configuration before and after the change. `None` for a `commit`.
+    pub(crate) vote: Option<(CallId, [Tree; 2])>,
+}
+
+/// A request to an application, whose response has not ended. Dropping it sends `cancel`.
+pub(crate) struct Asking {
+    link: ApplicationLink,
+    id: u64,
+    /// The line of the request, until it is sent.
+    unsent: Option<Vec<u8>>,
+    is_cancellable: bool,
+    turn: Option<Arc<QueuePermit>>,
+    pieces: mpsc::Receiver<ResponsePiece>,
+}
+
+/// The connection has ended, or must end.
+pub(crate) struct Disconnected;
+
+impl ApplicationLink {
+    pub(crate) fn new(
+        name: &str,
+        record: Arc<ApplicationRecord>,
+        outbox: mpsc::Sender<QueuedMessage>,
+    ) -> Self {
+        let (name, responses, questions) =
+            (name.to_owned(), Mutex::default(), watch::Sender::default());
+        let told = watch::Sender::default();
+        Self(Arc::new(LinkState { name, record, outbox, responses, questions, told }))
+    }
+
+    /// Returns the name of the application.
+    pub(crate) fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns a request, which is sent at the first call of `Asking::next`. `params` is a JSON
+    /// object.
+    pub(crate) fn ask(&self, method: &'static str, params: String) -> Asking {
+        let mut asking = self.expect_response();
+        asking.unsent = Some(message::request(asking.id, method, &params));
+        asking
+    }
+
+    /// Waits until the connection has ended.
+    pub(crate) async fn closed(&self) {
+        self.0.outbox.closed().await;
+    }
+
+    pub(crate) fn note_told_subscription(&self, number: u64) {
+        self.0.told.send_replace(Some(number));
+    }
+
+    /// Waits until the messages about all subscriptions up to this one are on their way.
+    pub(crate) async fn await_told_subscription(&self, number: u64) {
+        drop(self.0.told.subscribe().wait_for(|told| told.is_none_or(|last| last >= number)).await);
+    }
+
+    /// Notes the reply that a client will get for the call with this id.
+    pub(crate) fn note_reply(&self, id: u64, reply: watch::Receiver<()>) {
+        let replies = &mut lock(&self.0.responses).replies;
+        replies.retain(|_, reply| reply.has_changed().is_ok());
+        replies.insert(id, reply);
+    }
+
+    /// Waits until that reply has left, or its client is gone.
+    ///
+    /// # Errors
+    /// The application has not got or not answered this request.
+    pub(crate) async fn await_reply(&self, id: u64) -> Result<(), RequestError> {
+        let reply = {
+            let responses = lock(&self.0.responses);
+            if id > responses.last_id || responses.expected.contains_key(&id) {
+                return Err(message::invalid("question must be the id of a call that is answered"));
+            }
+            responses.replies.get(&id).cloned()
+        };
+
+        if let Some(mut reply) = reply {
+            // A client that does not read must not keep a device from its reset.
+            drop(timeout(Duration::from_secs(REPLY_WAIT_S), reply.changed()).await);
+        }
+        sleep(Duration::from_millis(REPLY_TRANSPORT_MS)).await;
+        Ok(())
+    }
+
+    /// Counts a missed deadline, for operators.
+    pub(crate) fn note_missed_deadline(&self) {
+        self.0.record.note_missed_deadline();
+    }
+
+    /// Notes the last error, for operators.
+    pub(crate) fn note_error(&self, text: &str) {
+        self.0.record.note_error(text);
+    }
+
+    /// Returns the id and the response of a request that the caller sends itself.
+    pub(crate) fn expect_response(&self) -> Asking {
+        let (sender, pieces) = mpsc::channel(PIECES_WAITING);
+        let mut responses = lock(&self.0.responses);
+        responses.last_id += 1;
+        let id = responses.last_id;
+        if !responses.is_closed {
+            responses.expected.insert(id, sender);
+        }
+        Asking { link: self.clone(), id, unsent: None, is_cancellable: false, turn: None, pieces }
+    }
+
+    /// Sends a line, after those that wait.
+    pub(crate) async fn send(&self, line: Vec<u8>) -> Result<(), Disconnected> {
+        self.0.outbox.send(QueuedMessage::Line(line)).await.map_err(|_closed| Disconnected)
+    }
+
+    /// Sends a notification, unless the application has stopped reading.
+    pub(crate) fn hint(&self, method: &str, params: &str) {
+        drop(self.0.outbox.try_send(QueuedMessage::Line(message::notification(method, params))));
+    }
+
+    /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
+    pub(crate) async fn received(&self, id: u64, piece: ResponsePiece) {
+        if !matches!(piece, ResponsePiece::Part(_)) {
+            self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
+        }
+        let receiver = {
+            let Responses { expected, cancelled, .. } = &mut *lock(&self.0.responses);
+            if let ResponsePiece::Part(_) = piece {
+                expected.get(&id).cloned()
+            } else {
+                cancelled.remove(&id);
+                expected.remove(&id)
+            }
+        };
+        if let Some(receiver) = receiver {
+            receiver.send(piece).await.unwrap_or_default();
+        }
+    }
+
+    /// Ends all open and all later requests.
+    pub(crate) fn close(&self) {
+        let mut responses = lock(&self.0.responses);
+        responses.is_closed = true;
+        responses.expected.clear();
+        responses.cancelled.clear();
+        self.0.told.send_replace(None);
+    }
+
+    /// Notes a request with a change. It is open until its answer is received.
+    pub(crate) fn add_question(&self, question: OpenQuestion) {
+        self.0.questions.send_modify(|open| open.push_back(question));
+    }
+
+    /// Returns the requests with changes that the application has not answered.
+    pub(crate) fn questions(&self) -> watch::Receiver<VecDeque<OpenQuestion>> {
+        self.0.questions.subscribe()
+    }
+}
+
+impl Asking {
+    pub(crate) fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Keeps a turn until the application has answered, even if the request is cancelled. An
+    /// application that hangs is still working on it.
+    pub(crate) fn keep(&mut self, turn: Arc<QueuePermit>) {
+        self.turn = Some(turn);
+    }
+
+    /// Returns whether the application may have got the request.
+    pub(crate) fn is_sent(&self) -> bool {
+        self.unsent.is_none()
+    }
+
+    /// Waits for the next piece of the response. Nothing is lost if the wait is cancelled.
+    pub(crate) async fn next(&mut self) -> ResponsePiece {
+        if self.unsent.is_some() {
+            let Ok(place) = self.link.0.outbox.reserve().await else { return ResponsePiece::Gone };
+            place.send(QueuedMessage::Line(self.unsent.take().unwrap_or_default()));
+            self.is_cancellable = true;
+        }
+        self.pieces.recv().await.unwrap_or(ResponsePiece::Gone)
+    }
+}
+
+impl Drop for Asking {
+    fn drop(&mut self) {
+        let mut responses = lock(&self.link.0.responses);
+        if responses.expected.remove(&self.id).is_some() && self.is_cancellable {
+            responses.cancelled.extend(self.turn.take().map(|turn| (self.id, turn)));
+            // If the application does not read, it will not miss this hint.
+            let cancel = QueuedMessage::Line(message::about_question("cancel", self.id));
+            drop(self.link.0.outbox.try_send(cancel));
+        }
+    }
+}

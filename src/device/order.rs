@@ -1,0 +1,50 @@
+//! Holds a commit back until the applications in `after` have answered it.
+
+use super::registry::{Enrolment, Registry};
+use quorate_model::base::ids::Revision;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// The place of one connection in the order of commits.
+#[derive(Default)]
+pub(crate) struct CommitOrder {
+    /// The applications that are not waited for until they have answered this revision.
+    overtaken: BTreeMap<String, Revision>,
+}
+
+impl CommitOrder {
+    /// Waits for the turn of an application, and returns the names of those that it overtakes. Half
+    /// of its deadline is left for the commit itself, and for a vote behind it.
+    pub(crate) async fn turn(
+        &mut self,
+        registry: &Registry,
+        enrolment: &Enrolment,
+        revision: Revision,
+    ) -> Vec<&String> {
+        let Enrolment { attach, record, .. } = enrolment;
+        let deadline = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
+        self.overtaken.retain(|name, missed| !registry.has_passed(name, *missed));
+
+        for name in &attach.after {
+            while !self.overtaken.contains_key(name) {
+                // Listen before the check, so that no answer in between is missed.
+                let progress = registry.progress.notified();
+                if registry.has_passed(name, revision) {
+                    break;
+                }
+
+                registry.hurry(name);
+                if timeout_at(deadline, progress).await.is_err() {
+                    record.note_error(&format!(
+                        "got revision {} before {name}, which is absent or late",
+                        revision.0
+                    ));
+                    self.overtaken.insert(name.clone(), revision);
+                }
+            }
+        }
+
+        self.overtaken.keys().collect()
+    }
+}

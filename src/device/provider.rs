@@ -1,0 +1,302 @@
+//! One provider with its queue, its open reads and its cache.
+
+use super::link::ApplicationLink;
+use super::{StateWorker, lock};
+use crate::application::message::ResponsePiece;
+use crate::application::offers::ProviderOffer;
+use crate::application::state::{FailedProvider, ProvidedState, ProviderAnswer, read_parameters};
+use crate::limits::PROVIDER_FAILURES_LOGGED;
+use crate::runtime::clock;
+use crate::runtime::fair_queue::{FairQueue, QueuePermit};
+use crate::runtime::memory;
+use crate::runtime::rare_line::RareLine;
+use quorate_model::management::filter::demand::KeyValues;
+use quorate_model::yang::schema::Schema;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+use tokio::sync::{Semaphore, SetOnce};
+use tokio::time::{Instant, timeout_at};
+
+/// Users filter log lines by this name, so it does not follow the path of the module.
+const LOG_TARGET: &str = "quorate::service::device::provider";
+
+/// The bytes of JSON that are parsed while one instance is put into a tree, roughly.
+const BYTES_PER_INSTANCE: usize = 128;
+
+/// The answer for all identical reads. The first of them that gets a turn asks the provider. If
+/// that one gives up, the next one asks again.
+struct SharedAnswer {
+    answer: SetOnce<Result<ProvidedState, ReadError>>,
+    /// The read that asks the provider holds this permit.
+    asker: Semaphore,
+    was_asked: AtomicBool,
+}
+
+/// A node whose state an application returns on request.
+pub(super) struct Provider {
+    pub(super) offer: ProviderOffer,
+    pub(super) link: ApplicationLink,
+    worker: StateWorker,
+    /// The reads that the application may have open. The users take turns.
+    turns: FairQueue,
+    is_gone: AtomicBool,
+    open: Mutex<BTreeMap<KeyValues, Weak<SharedAnswer>>>,
+    cache: Mutex<Option<CachedAnswer>>,
+    log: Mutex<RareLine>,
+}
+
+/// The last answer of a provider with `cache-ms`.
+struct CachedAnswer {
+    keys: KeyValues,
+    expires: Instant,
+    state: ProvidedState,
+}
+
+/// The reason why a provider has returned no state.
+#[derive(Debug, Clone, thiserror::Error)]
+enum ReadError {
+    #[error("it is not connected")]
+    NotConnected,
+    #[error("it has disconnected")]
+    Disconnected,
+    #[error("it was busy with other reads for {deadline_ms} ms")]
+    Busy { deadline_ms: u64 },
+    #[error("it has not answered within {deadline_ms} ms")]
+    Timeout { deadline_ms: u64 },
+    #[error("its answer has more than {} MiB", memory::shares().state() >> 20)]
+    TooLong,
+    /// The application has answered with this error.
+    #[error("{0}")]
+    Failed(String),
+    /// Its data do not fit the models.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+impl Provider {
+    pub(super) fn new(offer: ProviderOffer, link: ApplicationLink, worker: StateWorker) -> Self {
+        let turns = FairQueue::new(usize::try_from(offer.parallel).unwrap_or(1), usize::MAX);
+        Self {
+            offer,
+            link,
+            worker,
+            turns,
+            is_gone: AtomicBool::new(false),
+            open: Mutex::default(),
+            cache: Mutex::default(),
+            log: Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED)),
+        }
+    }
+
+    /// Returns whether it provides only some entries of a list.
+    pub(super) fn has_keys(&self) -> bool {
+        !self.offer.path.keys.0.is_empty()
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        !self.is_gone.load(Ordering::Relaxed)
+    }
+
+    /// Lets all waiting and all later reads fail.
+    pub(super) fn disconnect(&self) {
+        self.is_gone.store(true, Ordering::Relaxed);
+        drop(self.worker.computations.with_deferred_drop(lock(&self.cache).take()));
+    }
+
+    /// Returns a tree from the root that has at least the state of the entries with `keys`.
+    pub(super) async fn read(
+        &self,
+        user: Arc<str>,
+        keys: KeyValues,
+    ) -> Result<ProvidedState, FailedProvider> {
+        if let Some(tree) = self.cached(&keys) {
+            return Ok(tree);
+        }
+
+        let deadline_ms = self.offer.deadline_ms;
+        let deadline = Instant::now() + Duration::from_millis(deadline_ms);
+        let shared = self.shared_answer(&keys);
+        let answer = async {
+            tokio::select! {
+                biased;
+                _ = shared.answer.wait() => {}
+                () = self.answer_in_turn(&user, &keys, deadline, &shared) => {}
+            }
+            shared.answer.wait().await
+        };
+
+        let error = match timeout_at(deadline, answer).await {
+            Ok(Ok(tree)) => return Ok(tree.clone()),
+            Ok(Err(error)) => error.clone(),
+            Err(_) if !shared.was_asked.load(Ordering::Relaxed) => ReadError::Busy { deadline_ms },
+            Err(_) => {
+                self.link.note_missed_deadline();
+                ReadError::Timeout { deadline_ms }
+            }
+        };
+
+        let reason = error.to_string();
+        self.note_failure(&reason);
+        Err(FailedProvider {
+            path: self.offer.path.clone(),
+            application: self.link.name().to_owned(),
+            reason,
+        })
+    }
+
+    /// Tells the application that the agent has not taken all of an answer.
+    fn tell_invalid(&self, question: u64, reason: &str) {
+        let path = &self.offer.path.text;
+        let params = json!({ "question": question, "path": path, "message": reason });
+        self.link.hint("invalid", &params.to_string());
+    }
+
+    fn note_failure(&self, reason: &str) {
+        let application = self.link.name();
+        let path = &self.offer.path.text;
+
+        if self.is_connected() {
+            self.link.note_error(&format!("could not provide {path}: {reason}"));
+        }
+        if let Some(suppressed) = lock(&self.log).admit(clock::now()) {
+            tracing::warn!(target: LOG_TARGET, application, path, reason, suppressed, "a provider has failed");
+        }
+    }
+
+    fn shared_answer(&self, keys: &KeyValues) -> Arc<SharedAnswer> {
+        let mut open = lock(&self.open);
+        open.retain(|_, answer| answer.strong_count() > 0);
+        if let Some(shared) = open.get(keys).and_then(Weak::upgrade)
+            && !shared.answer.initialized()
+        {
+            return shared;
+        }
+
+        let shared = Arc::new(SharedAnswer {
+            answer: SetOnce::new(),
+            asker: Semaphore::new(1),
+            was_asked: AtomicBool::new(false),
+        });
+        open.insert(keys.clone(), Arc::downgrade(&shared));
+        shared
+    }
+
+    fn cached(&self, keys: &KeyValues) -> Option<ProvidedState> {
+        let cache = lock(&self.cache);
+        let cached = cache.as_ref()?;
+
+        // An answer for fewer keys contains the entries for more keys.
+        let covers = cached.keys.iter().all(|(key, value)| keys.get(key) == Some(value));
+        if covers && Instant::now() < cached.expires { Some(cached.state.clone()) } else { None }
+    }
+
+    /// Sets the shared answer, when it is the user's turn and no identical read is asking.
+    async fn answer_in_turn(
+        &self,
+        user: &Arc<str>,
+        keys: &KeyValues,
+        deadline: Instant,
+        shared: &SharedAnswer,
+    ) {
+        loop {
+            let Ok(turn) = self.turns.enter(user).await.map(Arc::new) else {
+                unreachable!("the queue has no limit");
+            };
+            if let Ok(_asker) = shared.asker.try_acquire() {
+                if !shared.answer.initialized() {
+                    shared.was_asked.store(true, Ordering::Relaxed);
+                    // Only the holder of the permit sets the answer.
+                    drop(shared.answer.set(self.fetch(keys, deadline, &turn).await));
+                }
+                return;
+            }
+
+            // An identical read is asking. Other reads can have the turn until that one ends.
+            drop(turn);
+            drop(shared.asker.acquire().await);
+        }
+    }
+
+    async fn fetch(
+        &self,
+        keys: &KeyValues,
+        deadline: Instant,
+        turn: &Arc<QueuePermit>,
+    ) -> Result<ProvidedState, ReadError> {
+        if !self.is_connected() {
+            return Err(ReadError::NotConnected);
+        }
+        // The read that had the turn before may cover this one.
+        if let Some(tree) = self.cached(keys) {
+            return Ok(tree);
+        }
+
+        let tree = self.ask(keys, deadline, turn).await?;
+        if self.offer.cache_ms > 0 && self.is_connected() {
+            let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
+            let cached = CachedAnswer { keys: keys.clone(), expires, state: tree.clone() };
+            let old = lock(&self.cache).replace(cached);
+            drop(self.worker.computations.with_deferred_drop(old));
+        }
+        Ok(tree)
+    }
+
+    async fn ask(
+        &self,
+        keys: &KeyValues,
+        deadline: Instant,
+        turn: &Arc<QueuePermit>,
+    ) -> Result<ProvidedState, ReadError> {
+        let worker = &self.worker;
+        let name = self.link.name();
+        let path = &self.offer.path;
+
+        let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
+        let params = read_parameters(&worker.schema, path, keys, left_ms);
+        let mut asking = self.link.ask("read", params);
+        // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
+        // more of them.
+        asking.keep(Arc::clone(turn));
+
+        let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed);
+        let mut total_bytes = 0;
+        let mut is_complete = false;
+        while !is_complete {
+            let piece = asking.next().await;
+            is_complete = matches!(piece, ResponsePiece::Done(_));
+            let text = match piece {
+                ResponsePiece::Part(text) | ResponsePiece::Done(text) => text,
+                ResponsePiece::Failed(failure) => return Err(ReadError::Failed(failure.message)),
+                ResponsePiece::Gone => return Err(ReadError::Disconnected),
+            };
+
+            let bytes = text.len();
+            total_bytes += bytes;
+            if total_bytes > memory::shares().state() {
+                return Err(ReadError::TooLong);
+            }
+
+            let add = move |schema: &Schema| answer.add(schema, &text).map(|()| answer);
+            let added = worker.run(name, bytes, add).await;
+            answer = added.map_err(|reason| self.reject(asking.id(), reason))?;
+        }
+
+        let bytes = answer.instances() * BYTES_PER_INSTANCE;
+        let finished = worker.run(name, bytes, |schema| answer.finish(schema)).await;
+        let state = finished.map_err(|reason| self.reject(asking.id(), reason))?;
+        if let Some(reason) = &state.loss {
+            self.tell_invalid(asking.id(), reason);
+            self.note_failure(reason);
+        }
+        Ok(state)
+    }
+
+    /// Tells the application that its whole answer is invalid, and returns the error for the read.
+    fn reject(&self, question: u64, reason: String) -> ReadError {
+        self.tell_invalid(question, &reason);
+        ReadError::Invalid(reason)
+    }
+}

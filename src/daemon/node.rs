@@ -21,6 +21,7 @@ use crate::runtime::memory;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, shutdown};
+use crate::service::NodeParts;
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use anyhow::Context;
@@ -344,14 +345,18 @@ impl RunningNode {
         let peers = transport.spawn(boxed(after_replay(replayed, Box::pin(peers))));
         let (local_open, is_open) = shutdown::channel();
         let computations = computations::ComputationThreads::new()?;
-        let threads = computations.handles();
-        let sessions =
-            listeners::sessions(settings, handle.clone(), server, threads, signal.clone())?
-                .limited_by(admission.clone())
-                .with_accounts(accounts.clone().unwrap_or_default())
-                .with_applications(applications)
-                .with_events(events)
-                .with_clocks(clocks);
+        let parts = NodeParts {
+            agent: handle.clone(),
+            server,
+            threads: computations.handles(),
+            shutdown: signal.clone(),
+            admission: admission.clone(),
+            accounts: accounts.clone().unwrap_or_default(),
+            applications,
+            events,
+            clocks,
+        };
+        let sessions = listeners::sessions(settings, parts)?;
         monitor.show(sessions.clone());
         serving.extend(spawn_background(&sessions, &runtime));
         let local = open_local(settings, &sessions, &admission, is_open, &signal);

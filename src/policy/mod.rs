@@ -2,5 +2,10 @@
 //!
 //! Each function gets facts and returns a verdict. `service` gathers the facts, waits and acts.
 
+pub(crate) mod grants;
 pub(crate) mod incoming;
+pub(crate) mod logins;
+pub(crate) mod operations;
+pub(crate) mod passwords;
 pub(crate) mod restore;
+pub(crate) mod startup;

@@ -1,5 +1,6 @@
 //! The login of a client. It is checked again for as long as the client uses it.
 
+use crate::policy::logins::LoginState;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,15 +11,6 @@ pub(crate) struct Login {
     /// Tells the logins of one user on one connection apart.
     id: u128,
     check: Option<Arc<dyn LoginCheck>>,
-}
-
-/// Says whether a client would still be admitted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LoginState {
-    Valid,
-    /// A change of running has ended it. If the user has made that change, it may still confirm it.
-    EndedByCommit,
-    Ended,
 }
 
 /// The result of a check. It is ready at once, unless a file must be read or a hash be computed.

@@ -1,10 +1,10 @@
 //! The part of access control (RFC 8341) that a session carries out: it checks protocol operations,
 //! finds the data that its user may read, and logs denials. The leader checks changes.
 
-use super::revocation::is_release;
 use super::{ClientSession, SessionService};
 use crate::device::link::ApplicationLink;
 use crate::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
+use crate::policy::operations::{RuleAge, implied_operation, may_use_persist_id, module_of};
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
 use crate::runtime::computations::memory_shortage;
@@ -15,16 +15,14 @@ use crate::service::write::resources::for_writer;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
-use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::management::access::{
-    BASE_MODULE, NMDA_MODULE, PARTIAL_LOCK_MODULE, check_operation, operation_denied,
-    operation_node,
+    BASE_MODULE, check_operation, operation_denied, operation_node,
 };
 use quorate_model::management::audit::AUDIT;
 use quorate_model::management::call::Call;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::input::invalid_value;
-use quorate_model::management::request::{ConfigSource, Datastore, Request};
+use quorate_model::management::request::{Datastore, Request};
 use quorate_model::management::view::{View, count};
 use quorate_model::nacm::classes::UserClasses;
 use quorate_model::nacm::configuration::Nacm;
@@ -131,13 +129,13 @@ impl ClientSession {
         &self,
         request: &Request,
     ) -> Result<Authorized, RequestError> {
-        let view = if self.needs_current_rules(request) && !self.is_recovery() {
-            self.service.leased().await?
-        } else {
-            if !is_release(request.name()) {
+        let view = match RuleAge::tolerated_by(request, self.service.startup.kind()) {
+            RuleAge::Current if !self.is_recovery() => self.service.leased().await?,
+            RuleAge::Current | RuleAge::Recent => {
                 self.keep_up().await?;
+                self.service.agent.view()
             }
-            self.service.agent.view()
+            RuleAge::Any => self.service.agent.view(),
         };
 
         // Running has a limit of its own, but the candidate can grow with each edit.
@@ -149,38 +147,18 @@ impl ClientSession {
             return Err(memory_shortage());
         }
 
-        let module = match request {
-            Request::EditData { .. } => NMDA_MODULE,
-            Request::Partial(_) => PARTIAL_LOCK_MODULE,
-            _ => BASE_MODULE,
-        };
-        let access = self.authorize(&view, module, request.name()).await?;
+        let access = self.authorize(&view, module_of(request), request.name()).await?;
 
-        // A reader must not decide about the change of somebody else, even if it knows the id.
-        if request.persist_id().is_some() && access.is_read_only() {
-            let pending = view.cluster.confirmed.as_ref();
-            if pending.is_none_or(|pending| pending.owner.user != *self.user) {
-                let denial = WriteDenied { path: InstancePath::default() };
-                return Err(self.noted(&access, denial.into()));
-            }
+        let owner = view.cluster.confirmed.as_ref().map(|pending| &*pending.owner.user);
+        let reader = access.is_read_only().then_some(&*self.user);
+        if !may_use_persist_id(request, reader, owner) {
+            let denial = WriteDenied { path: InstancePath::default() };
+            return Err(self.noted(&access, denial.into()));
         }
 
         match implied_operation(request) {
             Some(operation) => self.also_permits(access, BASE_MODULE, operation),
             None => Ok(access),
-        }
-    }
-
-    /// Returns whether only this member checks a request, so that its rules must not be old.
-    fn needs_current_rules(&self, request: &Request) -> bool {
-        match request {
-            // No leader checks an edit of the candidate, and somebody else may commit it.
-            Request::EditConfig { target: Datastore::Candidate, .. }
-            | Request::CopyConfig { target: Datastore::Candidate, .. } => true,
-            // The leader does not learn that an edit was `<edit-data>`, or of the right to lock.
-            Request::EditData { .. } | Request::Partial(PartialStep::Lock(_)) => true,
-            // Nor does it learn of files and startup.
-            _ => self.needs_transfer(request, None) || request.persist_id().is_some(),
         }
     }
 
@@ -375,21 +353,6 @@ impl ClientSession {
             result = "access-denied",
             "access denied"
         );
-    }
-}
-
-/// Returns the base operation that has the same effect as a request. The user needs the right to
-/// both.
-fn implied_operation(request: &Request) -> Option<&'static str> {
-    match request {
-        Request::CopyConfig {
-            source: ConfigSource::Datastore(_),
-            target: Datastore::Candidate,
-        } => Some("discard-changes"),
-        Request::EditData { .. } => Some("edit-config"),
-        // Rules that deny all locks were written before there were partial ones.
-        _ if request.name() == "partial-lock" => Some("lock"),
-        _ => None,
     }
 }
 

@@ -20,7 +20,7 @@ use quorate_model::management::alarms::{AlarmSeverity, NodeAlarm, alarms, rank};
 use quorate_model::management::operational::ietf_alarms;
 use quorate_model::management::view::{ApplicationState, ClusterState};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The state that alarms need, besides that of the cluster and of the applications.
@@ -28,11 +28,16 @@ use std::time::Duration;
 pub(super) struct AlarmState {
     transports: Mutex<BTreeMap<TransportSource, TransportState>>,
     subscriptions: Mutex<SubscriptionFaults>,
-    pub(super) clocks: OnceLock<Arc<MemberClocks>>,
+    clocks: Arc<MemberClocks>,
     tracker: Mutex<AlarmTracker>,
 }
 
 impl AlarmState {
+    /// Returns a state without alarms.
+    pub(super) fn new(clocks: Arc<MemberClocks>) -> Self {
+        Self { clocks, ..Self::default() }
+    }
+
     /// Replaces the state of the certificates and endpoints of one source.
     pub(super) fn set_transport(&self, source: TransportSource, state: TransportState) {
         lock(&self.transports).insert(source, state);
@@ -45,7 +50,7 @@ impl AlarmState {
 
     /// Returns the offsets of the clocks of the other members.
     pub(super) fn clock_offsets(&self) -> ClockOffsets {
-        self.clocks.get().map(|clocks| clocks.offsets()).unwrap_or_default()
+        self.clocks.offsets()
     }
 
     /// Returns the present alarms, each with the time at which its cause began.

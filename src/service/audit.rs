@@ -2,9 +2,9 @@
 //! it knows the paths, and because the commit goes on if the session ends.
 
 use super::ClientSession;
+use crate::policy::operations::names_file;
 use crate::runtime::audit::is_traced;
 use crate::service::write::requests::{Accepted, NotAccepted};
-use crate::service::write::transfers::names_file;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::limits::AUDIT_TEXT_BYTES_MAX;
 use quorate_model::base::models::OnLoss;

@@ -30,6 +30,11 @@ pub(crate) struct WantedCall {
 }
 
 impl HomeTargets {
+    /// Returns an empty table for calls with these transports.
+    pub(super) fn new(transports: Vec<HomeTransport>) -> Self {
+        Self { transports, ..Self::default() }
+    }
+
     pub(crate) fn watch(&self) -> watch::Receiver<TargetTable> {
         self.table.subscribe()
     }

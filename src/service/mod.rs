@@ -38,7 +38,6 @@ use self::auth::system_users::SystemUsers;
 use self::events::EventStream;
 use self::home_targets::HomeTargets;
 use self::publisher::Publisher;
-use self::read::own_state::OwnState;
 use self::write::startup::Startup;
 use crate::application::home_target::HomeTransport;
 use crate::credentials::private_keys::KeyLeafs;
@@ -46,7 +45,7 @@ use crate::device::Device;
 use crate::device::registry::Registry;
 use crate::limits::WRITE_STALL_TIMEOUT_S;
 use crate::runtime::admission::AdmissionControl;
-use crate::runtime::computations::Computations;
+use crate::runtime::computations::{Computations, ThreadHandles};
 use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::moving::MovingAddresses;
@@ -67,7 +66,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Runtime;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// The times that sessions wait for their clients.
@@ -115,10 +113,41 @@ impl SessionLimits {
 
 /// The facts about the files of the node that operators can read.
 #[derive(Default)]
-struct NodeFiles {
-    data_dir: PathBuf,
+pub(crate) struct NodeFiles {
+    pub(crate) data_dir: PathBuf,
     /// The settings at the start, without secrets.
-    settings: String,
+    pub(crate) settings: String,
+}
+
+/// The running parts of a node from which the service is built.
+pub(crate) struct NodeParts {
+    pub(crate) agent: AgentHandle,
+    pub(crate) server: Arc<Server>,
+    /// The threads for long computations.
+    pub(crate) threads: ThreadHandles,
+    pub(crate) shutdown: Shutdown,
+    /// All its connections share one limit for the memory of received data.
+    pub(crate) admission: AdmissionControl,
+    /// The users of the file. The service adds those of running.
+    pub(crate) accounts: Arc<Accounts>,
+    pub(crate) applications: Registry,
+    pub(crate) events: EventStream,
+    pub(crate) clocks: Arc<MemberClocks>,
+}
+
+/// The settings of the service.
+pub(crate) struct ServiceSettings {
+    pub(crate) limits: SessionLimits,
+    pub(crate) filter_budget: Duration,
+    /// The leafs whose keys and certificates are checked, and whose keys are sealed.
+    pub(crate) key_leafs: KeyLeafs,
+    pub(crate) startup: Startup,
+    pub(crate) url_files: Option<PlainFiles>,
+    pub(crate) node_files: NodeFiles,
+    /// The networks in which proxies may name the address of their client.
+    pub(crate) trusted_proxies: Vec<IpNet>,
+    /// The transports with which applications may call home.
+    pub(crate) home_transports: Vec<HomeTransport>,
 }
 
 /// The parts of a node that all sessions share.
@@ -145,8 +174,7 @@ pub(crate) struct SessionService {
     publisher: Arc<Publisher>,
     events: EventStream,
     subscribers: subscribers::Subscribers,
-    /// Invariant: its fields refer to the same objects as the fields with their names here.
-    own_state: Arc<OwnState>,
+    home_targets: Arc<HomeTargets>,
     node_files: Arc<NodeFiles>,
     trusted_proxies: Arc<[IpNet]>,
     pub(crate) web_requests: Arc<WebRequests>,
@@ -155,50 +183,41 @@ pub(crate) struct SessionService {
 }
 
 impl SessionService {
-    /// Creates the service for sessions with this agent. After the shutdown signal, each session
-    /// answers the requests that it has received, and ends.
-    pub(crate) fn new(
-        agent: AgentHandle,
-        server: Arc<Server>,
-        limits: SessionLimits,
-        computations: Computations,
-        shutdown: Shutdown,
-    ) -> Self {
+    /// Creates the service. After the shutdown signal, each session answers the requests that it
+    /// has received, and ends.
+    pub(crate) fn new(parts: NodeParts, settings: ServiceSettings) -> Self {
+        let NodeParts { agent, server, accounts, events, .. } = parts;
+        let computations = Computations::new(parts.threads, settings.filter_budget);
         let device = Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone());
-        let own_state = OwnState {
-            server: Arc::clone(&server),
-            applications: Registry::new(mpsc::channel(1).0, []),
-            alarms: Arc::default(),
-            events: EventStream::default(),
-            home_targets: HomeTargets::default(),
-            publisher: Publisher::new(device.clone()),
-        };
+
+        accounts.include(SystemUsers::of(&server.schema, agent.clone(), accounts.policy()));
+        events.announce(&server.capabilities);
 
         Self {
-            subscribers: subscribers::Subscribers::default(),
-            key_leafs: Arc::default(),
-            accounts: Arc::default(),
-            startup: Startup::Absent,
-            files: None,
-            alarms: Arc::clone(&own_state.alarms),
+            limits: settings.limits,
+            key_leafs: Arc::new(settings.key_leafs),
+            startup: settings.startup,
+            files: settings.url_files.map(Arc::new),
+            node_files: Arc::new(settings.node_files),
+            trusted_proxies: settings.trusted_proxies.into(),
+            home_targets: Arc::new(HomeTargets::new(settings.home_transports)),
+            shutdown: parts.shutdown,
+            admission: parts.admission,
+            applications: parts.applications,
+            alarms: Arc::new(AlarmState::new(parts.clocks)),
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
+            publisher: Publisher::new(device.clone()),
+            subscribers: subscribers::Subscribers::default(),
             access: Arc::default(),
             own_sign_outs: Arc::default(),
-            events: own_state.events.clone(),
-            node_files: Arc::default(),
-            trusted_proxies: Arc::default(),
             web_requests: Arc::default(),
             addresses: MovingAddresses::default(),
-            publisher: Arc::clone(&own_state.publisher),
-            device,
-            applications: own_state.applications.clone(),
-            own_state: Arc::new(own_state),
             agent,
             server,
-            limits,
+            accounts,
+            events,
             computations,
-            shutdown,
-            admission: AdmissionControl::default(),
+            device,
         }
     }
 
@@ -207,72 +226,14 @@ impl SessionService {
         &self.computations
     }
 
-    /// Returns the service with a limit for the memory of received data. All connections of
-    /// `admission` share this limit.
-    pub(crate) fn limited_by(self, admission: AdmissionControl) -> Self {
-        Self { admission, ..self }
-    }
-
-    /// Returns the service with the applications of this node.
-    pub(crate) fn with_applications(mut self, applications: Registry) -> Self {
-        Arc::make_mut(&mut self.own_state).applications = applications.clone();
-        Self { applications, ..self }
-    }
-
-    /// Returns the service with the users of the file, to which it adds those of running.
-    pub(crate) fn with_accounts(self, accounts: Arc<Accounts>) -> Self {
-        accounts.include(SystemUsers::of(&self, accounts.policy()));
-        Self { accounts, ..self }
-    }
-
-    /// Returns the service that lets proxies in these networks name the address of their client.
-    pub(crate) fn with_trusted_proxies(self, networks: &[IpNet]) -> Self {
-        Self { trusted_proxies: networks.into(), ..self }
-    }
-
     /// Returns whether a proxy at this address may name the address of its client.
     pub(crate) fn is_trusted_proxy(&self, address: IpAddr) -> bool {
         self.trusted_proxies.iter().any(|network| network.contains(&address.to_canonical()))
     }
 
-    /// Returns the service with the event stream of this node.
-    pub(crate) fn with_events(mut self, events: EventStream) -> Self {
-        Arc::make_mut(&mut self.own_state).events = events.clone();
-        events.announce(&self.server.capabilities);
-        Self { events, ..self }
-    }
-
-    /// Returns the service with the clocks of the other members.
-    pub(crate) fn with_clocks(self, clocks: Arc<MemberClocks>) -> Self {
-        self.alarms.clocks.get_or_init(|| clocks);
-        self
-    }
-
-    /// Returns the service with the data directory, and with the settings for a support archive.
-    pub(crate) fn with_files_of_node(self, data_dir: PathBuf, settings: String) -> Self {
-        Self { node_files: Arc::new(NodeFiles { data_dir, settings }), ..self }
-    }
-
-    /// Returns the service with a startup datastore, and with a directory for `<url>`.
-    pub(crate) fn with_stores(self, startup: Startup, files: Option<PlainFiles>) -> Self {
-        Self { startup, files: files.map(Arc::new), ..self }
-    }
-
-    /// Returns the service that checks the keys and certificates in these leafs, and seals the
-    /// keys.
-    pub(crate) fn with_key_leafs(self, leafs: KeyLeafs) -> Self {
-        Self { key_leafs: Arc::new(leafs), ..self }
-    }
-
-    /// Lets applications call home with these transports.
-    pub(crate) fn with_call_home(mut self, transports: Vec<HomeTransport>) -> Self {
-        Arc::make_mut(&mut self.own_state).home_targets.transports = transports;
-        self
-    }
-
     /// Returns the managers that applications want this node to call.
     pub(crate) fn home_targets(&self) -> &HomeTargets {
-        &self.own_state.home_targets
+        &self.home_targets
     }
 
     /// Returns a key for one purpose. All members derive the same key from the seed of the trees,

@@ -256,7 +256,7 @@ impl ClientSession {
         configuration: CheckedConfiguration,
     ) -> Tree {
         let schema = Arc::clone(self.schema());
-        let own_state = Arc::clone(&self.service.own_state);
+        let service = self.service.clone();
         let join = move || -> Result<Tree, Stopped> {
             let steps = Steps::only(u64::MAX);
             let wanted = match configuration {
@@ -264,7 +264,7 @@ impl ClientSession {
                 CheckedConfiguration::InUse => WantedConfiguration::InUse(&reports),
             };
 
-            let state = joined(own_state.tree(&view, None), &reports, &steps)?;
+            let state = joined(service.own_state(&view, None), &reports, &steps)?;
             let (tree, _) = overlaid(&schema, &view.running, state.root.as_ref(), wanted, &steps)?;
             Ok(tree)
         };

@@ -5,8 +5,8 @@
 
 use super::{ClientSession, SessionService};
 use crate::limits::{ACCESS_CHECK_MS, DOUBTFUL_CHECKS_MAX, LAST_REPLY_MS};
+use crate::policy::logins::{LoginState, OpenWork, SessionVerdict, is_release};
 use crate::runtime::handle::LeftBehind;
-use crate::runtime::login::LoginState;
 use crate::runtime::{clock, lock};
 use crate::service::read::consistency::disk_full;
 use quorate_cluster::agent::event::EndCause;
@@ -83,16 +83,11 @@ impl ClientSession {
         }
         self.keep_up().await?;
 
-        let is_permitted = match (self.login_state().await, operation) {
-            (LoginState::Valid, _) => true,
-            // A user must be able to finish the confirmed commit that has ended its login.
-            (LoginState::EndedByCommit, Some("commit" | "cancel-commit")) => {
-                let cluster = self.service.cluster();
-                cluster.confirmed.as_ref().is_some_and(|pending| pending.owner.user == *self.user)
-            }
-            _ => false,
+        let owns_pending_commit = || {
+            let cluster = self.service.cluster();
+            cluster.confirmed.as_ref().is_some_and(|pending| pending.owner.user == *self.user)
         };
-        if is_permitted {
+        if self.login_state().await.permits(operation, owns_pending_commit) {
             return Ok(());
         }
 
@@ -174,13 +169,13 @@ impl ClientSession {
                 return;
             }
 
-            match self.login_state().await {
-                LoginState::Valid => {}
-                // The client must get the reply to the request that has ended its login.
-                _ if self.is_answering() => continue,
-                // The end of the session would undo its confirmed commit.
-                LoginState::EndedByCommit if self.must_confirm() => {}
-                LoginState::Ended | LoginState::EndedByCommit => return,
+            let state = self.login_state().await;
+            let work =
+                OpenWork { is_answering: self.is_answering(), must_confirm: self.must_confirm() };
+            match state.verdict(work) {
+                SessionVerdict::Stays => {}
+                SessionVerdict::CheckLater => continue,
+                SessionVerdict::Ends => return,
             }
 
             let permits: Vec<_> = lock(&self.access_watch).permits.values().cloned().collect();
@@ -210,11 +205,6 @@ impl ClientSession {
         let cluster = self.service.cluster();
         cluster.confirmed.as_ref().is_some_and(|pending| Some(pending.owner.session) == self.id())
     }
-}
-
-/// Returns whether an operation only releases what a client holds. That needs no valid login.
-pub(super) fn is_release(operation: &str) -> bool {
-    matches!(operation, "close-session" | "unlock")
 }
 
 impl SessionService {

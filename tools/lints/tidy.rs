@@ -21,7 +21,7 @@ mod modules;
 mod scanner;
 
 use citations::{cited_documents, cited_labels, defined_labels};
-use modules::{COMMON, CRATES, Kind, MODULES, Module};
+use modules::{COMMON, CRATES, Kind, MODULES, Module, SESSION_FILES};
 use scanner::{blank, code_and_comments};
 use std::collections::BTreeSet;
 use std::fs;
@@ -191,6 +191,20 @@ fn front_ends_use_the_session_and_no_other_front_end() {
         }
     }
     check_no_faults(&faults);
+}
+
+#[test]
+fn only_the_listed_files_extend_the_session() {
+    let extends =
+        |source: &Source| source.lines().any(|(_, line)| line.starts_with("impl ClientSession"));
+    let found: BTreeSet<_> =
+        sources("src").into_iter().filter(extends).map(|source| source.path).collect();
+    let listed: BTreeSet<_> =
+        SESSION_FILES.iter().map(|name| format!("src/service/{name}")).collect();
+
+    let faults =
+        found.symmetric_difference(&listed).map(|path| format!("{path}:1: see SESSION_FILES"));
+    check_no_faults(&Vec::from_iter(faults));
 }
 
 #[test]

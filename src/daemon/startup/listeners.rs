@@ -10,15 +10,15 @@ use crate::frontend::attend::AttendService;
 use crate::frontend::netconf::probe::ProbeService;
 use crate::frontend::shell::local::LocalShell;
 use crate::runtime::admission::{AdmissionControl, LimitedService};
-use crate::runtime::computations::{Computations, ThreadHandles};
 use crate::runtime::descriptors;
-use crate::runtime::handle::AgentHandle;
 use crate::runtime::memory;
 use crate::runtime::shutdown::Shutdown;
 use crate::service::auth::accounts::Accounts;
 use crate::service::auth::device_logins::DeviceLogins;
 use crate::service::auth::host_keys;
-use crate::service::{ReadPolicy, SessionLimits, SessionService};
+use crate::service::{
+    NodeFiles, NodeParts, ReadPolicy, ServiceSettings, SessionLimits, SessionService,
+};
 use crate::transport::call_home::HomeCaller;
 use crate::transport::configured::ConfiguredEndpoints;
 use crate::transport::device::NetworkDevice;
@@ -34,7 +34,6 @@ use quorate_model::admission::Limits;
 use quorate_model::admission::connections::ConnectionLimits;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX};
-use quorate_model::management::server::Server;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::AsFd;
 use std::path::PathBuf;
@@ -53,14 +52,8 @@ pub(crate) struct Addresses {
     pub(crate) unix: Option<PathBuf>,
 }
 
-/// Creates the session service that all transports use. Long computations run on `threads`.
-pub(crate) fn sessions(
-    settings: &Settings,
-    agent: AgentHandle,
-    server: Arc<Server>,
-    threads: ThreadHandles,
-    shutdown: Shutdown,
-) -> anyhow::Result<SessionService> {
+/// Creates the session service that all transports use.
+pub(crate) fn sessions(settings: &Settings, parts: NodeParts) -> anyhow::Result<SessionService> {
     let SessionSettings { hello_timeout_s, idle_timeout_s, filter_budget_ms, .. } =
         settings.sessions;
     let reads = ReadPolicy {
@@ -68,18 +61,23 @@ pub(crate) fn sessions(
         without_lease: settings.cluster.minority_reads,
         consistency: settings.cluster.reads,
     };
-    let limits = SessionLimits::new(hello_timeout_s, idle_timeout_s, reads);
-    let computations = Computations::new(threads, Duration::from_millis(filter_budget_ms));
-    let key_leafs = stores::key_leafs(settings, &server.schema);
-    let service = SessionService::new(agent, server, limits, computations, shutdown);
     let ssh = ssh_settings(settings).map(|_| HomeTransport::Ssh);
     let tls = settings.tls.as_ref().map(|_| HomeTransport::Tls);
-    Ok(service
-        .with_call_home(ssh.into_iter().chain(tls).collect())
-        .with_stores(stores::startup(settings), stores::url_files(settings)?)
-        .with_trusted_proxies(&settings.audit.trusted_proxies)
-        .with_files_of_node(settings.data_dir.clone(), settings.without_secrets())
-        .with_key_leafs(key_leafs))
+
+    let own = ServiceSettings {
+        limits: SessionLimits::new(hello_timeout_s, idle_timeout_s, reads),
+        filter_budget: Duration::from_millis(filter_budget_ms),
+        key_leafs: stores::key_leafs(settings, &parts.server.schema),
+        startup: stores::startup(settings),
+        url_files: stores::url_files(settings)?,
+        node_files: NodeFiles {
+            data_dir: settings.data_dir.clone(),
+            settings: settings.without_secrets(),
+        },
+        trusted_proxies: settings.audit.trusted_proxies.clone(),
+        home_transports: ssh.into_iter().chain(tls).collect(),
+    };
+    Ok(SessionService::new(parts, own))
 }
 
 /// Creates the admission control, with the limits that the configuration and the limit of open

@@ -1,10 +1,10 @@
 //! A request that has arrived whole.
 
 use super::subscriptions::WebSubscriptions;
+use crate::policy::startup::Save;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
 use crate::service::ClientSession;
-use crate::service::write::commit::Save;
 use crate::service::write::requests::RequestOptions;
 use bytes::Bytes;
 use hyper::Method;

@@ -4,10 +4,10 @@
 use super::exchange::header;
 use super::reply::HttpReply;
 use super::{READ_TIMEOUT, WebClient};
+use crate::policy::logins::LoginState;
 use crate::runtime::admission::InSession;
 use crate::runtime::audit::LoginLine;
 use crate::runtime::connection::AuthenticatedClient;
-use crate::runtime::login::LoginState;
 use crate::runtime::{clock, lock, random};
 use crate::service::auth::account_login::LoginProof;
 use crate::service::auth::accounts::Accounts;

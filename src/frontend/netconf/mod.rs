@@ -10,16 +10,15 @@ pub(super) mod relayed;
 mod tests;
 
 use super::ending::{Ending, write_all};
+use crate::policy::startup::Save;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
-use crate::runtime::connection::AuthenticatedClient;
-use crate::runtime::connection::{Connection, SessionRefusal};
+use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
 use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
 use crate::service::subscription::Subscription;
 use crate::service::write::candidate::PrivateCandidate;
-use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;

@@ -1,14 +1,17 @@
 //! Tests sessions over an in-memory transport. Each test answers in place of the agent.
 
+use crate::device::registry::Registry;
 use crate::limits::READ_WAITS_FOR_LEADER;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::clock;
-use crate::runtime::computations::Computations;
 use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
 use crate::runtime::handle::{AgentHandle, AgentRequest, ReadLease};
 use crate::runtime::shutdown;
 use crate::runtime::shutdown::ShutdownSender;
-use crate::service::{MinorityReads, ReadPolicy, SessionLimits, SessionService};
+use crate::service::write::startup::Startup;
+use crate::service::{
+    MinorityReads, NodeParts, ReadPolicy, ServiceSettings, SessionLimits, SessionService,
+};
 use quorate_cluster::agent::effects::Lease;
 use quorate_cluster::agent::event::{Answer, End, EndCause, SessionEvent};
 use quorate_model::admission::Limits;
@@ -88,9 +91,7 @@ fn start_with(admission: &AdmissionControl, limits: SessionLimits, view: View) -
     let agent = AgentHandle::new(asking, views, ends.clone());
     let lease = agent.lease();
     lease.publish(Lease::Unlimited);
-    let computations = Computations::new(Handle::current().into(), Duration::from_secs(1));
-    let sessions = SessionService::new(agent, server(), limits, computations, shutdown)
-        .limited_by(admission.clone());
+    let sessions = service(agent, limits, shutdown, admission.clone());
     let (gone, is_gone) = oneshot::channel::<()>();
     let peer = AuthenticatedClient {
         login: Default::default(),
@@ -474,4 +475,34 @@ async fn a_request_takes_memory_until_the_agent_has_answered() {
         other.hold(0, false);
         drop(reply);
     }
+}
+
+fn service(
+    agent: AgentHandle,
+    limits: SessionLimits,
+    shutdown: shutdown::Shutdown,
+    admission: AdmissionControl,
+) -> SessionService {
+    let parts = NodeParts {
+        agent,
+        server: server(),
+        threads: Handle::current().into(),
+        shutdown,
+        admission,
+        accounts: Default::default(),
+        applications: Registry::new(tokio::sync::mpsc::channel(1).0, []),
+        events: Default::default(),
+        clocks: Default::default(),
+    };
+    let settings = ServiceSettings {
+        limits,
+        filter_budget: Duration::from_secs(1),
+        key_leafs: Default::default(),
+        startup: Startup::Absent,
+        url_files: None,
+        node_files: Default::default(),
+        trusted_proxies: Vec::new(),
+        home_transports: Vec::new(),
+    };
+    SessionService::new(parts, settings)
 }

@@ -2,9 +2,9 @@
 
 use super::{ShellResult, ShellSession};
 use crate::limits::MEMBER_ANSWER_S;
+use crate::policy::startup::Save;
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
-use crate::service::write::commit::Save;
 use crate::service::write::requests::{Accepted, RequestOptions};
 use quorate_model::base::steps::Steps;
 use quorate_model::management::export_mark::{ExportMarks, PARTIAL};

@@ -9,8 +9,9 @@ use crate::limits::{
     ACCOUNT_LOOKUP_BYTES_MAX, ACCOUNT_LOOKUP_TIMEOUT_S, ACCOUNT_LOOKUPS_MAX,
     ACCOUNT_LOOKUPS_WAITING_MAX,
 };
+use crate::policy::logins::LoginState;
 use crate::runtime::clock;
-use crate::runtime::login::{Login, LoginCheck, LoginChecking, LoginState};
+use crate::runtime::login::{Login, LoginCheck, LoginChecking};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_model::base::identity::Identity;

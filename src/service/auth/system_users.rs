@@ -9,11 +9,11 @@ use crate::limits::STRANGER_NAME_CHARS_MAX;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, lock};
-use crate::service::SessionService;
 use crate::service::read::consistency::without_data;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::management::request::RevisionName;
 use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Container, ContainerRef, Tree};
 use std::sync::{Arc, Mutex};
 
@@ -36,8 +36,11 @@ struct KnownUsers {
 
 impl SystemUsers {
     /// Finds the lists of users in the models of a node.
-    pub(in crate::service) fn of(sessions: &SessionService, policy: &LoginPolicy) -> Self {
-        let schema = &sessions.server().schema;
+    pub(in crate::service) fn of(
+        schema: &Arc<Schema>,
+        agent: AgentHandle,
+        policy: &LoginPolicy,
+    ) -> Self {
         let mut lists = Vec::from_iter(UserList::find(schema, UserModel::Ietf));
         if policy.openconfig_users {
             match UserList::find(schema, UserModel::OpenConfig) {
@@ -56,12 +59,7 @@ impl SystemUsers {
             None => {}
         }
 
-        Self {
-            agent: sessions.agent.clone(),
-            lists,
-            known: Mutex::default(),
-            unusable: RareLine::default(),
-        }
+        Self { agent, lists, known: Mutex::default(), unusable: RareLine::default() }
     }
 
     /// Returns whether the served models have a list of users.

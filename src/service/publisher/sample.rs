@@ -187,7 +187,7 @@ impl ClientSession {
         }
 
         let filter = selection.read.filter();
-        state.own.root = service.own_state.tree(&service.agent.view(), filter).root;
+        state.own.root = service.own_state(&service.agent.view(), filter).root;
         state
     }
 

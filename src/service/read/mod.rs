@@ -5,5 +5,5 @@ pub(super) mod consistency;
 mod excluded;
 pub(super) mod get_changes;
 mod history;
-pub(super) mod own_state;
+mod own_state;
 pub(crate) mod reads;

@@ -1,36 +1,19 @@
 //! The operational state of the agent itself, as opposed to that of the device.
 
-use crate::device::registry::Registry;
-use crate::service::alarms::AlarmState;
-use crate::service::events::EventStream;
-use crate::service::home_targets::HomeTargets;
-use crate::service::publisher::Publisher;
+use crate::service::SessionService;
 use quorate_model::management::filter::Filter;
 use quorate_model::management::operational::{
     SuppliedState, cluster, ietf_alarms, restconf, streams,
 };
 use quorate_model::management::read::operational;
-use quorate_model::management::server::Server;
 use quorate_model::management::view::View;
 use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::push::state::StateWriter;
-use std::sync::Arc;
 
-/// The parts of a node that have operational state. A long read takes them to another thread.
-#[derive(Clone)]
-pub(in crate::service) struct OwnState {
-    pub(in crate::service) server: Arc<Server>,
-    pub(in crate::service) applications: Registry,
-    pub(in crate::service) alarms: Arc<AlarmState>,
-    pub(in crate::service) events: EventStream,
-    pub(in crate::service) publisher: Arc<Publisher>,
-    pub(in crate::service) home_targets: HomeTargets,
-}
-
-impl OwnState {
+impl SessionService {
     /// Returns the state that `filter` can select. The rest is not computed.
-    pub(in crate::service) fn tree(&self, view: &View, filter: Option<&Filter>) -> Tree {
+    pub(in crate::service) fn own_state(&self, view: &View, filter: Option<&Filter>) -> Tree {
         let server = &*self.server;
         let wanted = |node: NodeId| filter.is_none_or(|filter| filter.can_select(node));
 

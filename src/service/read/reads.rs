@@ -270,9 +270,9 @@ impl ClientSession {
         }
 
         let is_short = reading.is_short();
-        let own_state = Arc::clone(&self.service.own_state);
+        let service = self.service.clone();
         let evaluate = move |steps: &Steps<'_>| {
-            reading.answer(|| own_state.tree(&reading.view, reading.read.filter()), steps)
+            reading.answer(|| service.own_state(&reading.view, reading.read.filter()), steps)
         };
         let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
 

@@ -1,55 +1,17 @@
 //! The one way to commit: check the lock on startup, submit the request, and save the result.
 
+use crate::policy::startup::{Save, SaveFacts, StartupEffect};
 use crate::runtime::admission::MemoryReservation;
 use crate::service::write::startup::{Startup, StartupFile};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
-use quorate_model::management::request::{ClusterRequest, Datastore, Request, TestOption};
+use quorate_model::management::request::{ClusterRequest, Request};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The beginning of the error for a commit that is in running, but not in startup.
 pub(crate) const NOT_SAVED: &str = "the change is in running, but is lost at a restart";
-
-/// Whether startup gets the result of a request, if that request changes running for good.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Save {
-    Yes,
-    /// The client saves by itself, as in NETCONF (RFC 6241, 8.7.1).
-    No,
-}
-
-/// The meaning of a request for startup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum StartupEffect {
-    None,
-    Saves,
-    /// Others cannot save after it: it locks startup, or a restart must undo it (RFC 6241, 8.4.1).
-    BlocksSaves,
-}
-
-impl StartupEffect {
-    fn of(event: &SessionEvent, save: Save) -> Self {
-        let effect = match event {
-            SessionEvent::Request { request, .. } => Self::of_request(request),
-            SessionEvent::Cluster { request: ClusterRequest::Rollback { .. }, .. } => Self::Saves,
-            _ => Self::None,
-        };
-        if effect == Self::Saves && save == Save::No { Self::None } else { effect }
-    }
-
-    fn of_request(request: &Request) -> Self {
-        match request {
-            Request::Lock { target: Datastore::Startup } => Self::BlocksSaves,
-            Request::Commit(commit) if commit.confirmed.is_some() => Self::BlocksSaves,
-            Request::Transact(transaction) if transaction.needs_confirmation() => Self::BlocksSaves,
-            Request::EditConfig { test_option: TestOption::TestOnly, .. } => Self::None,
-            _ if request.changes_running() => Self::Saves,
-            _ => Self::None,
-        }
-    }
-}
 
 impl ClientSession {
     /// Passes a request to the agent. If it is a commit that is saved, the answer follows the save.
@@ -63,29 +25,33 @@ impl ClientSession {
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Option<Answer>, RequestError> {
         let save = if self.owes_save(&event) { Save::Yes } else { save };
-        let effect = StartupEffect::of(&event, save);
+        let effect = match &event {
+            SessionEvent::Request { request, .. } => StartupEffect::of(request),
+            SessionEvent::Cluster { request: ClusterRequest::Rollback { .. }, .. } => {
+                StartupEffect::Saves
+            }
+            _ => StartupEffect::None,
+        };
 
-        // The confirmation of such a commit would be refused.
-        if effect == StartupEffect::BlocksSaves && save == Save::Yes && changes_running(&event) {
-            self.check_startup_lock(&self.service.agent.view())?;
+        let view = self.service.agent.view();
+        let facts = SaveFacts {
+            startup: self.service.startup.kind(),
+            effect,
+            save,
+            changes_running: changes_running(&event),
+            has_leader: view.cluster.leader.is_some(),
+        };
+        if facts.needs_unlocked_startup() {
+            self.check_startup_lock(&view)?;
         }
+        drop(view);
 
-        match (&self.service.startup, effect) {
+        match (&self.service.startup, facts.final_effect()) {
             (Startup::Distinct(file), StartupEffect::Saves) => {
                 return Box::pin(self.commit_and_save(Arc::clone(file), event, memory)).await;
             }
             (Startup::Distinct(file), StartupEffect::BlocksSaves) => {
                 return Ok(Box::pin(self.ask_after_saves(file, event, save, memory)).await);
-            }
-            (Startup::Mirror, StartupEffect::Saves) => {
-                let view = self.service.agent.view();
-                // The locks that a member without a leader knows may have ended, and must not
-                // prevent its repair.
-                if let Err(error) = self.check_startup_lock(&view)
-                    && view.cluster.leader.is_some()
-                {
-                    return Err(error);
-                }
             }
             _ => {}
         }

@@ -2,12 +2,13 @@
 
 use crate::peer::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
+use crate::policy::startup::Save;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::auth::host_keys;
-use crate::service::write::commit::{Save, changes_running};
+use crate::service::write::commit::changes_running;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};

@@ -1,6 +1,7 @@
 //! The startup datastore (RFC 6241, 8.7). Only a single node has one of its own, so it is a file
 //! and not in the log.
 
+use crate::policy::startup::StartupKind;
 use crate::runtime::lock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
@@ -52,6 +53,17 @@ pub(crate) struct StartupFile {
     /// True if the last confirmed commit came from a front end that saves. Then any confirmation
     /// saves it.
     pub(super) saves_confirmation: Arc<AtomicBool>,
+}
+
+impl Startup {
+    /// Returns its kind.
+    pub(crate) fn kind(&self) -> StartupKind {
+        match self {
+            Self::Absent => StartupKind::Absent,
+            Self::Mirror => StartupKind::Mirror,
+            Self::Distinct(_) => StartupKind::Distinct,
+        }
+    }
 }
 
 impl StartupFile {

@@ -2,10 +2,11 @@
 //! source. The agent has none of these, so the session reads and writes them.
 
 use crate::policy::incoming::Admitted;
+use crate::policy::operations::names_file;
+use crate::policy::startup::{Save, StartupCopy};
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::reads::ReadOptions;
-use crate::service::write::commit::Save;
 use crate::service::write::files::ExportedContent;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::{facts, pass_on};
@@ -35,8 +36,7 @@ impl ClientSession {
     ) -> bool {
         let reads_private = private.is_some()
             && request.source() == Some(&ConfigSource::Datastore(Datastore::Candidate));
-        let names_startup =
-            !matches!(self.service.startup, Startup::Absent) && request.names(Datastore::Startup);
+        let names_startup = self.service.startup.kind().is_named_by(request);
 
         names_file(request) || reads_private || names_startup
     }
@@ -92,10 +92,18 @@ impl ClientSession {
     ) -> Result<Option<Admitted<Request>>, NotAccepted> {
         let Admitted { content: request, partial } = admitted;
         let marked = |content| Admitted { content, partial: partial.clone() };
-        let is_mirror = matches!(self.service.startup, Startup::Mirror);
-        if self.saves_running(&request, private).await? {
-            self.save(None).await?;
-            return Ok(None);
+
+        match self.startup_copy(&request, private).await? {
+            StartupCopy::SavesRunning => {
+                self.save(None).await?;
+                return Ok(None);
+            }
+            StartupCopy::Refused => {
+                let message = "startup always equals running on this device: change running";
+                return Err(RequestError::not_supported(message).into());
+            }
+            StartupCopy::NoEffect => return Ok(None),
+            StartupCopy::Ordinary => {}
         }
 
         match request {
@@ -114,18 +122,6 @@ impl ClientSession {
                 self.export(access, file, content).await?;
             }
             Request::Url(UrlRequest::Delete { file }) => self.delete_file(file).await?,
-            Request::CopyConfig { target: Datastore::Startup, .. }
-            | Request::DeleteConfig { .. }
-                if is_mirror =>
-            {
-                let message = "startup always equals running on this device: change running";
-                return Err(RequestError::not_supported(message).into());
-            }
-            // Running already has the content of its mirror.
-            Request::CopyConfig {
-                source: ConfigSource::Datastore(Datastore::Startup),
-                target: Datastore::Running,
-            } if is_mirror => {}
             Request::CopyConfig { source, target: Datastore::Startup } => {
                 let source = self.resolve_source(access, marked(source), private).await?;
                 let tree = self.next_startup(access, source).await?;
@@ -145,29 +141,23 @@ impl ClientSession {
         Ok(None)
     }
 
-    /// Returns whether the request copies running to startup, which needs no rights on data
-    /// (RFC 8341, 3.2.6). Ansible copies the candidate after its commit, so a candidate without
-    /// changes counts too.
-    async fn saves_running(
+    async fn startup_copy(
         &self,
         request: &Request,
         private: Option<&Tree>,
-    ) -> Result<bool, RequestError> {
-        let Request::CopyConfig {
-            source: ConfigSource::Datastore(source),
-            target: Datastore::Startup,
-        } = request
-        else {
-            return Ok(false);
+    ) -> Result<StartupCopy, RequestError> {
+        let view = match (request.source(), request.target()) {
+            (Some(ConfigSource::Datastore(_)), Some(Datastore::Startup)) => {
+                self.service.leased().await?
+            }
+            _ => self.service.agent.view(),
         };
 
-        let view = self.service.leased().await?;
-        if *source == Datastore::Running {
-            return Ok(true);
-        }
-
-        let content = private.or(view.datastore(*source));
-        Ok(content.is_some_and(|content| content.root.known_equal(&view.running.root)))
+        let equals_running = |source| {
+            let content = private.or(view.datastore(source));
+            content.is_some_and(|content| content.root.known_equal(&view.running.root))
+        };
+        Ok(self.service.startup.kind().copy(request, equals_running))
     }
 
     /// Returns a source that the agent knows.
@@ -288,9 +278,4 @@ impl ClientSession {
         };
         self.work(build).await
     }
-}
-
-/// Returns whether a request has a `<url>`.
-pub(in crate::service) fn names_file(request: &Request) -> bool {
-    matches!(request, Request::Url(_)) || matches!(request.source(), Some(ConfigSource::Url(_)))
 }

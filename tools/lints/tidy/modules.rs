@@ -70,7 +70,7 @@ pub(crate) const MODULES: &[Module] = &[
         ],
     ),
     pure("credentials", &["base", "admission", "yang", "datastore", "management", "application"]),
-    pure("policy", &["base", "yang", "datastore", "nacm", "management", "document"]),
+    pure("policy", &["base", "yang", "datastore", "nacm", "management", "document", "credentials"]),
     pure("kit", &["base", "xml", "yang", "management", "document", "application"]),
     pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure(
@@ -113,7 +113,10 @@ pub(crate) const MODULES: &[Module] = &[
     shell("measure", &["base", "yang"]),
     // Only for tests.
     shell("fuzz", &["yang", "datastore", "management", "document", "netconf"]),
-    shell("runtime", &["base", "admission", "management", "notification", "storage", "agent"]),
+    shell(
+        "runtime",
+        &["base", "admission", "management", "notification", "storage", "agent", "policy"],
+    ),
     shell(
         "peer",
         &[
@@ -254,4 +257,43 @@ pub(crate) const MODULES: &[Module] = &[
             "credentials",
         ],
     ),
+];
+
+/// The files in `src/service` that add methods to `ClientSession`. This list only shrinks: a new
+/// decision belongs in `policy`, and new state in a type of its own.
+pub(crate) const SESSION_FILES: &[&str] = &[
+    "access.rs",
+    "audit.rs",
+    "cluster_rights.rs",
+    "exports.rs",
+    "operations.rs",
+    "own_password.rs",
+    "passwords.rs",
+    "publisher/configured/check.rs",
+    "publisher/configured/owner.rs",
+    "publisher/memory.rs",
+    "publisher/places.rs",
+    "publisher/sample.rs",
+    "publisher/watch.rs",
+    "read/compare.rs",
+    "read/consistency.rs",
+    "read/excluded.rs",
+    "read/history.rs",
+    "read/reads.rs",
+    "relay.rs",
+    "revocation.rs",
+    "session.rs",
+    "subscription.rs",
+    "support/mod.rs",
+    "trusted.rs",
+    "web_logins.rs",
+    "write/attempts.rs",
+    "write/candidate.rs",
+    "write/commit.rs",
+    "write/files.rs",
+    "write/partial_lock.rs",
+    "write/requests.rs",
+    "write/resources.rs",
+    "write/startup.rs",
+    "write/transfers.rs",
 ];

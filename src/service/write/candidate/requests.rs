@@ -3,10 +3,10 @@
 use super::following::Overwritten;
 use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
+use crate::policy::operations::names_file;
 use crate::service::access::Authorized;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::pass_on;
-use crate::service::write::transfers::names_file;
 use crate::service::write::{CONFLICT_TAG, is_conflict};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};

@@ -100,7 +100,7 @@ fn ansible_works_as_reader_and_as_operator() {
     assert!(output.status.success(), "{}", output_text(&output));
 }
 
-fn output_text(output: &Output) -> String {
+pub(crate) fn output_text(output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     format!("{}\n{}{}", output.status, text(&output.stdout), text(&output.stderr))
 }

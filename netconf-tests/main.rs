@@ -112,6 +112,7 @@ mod rfc8650_restconf;
 mod rfc9144_compare;
 mod scripted_edits;
 mod secrets;
+mod serializability;
 mod settings;
 mod shell;
 mod small_disk;

@@ -77,7 +77,9 @@ fn the_table_of_contents_names_every_page() {
     for page in files(&docs, "md").iter().filter(|it| it.parent() == Some(docs.as_path())) {
         let name = page.file_name().unwrap().to_str().unwrap();
         let is_named = contents.contains(&format!("]({name})"));
-        assert!(is_named || name == "README.md", "src/docs/README.md does not name {name}");
+        // The second one is the front page of rustdoc.
+        let is_exempt = ["README.md", "library.md"].contains(&name);
+        assert!(is_named || is_exempt, "src/docs/README.md does not name {name}");
     }
 }
 

@@ -1,14 +1,13 @@
 //! The kit for the maker of a device. Its tests are in `kit/`, and use its own fixtures for pytest.
 
 use crate::interop;
-use crate::support::agent::{program, root, standard_modules};
+use crate::support::agent::{program, root};
 use std::path::Path;
 
 /// Runs the tests of a file that an expression of pytest selects.
 #[track_caller]
 fn check(file: &str, selection: &str) {
     let Some(pytest) = interop::program("pytest") else { return };
-    standard_modules();
     let scratch = tempfile::tempdir().unwrap();
     let agent = Path::new(&program()).to_owned();
     let [clients, programs] = [&pytest, &agent].map(|it| it.parent().unwrap().display());

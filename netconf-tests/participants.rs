@@ -117,7 +117,6 @@ impl Embedded {
     }
 
     fn write_settings(&self) -> PathBuf {
-        crate::support::agent::standard_modules();
         let standard = root().join("yang/standard");
         let path = |name: &str| self.directory.path().join(name);
         let file = format!(

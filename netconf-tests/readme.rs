@@ -3,9 +3,7 @@
 
 use crate::interop;
 use crate::shell::script;
-use crate::support::agent::{
-    Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, program, root, standard_modules,
-};
+use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, program, root};
 use crate::support::bridge::Bridge;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
@@ -198,7 +196,6 @@ impl Drop for Machine {
 #[test]
 fn the_operator_gets_a_pair_with_a_witness_and_one_address() {
     let Some(bridge) = Bridge::new(3) else { return };
-    standard_modules();
     let mut machines = Vec::from_iter((0..3).map(|node| Some(Machine::start(&bridge, node))));
     let cluster = part("src/docs/cluster.md", "\n## Bootstrap\n", "\n## Membership\n");
     let address = part("src/docs/virtual-ip.md", "\n## Setup\n", "\n## ");

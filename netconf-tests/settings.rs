@@ -1,7 +1,7 @@
 //! Settings from flags, from `QUORATE_…` environment variables, and from the configuration file
 //! (conf/quorate.toml).
 
-use crate::support::agent::{Agent, Settings, StandardFlags, root, standard_modules};
+use crate::support::agent::{Agent, Settings, StandardFlags, root};
 use crate::support::session::{Session, Speaks};
 use crate::support::wire::Wire;
 use std::net::TcpStream;
@@ -21,7 +21,6 @@ fn text(path: impl AsRef<Path>) -> String {
 }
 
 fn models(directory: &str) -> String {
-    standard_modules();
     text(root().join(directory))
 }
 

@@ -1,7 +1,7 @@
 //! Members with participants that vote on every change (PROTOCOL L5, L6). All members run in the
 //! process of this test.
 
-use crate::support::agent::{program, root, standard_modules};
+use crate::support::agent::{program, root};
 use crate::support::cluster::free_address;
 use crate::support::routes::{read_ids, routes};
 use crate::support::session::{Session, Speaks};
@@ -57,7 +57,6 @@ struct Member {
 
 impl Member {
     fn start(number: usize, join: &[&str]) -> Self {
-        standard_modules();
         let (directory, address) = (tempfile::tempdir().unwrap(), free_address());
         let calls = Calls::default();
         let path = |name: &str| directory.path().join(name).display().to_string();

@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// A password and its SHA-crypt hash, for the users of the configuration file.
@@ -170,7 +170,6 @@ impl Agent {
 
     /// Starts the process.
     pub(crate) fn spawn(&mut self) {
-        standard_modules();
         let notify_path = self.path("notify");
         drop(std::fs::remove_file(&notify_path));
         let notify = UnixDatagram::bind(&notify_path).expect("a socket");
@@ -518,13 +517,4 @@ fn ssh_port_in(log: &str) -> Option<u16> {
     let after = line.split("127.0.0.1:").nth(1)?;
     let digits: String = after.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().ok().filter(|port| *port != 0)
-}
-
-/// Fetches the standard YANG modules, once for all tests.
-pub(crate) fn standard_modules() {
-    static FETCHED: Once = Once::new();
-    FETCHED.call_once(|| {
-        let status = Command::new(root().join("tools/yang-modules")).status();
-        assert!(status.is_ok_and(|status| status.success()), "tools/yang-modules failed");
-    });
 }

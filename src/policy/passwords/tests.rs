@@ -3,10 +3,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::document::read_fragment;
 use quorate_model::yang::libyang::compile_for_test;
 
-const SYSTEM: &str =
-    "module ietf-system { namespace urn:s; prefix s; import iana-crypt-hash { prefix h; }
-    container system { container authentication { list user { key name; leaf name { type string; }
-    leaf password { type h:crypt-hash; } } } } }";
+const SYSTEM: &str = include_str!("../../../yang/standard/ietf-system.yang");
 const OPENCONFIG: &str = "module openconfig-system { namespace urn:o; prefix o;
     import iana-crypt-hash { prefix h; }
     container system { container aaa { container authentication { container users { list user {
@@ -15,8 +12,8 @@ const OPENCONFIG: &str = "module openconfig-system { namespace urn:o; prefix o;
 
 fn system(user: &str, password: &str) -> String {
     format!(
-        "<system xmlns='urn:s'><authentication><user><name>{user}</name>\
-         <password>{password}</password></user></authentication></system>"
+        "<system xmlns='urn:ietf:params:xml:ns:yang:ietf-system'><authentication>\
+         <user><name>{user}</name><password>{password}</password></user></authentication></system>"
     )
 }
 

@@ -225,6 +225,12 @@ mod tests {
     }
 
     #[test]
+    fn an_authority_is_accepted_with_or_without_principals() {
+        check(&format!("cert-authority {KEY}"), true);
+        check(&format!("cert-authority,principals=\"a,b\" {KEY}"), true);
+    }
+
+    #[test]
     fn a_key_with_an_unsupported_option_is_rejected() {
         for option in [
             "command=\"netconf\"",

@@ -1,5 +1,8 @@
 //! Reads certificates, private keys and revocation lists in the forms in which tools save them.
 
+#[cfg(test)]
+mod tests;
+
 use super::split_list::SplitList;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

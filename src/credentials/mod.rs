@@ -11,5 +11,7 @@ pub(crate) mod password;
 pub(crate) mod private_keys;
 pub(crate) mod revoked_keys;
 mod split_list;
+#[cfg(test)]
+mod testing;
 pub(crate) mod user_list;
 pub(crate) mod x509;

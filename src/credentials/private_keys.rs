@@ -246,3 +246,34 @@ impl Seal {
         Some(LessSafeKey::new(key))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{KeyLeafs, Seed};
+    use crate::credentials::testing::assert_outcome;
+    use quorate_model::document::read_fragment;
+    use quorate_model::yang::libyang::compile_for_test;
+
+    const MODEL: &str = "module ietf-netconf-server { namespace urn:s; prefix s;
+        container netconf-server { container tcp-server-parameters {
+        leaf local-port { type uint16; } container keepalives { presence on; } } } }";
+
+    #[track_caller]
+    fn check(setting: &str, expected: Result<(), &str>) {
+        let schema = compile_for_test(&[("ietf-netconf-server", MODEL)]);
+        let xml = format!(
+            "<netconf-server xmlns='urn:s' xmlns:nc='urn:ietf:params:xml:ns:netconf:base:1.0'>\
+             <tcp-server-parameters>{setting}</tcp-server-parameters></netconf-server>"
+        );
+        let mut edit = read_fragment(&xml, &schema).unwrap();
+        let result = KeyLeafs::of(&schema).seal(&schema, Seed(1), &mut edit);
+        assert_outcome(result.map_err(|error| error.message), expected);
+    }
+
+    #[test]
+    fn a_setting_without_effect_can_only_be_removed() {
+        check("<local-port>830</local-port>", Ok(()));
+        check("<keepalives/>", Err("keepalives is not supported"));
+        check("<keepalives nc:operation='remove'/>", Ok(()));
+    }
+}

@@ -244,3 +244,42 @@ fn group_of_role(role: &str) -> Option<String> {
 fn entries(parent: ContainerRef<'_>, list: NodeId) -> impl Iterator<Item = ContainerRef<'_>> {
     parent.list(list).into_iter().flat_map(|all| all.iter().map(|(_, entry)| entry))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{UserList, UserModel};
+    use quorate_model::datastore::apply::tree_of;
+    use quorate_model::document::read_fragment;
+    use quorate_model::yang::libyang::compile_for_test;
+    use std::cell::Cell;
+
+    const MODEL: &str = include_str!("../../yang/standard/ietf-system.yang");
+
+    /// `has_password` is `None` if the entry must give no account.
+    #[track_caller]
+    fn check(name: &str, leafs: &str, has_password: Option<bool>, complaints: usize) {
+        let schema = compile_for_test(&[("ietf-system", MODEL)]);
+        let xml = format!(
+            "<system xmlns='urn:ietf:params:xml:ns:yang:ietf-system'><authentication>\
+             <user><name>{name}</name>{leafs}</user></authentication></system>"
+        );
+        let edit = read_fragment(&xml, &schema).unwrap();
+        let running = tree_of(&schema, Default::default(), &edit).unwrap();
+        let list = UserList::find(&schema, UserModel::Ietf).unwrap();
+
+        let count = Cell::new(0);
+        let accounts =
+            list.accounts(list.parent_in(&running).unwrap(), &|_, _| count.set(count.get() + 1));
+        assert_eq!(accounts.first().map(|account| account.password.is_some()), has_password);
+        assert_eq!(count.get(), complaints);
+    }
+
+    #[test]
+    fn an_unusable_name_or_hash_is_reported_and_left_out() {
+        check("ann", &format!("<password>$5$salt${}</password>", ".".repeat(43)), Some(true), 0);
+        check("ann", "", Some(false), 0);
+        check("ann", &format!("<password>$1$salt${}</password>", ".".repeat(22)), Some(false), 1);
+        check("ann&#10;bob", "", None, 1);
+        check("", "", None, 1);
+    }
+}

@@ -93,7 +93,7 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
     ),
     ("rustls", &["src/peer/", "src/transport/", "src/credentials/", "src/service/auth/"]),
     ("tokio_rustls", &["src/peer/", "src/transport/"]),
-    ("rcgen", &["src/credentials/x509/fuzz.rs", "src/peer/", "src/transport/"]),
+    ("rcgen", &["src/credentials/", "src/peer/", "src/transport/"]),
 ];
 
 /// The document that defines the labels in comments.

@@ -6,15 +6,15 @@ use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use russh::keys::PublicKey;
 use russh::keys::ssh_key::private::Ed25519Keypair;
 
-fn key(seed: u8) -> PublicKey {
+pub(super) fn key(seed: u8) -> PublicKey {
     PublicKey::from(Ed25519Keypair::from_seed(&[seed; 32]).public)
 }
 
-fn string(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn string(bytes: &[u8]) -> Vec<u8> {
     [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat()
 }
 
-fn section(kind: u8, parts: &[Vec<u8>]) -> Vec<u8> {
+pub(super) fn section(kind: u8, parts: &[Vec<u8>]) -> Vec<u8> {
     [vec![kind], string(&parts.concat())].concat()
 }
 

@@ -4,3 +4,5 @@
 mod fuzz;
 mod krl;
 pub(crate) mod list;
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,8 @@
 //! Verifies the signatures of certificates, revocation lists and handshakes.
 
+#[cfg(test)]
+mod tests;
+
 use p521::ecdsa::signature::hazmat::PrehashVerifier;
 use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384, SHA512};
 use ring::signature::{self, UnparsedPublicKey};

@@ -1,5 +1,8 @@
 //! Decides whether the certificate of a client is trusted (RFC 7589, 5), and says exactly why not.
 
+#[cfg(test)]
+mod tests;
+
 use super::list_scope::ALL_REASONS;
 use super::names::{CertToName, user_of};
 use super::path::{self, ChainLink, ChainPurpose};

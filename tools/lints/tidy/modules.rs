@@ -143,6 +143,7 @@ pub(crate) const MODULES: &[Module] = &[
             "application",
             "agent",
             "runtime",
+            "push",
         ],
     ),
     shell(
@@ -184,6 +185,7 @@ pub(crate) const MODULES: &[Module] = &[
             "service",
             "credentials",
             "device",
+            "policy",
         ],
     ),
     shell(

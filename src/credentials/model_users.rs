@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
-use quorate_model::yang::tree::{ChildRef, ContainerRef};
+use quorate_model::yang::tree::{ChildRef, ContainerRef, KeyPath, Tree};
 use russh::keys::{Algorithm, PublicKey};
 use serde::{Deserialize, Serialize};
 
@@ -104,6 +104,15 @@ impl UsersSetting {
 }
 
 impl UserLeafs {
+    /// Returns the name of the user in whose entry `path` lies, if that is an entry of this list.
+    pub(crate) fn owner_of<'a>(&self, tree: &'a Tree, path: &KeyPath) -> Option<&'a str> {
+        let steps = path.0.get(..self.list.len())?;
+        if !steps.iter().map(|(node, _)| node).eq(&self.list) {
+            return None;
+        }
+        values(tree.content_at(steps)?, &self.name).pop()
+    }
+
     /// Returns false if the setting names a leaf `enabled`, and its value or default is not true.
     pub(super) fn is_enabled(&self, schema: &Schema, user: ContainerRef<'_>) -> bool {
         let Some(path) = &self.enabled else { return true };

@@ -5,13 +5,14 @@ mod tests;
 
 use crate::credentials::authorized_keys::AuthorizedKeys;
 use crate::credentials::login_policy::LoginPolicy;
-use crate::credentials::model_users::public_keys;
+use crate::credentials::model_users::{UserLeafs, public_keys};
 use crate::credentials::password::PasswordHash;
 use quorate_model::base::limits::{CLEAR_PASSWORDS_MAX, PASSWORD_ROUNDS_MAX};
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::{Edit, EditNode, EditOperation, EditValue};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::passwords::{PasswordLeafs, WrittenPassword, is_set};
+use quorate_model::management::path_edit::key_path;
 use quorate_model::yang::path::Selector;
 use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, Schema};
@@ -121,10 +122,18 @@ impl PasswordRules<'_> {
 
         let system_users = views.first().and_then(|own| self.system_users_after(own, edit));
 
+        let own_users = views.first().and_then(|own| self.own_users_after(own, edit));
+
         let mut useless = Vec::new();
         for value in WrittenPassword::all_in(edit, |leaf, _| leafs.contains(&leaf)) {
+            let named = own_users.as_ref().and_then(|(leafs, after)| {
+                leafs.owner_of(after, &key_path(self.schema, &value.path))
+            });
+
             if value.is_set
-                && let Some(reason) = self.why_useless(&value, system_users.as_ref(), is_in_file)
+                && let Some(user) = named.or_else(|| first_key_of(&value))
+                && let Some(reason) =
+                    self.why_useless(&value, user, system_users.as_ref(), is_in_file)
                 && !views.iter().any(|view| value.stored_in(view) == Some(value.text.as_str()))
             {
                 useless.push(UselessCredential { value, reason });
@@ -141,6 +150,7 @@ impl PasswordRules<'_> {
     fn why_useless(
         &self,
         value: &WrittenPassword,
+        user: &str,
         system_users: Option<&OverridingUsers>,
         is_in_file: &dyn Fn(&str) -> bool,
     ) -> Option<String> {
@@ -154,7 +164,6 @@ impl PasswordRules<'_> {
             return Some(useless_key(&AuthorizedKeys::parse(&value.text).refused.first()?.reason));
         }
 
-        let user = user_of(value)?;
         if is_in_file(user) {
             return Some(OVERRIDDEN_BY_FILE.to_owned());
         }
@@ -181,6 +190,25 @@ impl PasswordRules<'_> {
         ))
     }
 
+    /// Returns the leafs of `logins.users` and their data after an edit, if the name of a user is not
+    /// the first key of its entry.
+    fn own_users_after(&self, running: &Tree, edit: &Edit) -> Option<(UserLeafs, Tree)> {
+        let leafs = self.policy.users.as_ref()?.find_served(self.schema).ok()?;
+        if self.schema.keys(*leafs.list.last()?).starts_with(&leafs.name) {
+            return None;
+        }
+
+        let after = self.with_edited_top(running, edit, *leafs.list.first()?)?;
+        Some((leafs, after))
+    }
+
+    /// Applies the part of an edit that concerns one top-level node.
+    fn with_edited_top(&self, running: &Tree, edit: &Edit, top: NodeId) -> Option<Tree> {
+        let nodes = edit.nodes.iter().filter(|node| node.node == top).cloned().collect();
+        let part = Edit { default_operation: edit.default_operation, nodes };
+        Some(apply_edit(self.schema, running, &part).ok()?.tree)
+    }
+
     /// Returns the users of ietf-system after an edit, if they can override those of another model.
     fn system_users_after(&self, running: &Tree, edit: &Edit) -> Option<OverridingUsers> {
         let policy = self.policy;
@@ -192,9 +220,7 @@ impl PasswordRules<'_> {
         let path = parse_schema_path(schema, SYSTEM_USERS)?;
         let &[system, authentication, list] = path.as_slice() else { return None };
 
-        let nodes = edit.nodes.iter().filter(|top| top.node == system).cloned().collect();
-        let part = Edit { default_operation: edit.default_operation, nodes };
-        let after = apply_edit(schema, running, &part).ok()?.tree;
+        let after = self.with_edited_top(running, edit, system)?;
         let parent = after.root.container(system)?.container(authentication)?.to_owned();
         Some(OverridingUsers { list, parent })
     }
@@ -233,7 +259,7 @@ fn keep_one_leaf(edits: &mut [EditNode], path: &[NodeId], leafs: [NodeId; 2]) {
     }
 }
 
-fn user_of(password: &WrittenPassword) -> Option<&str> {
+fn first_key_of(password: &WrittenPassword) -> Option<&str> {
     password.path.0.iter().find_map(|step| match &step.selector {
         Selector::Keys(values) => values.first().map(|name| name.as_str()),
         Selector::None | Selector::Value(_) | Selector::Position(_) => None,

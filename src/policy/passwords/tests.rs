@@ -9,6 +9,9 @@ const OPENCONFIG: &str = "module openconfig-system { namespace urn:o; prefix o;
     container system { container aaa { container authentication { container users { list user {
     key name; leaf name { type string; } container config { leaf password { type h:crypt-hash; }
     leaf password-hashed { type string; } leaf ssh-key { type string; } } } } } } } }";
+const NUMBERED: &str = "module n { namespace urn:n; prefix n; import iana-crypt-hash { prefix h; }
+    list user { key id; leaf id { type string; } leaf login { type string; }
+    leaf password { type h:crypt-hash; } } }";
 
 fn system(user: &str, password: &str) -> String {
     format!(
@@ -28,9 +31,18 @@ fn openconfig(user: &str, leaf: &str, value: &str) -> String {
 /// has the user `boss`.
 #[track_caller]
 fn check(running: &str, edit: &str, expected: Result<&str, &str>) {
-    let schema = compile_for_test(&[("ietf-system", SYSTEM), ("openconfig-system", OPENCONFIG)]);
-    let policy =
-        LoginPolicy { openconfig_users: true, password_length_min: 4, ..LoginPolicy::default() };
+    let schema = compile_for_test(&[
+        ("ietf-system", SYSTEM),
+        ("openconfig-system", OPENCONFIG),
+        ("n", NUMBERED),
+    ]);
+    let users = toml::from_str("list = '/n:user'\nname = 'login'\npassword = 'password'").ok();
+    let policy = LoginPolicy {
+        openconfig_users: true,
+        password_length_min: 4,
+        users,
+        ..LoginPolicy::default()
+    };
     let leafs = PasswordLeafs::of(&schema);
     let rules = PasswordRules { schema: &schema, policy: &policy, leafs: &leafs };
 
@@ -83,4 +95,15 @@ fn an_unusable_value_is_refused_unless_running_has_it() {
 fn one_password_leaf_of_openconfig_replaces_the_other() {
     let new = openconfig("ann", "password", "$0$abcd");
     check(&openconfig("ann", "password-hashed", "$1$a$b"), &new, Ok(&new));
+}
+
+#[test]
+fn the_name_of_a_user_need_not_be_its_key() {
+    let user = |id, login| {
+        format!(
+            "<user xmlns='urn:n'><id>{id}</id><login>{login}</login><password>$0$abcd</password></user>"
+        )
+    };
+    check("", &user("1", "boss"), Err("configuration file"));
+    check("", &user("boss", "ann"), Ok(&user("boss", "ann")));
 }

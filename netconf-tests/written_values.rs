@@ -16,7 +16,12 @@ fn check(candidate_scope: &str, script: &str) {
     people.set_session("one", private(agent.connect()));
     people.set_session("two", agent.session());
     people.check("root edit box{name=0 mode=9} => ok");
-    people.check(script);
+    for line in script.lines() {
+        match line.trim() {
+            "one reads all" => drop(people.session("one").read("candidate")),
+            _ => people.check(line),
+        }
+    }
 }
 
 #[test]
@@ -45,10 +50,10 @@ fn a_private_candidate_without_changes_follows_running() {
          one stage box{tag=a} => ok
          root edit box{name=1} => ok
          one staged /a:box => box{name=1 mode=9 tag=a}
-         root edit box{mode=1} => ok
          one commit => operation-failed
-         one staged /a:box => box{name=1 mode=1 tag=a}
-         one commit => ok",
+         one reads all
+         one commit => ok
+         root read /a:box => box{name=1 mode=9 tag=a}",
     );
 }
 
@@ -76,16 +81,30 @@ fn a_locked_candidate_keeps_a_value_that_running_had() {
 }
 
 #[test]
-fn a_lock_does_not_inherit_abandoned_edits() {
+fn the_values_of_a_cancelled_commit_still_count() {
+    check(
+        "node",
+        "one stage box{name=0 mode=0} => ok
+         one commit{confirmed} => ok
+         one cancel-commit => ok
+         root edit box{name=1} => ok
+         one commit => operation-failed",
+    );
+}
+
+#[test]
+fn no_session_inherits_abandoned_edits() {
     for scope in ["node", "cluster"] {
-        check(
-            scope,
-            "root stage box{name=0} => ok
-             two lock{target{candidate}} => ok
-             two stage box{mode=0} => ok
-             root edit box{name=1} => ok
-             two commit => ok
-             root read /a:box => box{name=1 mode=0}",
-        );
+        for lock in ["", "two lock{target{candidate}} => ok"] {
+            let script = format!(
+                "root stage box{{name=0}} => ok
+                 {lock}
+                 two stage box{{mode=0}} => ok
+                 root edit box{{name=1}} => ok
+                 two commit => ok
+                 root read /a:box => box{{name=1 mode=0}}"
+            );
+            check(scope, &script);
+        }
     }
 }

@@ -87,8 +87,12 @@ fn check(dialect: &str, rules: &str, edit: &str, user: &str, expected: Option<&s
             people.check("root copy-config{target{running} source{startup}} => ok");
         }
         people.check(&format!("root read /a:box => {expected}"));
-        assert!(people.session("root").read("running").contains("rule-list"), "{way:?}");
+        assert!(has_rules(&mut people), "{way:?}");
     }
+}
+
+fn has_rules(people: &mut People<'_>) -> bool {
+    people.ask("root", "read /*").raw.contains("rule-list")
 }
 
 fn restore(agent: &Agent, session: &mut Session, user: &str, way: Way) -> Result<(), String> {
@@ -160,11 +164,15 @@ fn load_replace_refuses_a_partial_export() {
 
 #[test]
 fn the_log_says_how_to_undo_the_loss_of_all_rules_and_passwords() {
-    let agent = Agent::start_with(settings());
+    let agent = Agent::start_with(Settings {
+        file: "[cluster]\nnode-name = 'n1'\n".to_owned(),
+        ..settings()
+    });
+    quorate(&agent, "cluster layout local /quorate-test-access:login").ok();
     let mut people = People::at(&agent);
     people.reset(STAFF, "login{password=$0$sesame}");
     let before = people.session("root").read("running");
-    let undo = format!("cluster rollback {}", people.revision());
+    let undo = format!("cluster rollback {} n1", people.revision());
 
     std::fs::write(agent.path("unmarked"), "set box name a").unwrap();
     quorate(&agent, "import unmarked").result().unwrap();
@@ -173,4 +181,5 @@ fn the_log_says_how_to_undo_the_loss_of_all_rules_and_passwords() {
 
     quorate(&agent, &undo).ok();
     assert_eq!(people.session("root").read("running"), before);
+    assert!(has_rules(&mut people));
 }

@@ -5,7 +5,7 @@ use crate::frontend::ending::Ending;
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::read::compare::ComparedData;
-use crate::service::write::candidate::PrivateCandidate;
+use crate::service::write::candidate::{Extent, PrivateCandidate};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::datastore::ages::{ClientEtags, Etag};
 use quorate_model::management::compare::Compare;
@@ -60,9 +60,10 @@ impl<'a> Conversation<'a> {
     pub(super) async fn private_content(
         &mut self,
         is_read: bool,
+        extent: Extent,
     ) -> Result<Option<Tree>, RequestError> {
         match self.private().filter(|_| is_read) {
-            Some(private) => Box::pin(private.content()).await.map(Some),
+            Some(private) => Box::pin(private.content(extent)).await.map(Some),
             None => Ok(None),
         }
     }
@@ -147,6 +148,7 @@ impl<'a> Conversation<'a> {
         let private = self
             .private_content(
                 compare.sides.contains(&DataSource::Configuration(Datastore::Candidate)),
+                Extent::Part,
             )
             .await?;
         let ComparedData { sides, incomplete, is_stale } =

@@ -18,7 +18,7 @@ use crate::service::publisher::dynamic::{DynamicSubscriptions, own_operation};
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
 use crate::service::subscription::Subscription;
-use crate::service::write::candidate::PrivateCandidate;
+use crate::service::write::candidate::{Extent, PrivateCandidate};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
@@ -265,11 +265,14 @@ impl Conversation<'_> {
     }
 
     async fn read(&mut self, read: Read) -> Result<(), Ending> {
-        let private =
-            match self.private_content(read.datastore() == Some(Datastore::Candidate)).await {
-                Ok(private) => private,
-                Err(error) => return self.refuse(error).await,
-            };
+        let extent = if read.filter().is_none() { Extent::Whole } else { Extent::Part };
+        let private = match self
+            .private_content(read.datastore() == Some(Datastore::Candidate), extent)
+            .await
+        {
+            Ok(private) => private,
+            Err(error) => return self.refuse(error).await,
+        };
         let (consistency, scope) = (self.machine.consistency(), self.machine.scope());
         let options = ReadOptions {
             consistency,

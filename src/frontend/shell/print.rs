@@ -5,6 +5,7 @@ use crate::limits::MEMBER_ANSWER_S;
 use crate::policy::startup::Save;
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
+use crate::service::write::candidate::Extent;
 use crate::service::write::requests::{Accepted, RequestOptions};
 use quorate_model::base::steps::Steps;
 use quorate_model::management::export_mark::{ExportMarks, PARTIAL};
@@ -56,7 +57,8 @@ impl ShellSession<'_> {
         Ok(match printed {
             OutputSource::Running(path) => self.running_lines(None, path, pipes).await?,
             OutputSource::Candidate(path) => {
-                let candidate = self.candidate()?.show().await?;
+                let extent = if path.0.is_empty() { Extent::Whole } else { Extent::Part };
+                let candidate = self.candidate()?.show(extent).await?;
                 self.formatted(candidate.root, path, pipes).await?
             }
             OutputSource::State(path) => {

@@ -9,6 +9,7 @@ mod removals;
 mod requests;
 mod unconfirmed;
 
+pub(crate) use self::following::Extent;
 use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
 use self::unconfirmed::UnconfirmedChanges;
@@ -158,9 +159,17 @@ impl PrivateCandidate<'_> {
     /// Returns the content that the user may read.
     pub(crate) async fn read(&mut self) -> Result<Tree, RequestError> {
         let (_, access) = self.begin("get-config").await?;
+        self.recorded_read(&access, self.candidate.tree()).await
+    }
+
+    async fn recorded_read(
+        &self,
+        access: &Authorized,
+        content: &Tree,
+    ) -> Result<Tree, RequestError> {
         let record = self.session.record("get-config").on(TRACED_NAME);
 
-        let result = self.readable(&access, self.candidate.tree()).await;
+        let result = self.readable(access, content).await;
         record.finish_with(&result, |text, tree| text.data(tree.root.as_ref()));
         result
     }

@@ -7,6 +7,7 @@ use crate::agent::surroundings::Surroundings;
 use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
 use crate::replication::entry::Body;
+use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::running::Running;
@@ -15,6 +16,7 @@ use quorate_model::management::audit::paths::changed_paths;
 use quorate_model::nacm::configuration::{Nacm, changed_rules, has_rules};
 use quorate_model::nacm::rule::locks_everybody_out;
 use quorate_model::yang::tree::Tree;
+use smol_str::SmolStr;
 use std::collections::VecDeque;
 
 impl SessionRole {
@@ -136,9 +138,23 @@ impl SessionRole {
 /// has lost its mark does that.
 fn warn_of_lost_access(around: &Surroundings, before: &Running) {
     let schema = around.state.models(&around.schema);
-    let before = before.view(around.state.name_of(around.parameters.incarnation));
-    let after = around.own_view();
-    let undo = || format!("quorate cluster rollback {}", around.state.revision.0.saturating_sub(1));
+    let running = &around.state.running;
+
+    // A commit changes the node-local data of one member at most.
+    let has_changed =
+        |name: &&SmolStr| !before.local_root(name).known_equal(&running.local_root(name));
+    let owner = before.owners().chain(running.owners()).find(has_changed);
+    let member = owner.map_or(around.state.name_of(around.parameters.incarnation), SmolStr::as_str);
+    let [before, after] = [before, running].map(|data| data.view(member));
+
+    let undo = || {
+        let revision = around.state.revision.0.saturating_sub(1);
+        match owner {
+            _ if around.state.confirmed.is_some() => "cancel the confirmed commit".to_owned(),
+            Some(name) => format!("quorate cluster rollback {revision} {}", shell_operand(name)),
+            None => format!("quorate cluster rollback {revision}"),
+        }
+    };
 
     let has_rule_lists = |tree| Nacm::of(schema, tree).is_some_and(Nacm::has_rule_lists);
     if has_rules(schema, &before) && !has_rules(schema, &after) {

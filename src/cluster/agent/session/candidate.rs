@@ -29,6 +29,8 @@ use std::sync::Arc;
 pub(in crate::agent) struct NodeCandidate {
     candidate: Candidate,
     lock: Option<(SessionKey, Blocker)>,
+    /// The session that has made the last edit.
+    editor: Option<SessionKey>,
     busy: bool,
     waiting: VecDeque<(Sender, Request)>,
 }
@@ -36,7 +38,7 @@ pub(in crate::agent) struct NodeCandidate {
 impl NodeCandidate {
     pub(in crate::agent) fn new(revision: Revision, running: &Tree) -> Self {
         let candidate = Candidate::new(revision, running);
-        Self { candidate, lock: None, busy: false, waiting: VecDeque::new() }
+        Self { candidate, lock: None, editor: None, busy: false, waiting: VecDeque::new() }
     }
 
     pub(in crate::agent) fn tree(&self) -> &Tree {
@@ -119,7 +121,12 @@ impl SessionRole {
     ) -> Result<(), Vec<RequestError>> {
         let own = self.node_candidate()?;
         own.free_for(session)?;
-        let candidate = Box::new(own.candidate.clone());
+        let mut candidate = Box::new(own.candidate.clone());
+        // A session must not inherit the edits of another one that have changed nothing.
+        if own.editor != Some(session) && candidate.is_idle() {
+            candidate.discard(around.state.revision, &around.own_view());
+        }
+
         let is_tested = matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
         let is_kept = test_option != TestOption::TestOnly;
         let subject = Subject::Candidate(CandidateEdit {
@@ -174,6 +181,7 @@ impl SessionRole {
                 }
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {
                     own.candidate = *edited;
+                    own.editor = Some(session);
                     around.switchover.own_edits.edited();
                     // Running may have changed during a long evaluation.
                     self.candidate_follows(around, false);

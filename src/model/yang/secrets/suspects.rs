@@ -102,6 +102,19 @@ impl Schema {
             return false;
         }
 
+        // These keys of SSH are public.
+        let is_authorized = |id: NodeId| has_ending(&self.node(id).name, &["authorized-key"]);
+        let is_shown_host_key = !node.config && has_ending(&node.name, &["host-key"]);
+        let is_login_key =
+            *node.name == *"ssh-key" && *self.module_of(id).name == *"openconfig-system";
+        if is_shown_host_key
+            || is_login_key
+            || is_authorized(id)
+            || node.parent.is_some_and(is_authorized)
+        {
+            return false;
+        }
+
         let is_content_of_secret = has_ending(&node.name, &CONTENT_WORDS)
             && node.parent.is_some_and(|parent| has_suspect_word(&self.node(parent).name));
         has_suspect_word(&node.name) || is_content_of_secret
@@ -214,6 +227,8 @@ mod tests {
         for name in ["key-chain", "ospfv2-key-id", "public-key", "monkey", "value"] {
             check(&format!("leaf {name} {{ type string; }}"), false);
         }
+        check("leaf host-key { config false; type string; }", false);
+        check("container authorized-key { leaf key-data { type binary; } }", false);
         check("leaf key { type uint32; }", false);
         check("list label { key key; leaf key { type string; } }", false);
     }

@@ -28,17 +28,43 @@ pub(super) enum Overwritten {
     Yield,
 }
 
+/// How much of a candidate a client reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Whole,
+    Part,
+}
+
 impl PrivateCandidate<'_> {
     /// Returns the new candidate for use in many requests.
     pub(crate) fn for_session(self) -> Self {
         Self { lifetime: Lifetime::Session, ..self }
     }
 
-    /// Returns the content for a user who has asked to see it. Without changes, that is running.
-    pub(crate) async fn show(&mut self) -> Result<Tree, RequestError> {
-        let (view, _) = self.session.authorize_newest("get-config").await?;
-        self.follow(&view, Overwritten::Yield).await?;
-        self.read().await
+    /// Returns the readable content for a user who has asked to see it.
+    pub(crate) async fn show(&mut self, extent: Extent) -> Result<Tree, RequestError> {
+        let (view, access) = self.session.authorize_newest("get-config").await?;
+        let content = self.content_to_show(&view, extent).await?;
+        self.recorded_read(&access, &content).await
+    }
+
+    /// Returns the content for a read. Without changes, that is running. A client that reads only a
+    /// part may not notice that others have overwritten its values, so these still count.
+    pub(super) async fn content_to_show(
+        &mut self,
+        view: &View,
+        extent: Extent,
+    ) -> Result<Tree, RequestError> {
+        let overwritten = match extent {
+            Extent::Whole => Overwritten::Yield,
+            Extent::Part => Overwritten::Keep,
+        };
+        self.follow(view, overwritten).await?;
+
+        if self.candidate.is_idle() {
+            return Ok(unedited(view, &self.scope)?.tree().clone());
+        }
+        Ok(self.candidate.tree().clone())
     }
 
     /// Takes running in `view` as the base, unless the candidate has changes.

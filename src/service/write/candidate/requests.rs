@@ -1,6 +1,6 @@
 //! The operations of NETCONF on a private candidate (draft-ietf-netconf-privcand).
 
-use super::following::Overwritten;
+use super::following::Extent;
 use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::names_file;
@@ -23,17 +23,13 @@ const CANDIDATE: Datastore = Datastore::Candidate;
 
 impl PrivateCandidate<'_> {
     /// Returns the whole content, for a read that checks the rights of the user.
-    pub(crate) async fn content(&mut self) -> Result<Tree, RequestError> {
-        self.followed_content(Overwritten::Yield).await
-    }
-
-    async fn followed_content(&mut self, overwritten: Overwritten) -> Result<Tree, RequestError> {
+    pub(crate) async fn content(&mut self, extent: Extent) -> Result<Tree, RequestError> {
         self.take_back_undone().await;
 
         if !self.has_changes() {
             let service = &self.session.service;
             let view = service.newest(Some(service.limits.reads.consistency)).await?;
-            self.follow(&view, overwritten).await?;
+            return self.content_to_show(&view, extent).await;
         }
         Ok(self.candidate.tree().clone())
     }
@@ -76,11 +72,7 @@ impl PrivateCandidate<'_> {
         let session = self.session;
         let request = &admitted.content;
         let access = session.authorize_request(request).await?;
-
-        // A copy of an abandoned candidate must not bring back old data.
-        let is_copied = request.name() == "copy-config" && request.target() != Some(CANDIDATE);
-        let overwritten = if is_copied { Overwritten::Yield } else { Overwritten::Keep };
-        let content = self.followed_content(overwritten).await?;
+        let content = self.content(Extent::Part).await?;
 
         if *request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
             return self.validate().await;

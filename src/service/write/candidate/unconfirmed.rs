@@ -104,6 +104,9 @@ fn with_changes_of(
     for part in [earlier, later].into_iter().filter(|part| part.is_modified()) {
         let next = updated(schema, part, result.base_revision(), result.tree())?;
         result.restore(schema, &edit_between(schema, result.tree(), next.tree())?)?;
+        for root in next.footprint().roots() {
+            result.touch(root);
+        }
     }
     Ok(result)
 }

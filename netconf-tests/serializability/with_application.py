@@ -1,5 +1,6 @@
 """A client on the application socket."""
 
+import itertools
 import sys
 import uuid
 from pathlib import Path
@@ -20,7 +21,13 @@ class Application(Client):
     @staticmethod
     def plan(generator):
         operations = ["merge", "replace"] * 2 + ["remove", "create", "delete"]
-        return generator.padded(generator.edits(operations))
+
+        # The protocol folds the edits into one, so they must not overwrite each other.
+        while True:
+            edits = generator.edits(operations)
+            pairs = itertools.permutations(edits, 2)
+            if generator.is_duel or not any(overlap(*pair) for pair in pairs):
+                return generator.padded(edits)
 
     @staticmethod
     def meaning(edit):
@@ -37,6 +44,12 @@ class Application(Client):
 
     def close(self):
         self.application.stop()
+
+
+def overlap(one, other):
+    """Returns whether the second edit lies in the target or in the list entry of the first."""
+    outer = one.path[:3]
+    return other.path[: len(outer)] == outer
 
 
 def encode(edit):

@@ -320,6 +320,7 @@ impl RunningNode {
     ///
     /// # Errors
     /// If the node cannot start; then it has served nothing.
+    #[expect(clippy::too_many_lines, reason = "it shows the order in which all parts start")]
     pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
         let settings = &program.settings.for_served(models)?;
         let server = server(models, settings)?;

@@ -4,6 +4,7 @@ use crate::gnmi;
 use crate::ssh::Keys;
 use crate::support::access::nacm;
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, root};
+use crate::support::needs;
 use crate::support::session::{Session, Speaks};
 use crate::support::{http, ssh};
 use serde_json::json;
@@ -50,7 +51,7 @@ pub(crate) fn openssh(agent: &Agent, user: &str, password: &str) -> Command {
         std::fs::set_permissions(&answer, PermissionsExt::from_mode(0o700)).unwrap();
     }
 
-    let mut command = Command::new("ssh");
+    let mut command = needs::command("ssh");
     command.env("SSH_ASKPASS", answer).env("SSH_ASKPASS_REQUIRE", "force").env("ANSWER", password);
     command.args([
         "-F",

@@ -8,6 +8,7 @@ use crate::support::alarms::{alarm_texts, await_alarm, await_no_alarm};
 use crate::support::cluster::Cluster;
 use crate::support::events::{since, subscription};
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::network::Network;
 use crate::support::routes::routes;
 use crate::support::small_disk::SmallDisk;
@@ -16,7 +17,7 @@ use serde_json::json;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 /// The alarms that no test can see in a process, with the reasons.
@@ -165,7 +166,7 @@ impl Hindrance {
     /// Delays these calls until the agent has the alarm. Returns `None` if the machine has no strace,
     /// or does not permit it.
     fn until(agent: &Agent, id: &str, calls: &str, target: &[&str]) -> Option<Self> {
-        let mut command = Command::new("strace");
+        let mut command = needs::command("strace");
         command.args(["-e", &format!("trace={calls}"), "-e"]);
         command.arg(format!("inject={calls}:delay_exit=250000")).args(target).stderr(Stdio::null());
         let mut tracer = command.spawn().ok().map(Self);

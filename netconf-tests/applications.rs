@@ -1,7 +1,7 @@
 //! The socket for applications.
 
 mod amendments;
-mod clients;
+pub(crate) mod clients;
 mod defaults;
 pub(crate) mod device;
 mod device_failures;

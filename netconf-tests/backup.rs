@@ -3,6 +3,7 @@
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::command;
 use std::collections::BTreeSet;
@@ -103,7 +104,7 @@ fn a_damaged_backup_is_neither_sound_nor_restored() {
 
 /// Prepares a backup in which strace injects this fault.
 fn disturbed_backup(agent: &Agent, file: &Path, fault: &str) -> Command {
-    let mut strace = Command::new("strace");
+    let mut strace = needs::command("strace");
     strace.args(["-f", "-o", "/dev/null", "-e", &format!("inject={fault}")]);
     strace.arg(program()).arg("backup").arg(file).arg("--socket").arg(agent.socket());
     strace

@@ -1,17 +1,13 @@
 //! Tests with other clients: ncclient, scrapli and netconf-console2 from the virtual environment
 //! `.venv` of the repository, and OpenSSH with handwritten messages.
-//!
-//! `tools/check` creates the environment. To create it by hand:
-//! `python3 -m venv .venv && .venv/bin/pip install -r netconf-tests/requirements.txt`.
-//! If there is no Python, `QUORATE_INTEROP=skip` omits these tests, and they print a line that says
-//! so.
+//! `tools/test` creates that environment.
 
 mod defaults;
 
 use crate::support::access::{self, People};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::http;
-use crate::support::is_skipped;
+use crate::support::needs::{self, Need};
 use crate::support::wire::Wire;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -20,17 +16,12 @@ const USER: &str = "admin";
 
 /// Returns a program of the virtual environment, or `None` if these tests are to be omitted.
 pub(crate) fn program(name: &str) -> Option<PathBuf> {
-    if is_skipped("QUORATE_INTEROP", "the clients and servers of other projects") {
-        return None;
-    }
-    let path = root().join(".venv/bin").join(name);
-    assert!(
-        path.exists(),
-        "{} is missing: python3 -m venv .venv && .venv/bin/pip install -r \
-         netconf-tests/requirements.txt (or set QUORATE_INTEROP=skip)",
-        path.display()
-    );
-    Some(path)
+    let clients = Need {
+        name: "the Python clients, which tools/test installs",
+        probe: ".venv/bin/python -c 'import ncclient'",
+        variable: Some("QUORATE_INTEROP"),
+    };
+    clients.is_met().then(|| root().join(".venv/bin").join(name))
 }
 
 /// Returns the command for a client that does not find the SSH keys of the developer.
@@ -162,7 +153,7 @@ fn netconf_console2_works() {
 fn openssh_works_with_handwritten_messages() {
     let directory = tempfile::tempdir().expect("a directory");
     let key = directory.path().join("key");
-    let status = Command::new("ssh-keygen")
+    let status = needs::command("ssh-keygen")
         .args(["-q", "-N", "", "-t", "ed25519", "-f"])
         .arg(&key)
         .status()
@@ -172,7 +163,7 @@ fn openssh_works_with_handwritten_messages() {
     let file = format!("[[users]]\nname = {USER:?}\nauthorized-keys = [{:?}]\n", public.trim());
     let agent = Agent::start_with(Settings { file, ssh: Ssh::On, ..Settings::default() });
     let connect = || {
-        let mut command = Command::new("ssh");
+        let mut command = needs::command("ssh");
         command.args(["-F", "none", "-s", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR"]);
         command.args(["-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null"]);
         command.args(["-o", "IdentityAgent=none", "-i"]).arg(&key);

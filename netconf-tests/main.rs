@@ -18,6 +18,9 @@
     reason = "tests may panic, and wait in real time"
 )]
 
+#[macro_use]
+extern crate quorate_test_attribute;
+
 mod support;
 
 mod accounts;

@@ -8,6 +8,7 @@ use crate::support::agent::{Agent, Settings};
 use crate::support::alarms::{alarm_texts, await_alarm, await_no_alarm};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::reply::Reply;
 use crate::support::session::Session;
 
@@ -174,9 +175,7 @@ fn overfull_agent() -> Agent {
 
 #[test]
 fn a_control_group_alone_refuses_nothing_that_fits() {
-    if !rustix::process::geteuid().is_root() {
-        return eprintln!("OMITTED: only root can show the agent another control group");
-    }
+    needs::MOUNTS.require();
 
     // Only the agent sees these files, which state a limit of 128 MiB.
     let limit = r#"mount -t tmpfs tmpfs $0; mkdir $0/memory

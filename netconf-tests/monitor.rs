@@ -4,6 +4,7 @@ use crate::support::access::xml;
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::routes::routes;
 use crate::support::session::edit_config;
 use crate::support::wire::PATIENCE;
@@ -195,7 +196,7 @@ fn the_watchdog_hears_nothing_while_the_agent_hangs() {
         eventually("a sign of life", || is_heard().then_some(()));
     }
     let mut session = agent.session();
-    let mut strace = Command::new("strace");
+    let mut strace = needs::command("strace");
     strace.args(["-qfo", "/dev/null", "-e", "inject=fdatasync:delay_exit=60s", "-p"]);
     let mut strace = strace.arg(agent.pid().to_string()).spawn().expect("strace");
     let mut numbers = 1..;

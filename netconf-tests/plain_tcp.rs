@@ -2,7 +2,7 @@
 
 use crate::interop::program;
 use crate::support::agent::{Agent, Settings};
-use crate::unix::may_use_accounts;
+use crate::support::needs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
@@ -61,7 +61,7 @@ fn a_request_of_a_browser_gets_no_session() {
 
 #[test]
 fn the_account_of_the_socket_counts_and_not_the_header() {
-    if !may_use_accounts() {
+    if !needs::ACCOUNTS.is_met() {
         return;
     }
     let (agent, port) = start();

@@ -4,6 +4,7 @@ use crate::gnmi;
 use crate::support::agent::{Agent, Settings, root};
 use crate::support::alarms::{alarm_texts, await_alarm, await_no_alarm};
 use crate::support::cluster::free_address;
+use crate::support::needs;
 use crate::support::tls::{AUTHORITY, Certificates, own_state};
 use crate::support::wire::Wire;
 use crate::support::{access, eventually, http};
@@ -232,6 +233,7 @@ fn a_revocation_ends_the_sessions_and_streams_of_that_certificate_only() {
 
 /// Returns an agent whose clock follows `set_clock`.
 fn start_with_clock(files: &Certificates, address: &str) -> Agent {
+    needs::FAKE_TIME.require();
     set_clock(files, "+0");
     let clock = files.path("clock");
     let variables = [

@@ -4,12 +4,12 @@ use crate::support::access::{People, nacm, operation, settings, xml};
 use crate::support::agent::{Agent, PASSWORD};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::session::{Session, Speaks};
 use crate::support::ssh::Client;
 use crate::support::wire::Wire;
 use crate::unix::{ACCOUNT, agent_with_name_service, connect_as_account};
 use std::net::Ipv4Addr;
-use std::process::Command;
 
 /// Connects its standard input and output to a socket, as another account.
 const RELAY: &str = "
@@ -94,7 +94,7 @@ fn a_path_with_a_misspelt_namespace_is_refused() {
 #[test]
 fn the_rules_are_the_same_for_every_transport() {
     let Some(agent) = agent_with_name_service(settings()) else { return };
-    let mut relay = Command::new("python3");
+    let mut relay = needs::command("python3");
     relay.args(["-c", RELAY, ACCOUNT]).arg(agent.socket());
     let socket = Wire::command(&mut relay).expect("python");
     let mut people = People::at(&agent);

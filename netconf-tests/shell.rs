@@ -14,6 +14,7 @@ mod together;
 
 use crate::support::access;
 use crate::support::agent::{Agent, Settings, program};
+use crate::support::needs;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -85,7 +86,7 @@ struct Logins(tempfile::TempDir);
 impl Logins {
     fn new() -> Self {
         let logins = Self(tempfile::tempdir().unwrap());
-        let mut command = Command::new("ssh-keygen");
+        let mut command = needs::command("ssh-keygen");
         command.args(["-q", "-N", "", "-t", "ed25519", "-f"]).arg(logins.key());
         assert!(command.status().unwrap().success());
         logins
@@ -115,7 +116,7 @@ impl Logins {
     }
 
     fn ssh(&self, agent: &Agent, user: &str, flag: &str) -> Command {
-        let mut command = Command::new("ssh");
+        let mut command = needs::command("ssh");
         command
             .args(["-F", "none", flag, "-p", &agent.ssh_port().to_string(), "-i"])
             .arg(self.key());

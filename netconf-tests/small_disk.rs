@@ -3,10 +3,10 @@
 use crate::support::agent::{Agent, Settings};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::session::{Session, edit_config};
 use crate::support::small_disk::{SmallDisk, disk_usage};
 use std::collections::BTreeSet;
-use std::process::Command;
 
 /// The maximum disk space for a small configuration.
 const NEEDED: u64 = 8 << 20;
@@ -75,7 +75,8 @@ fn the_reserve_cannot_be_compressed_even_if_it_had_zeros() {
     let mut agent = Agent::start();
     let reserve = agent.path("data/reserve");
     let size = std::fs::read(&reserve).unwrap().len();
-    let compressed = || Command::new("gzip").arg("-c").arg(&reserve).output().unwrap().stdout.len();
+    let compressed =
+        || needs::command("gzip").arg("-c").arg(&reserve).output().unwrap().stdout.len();
     assert!(compressed() >= size);
     agent.kill();
     std::fs::write(&reserve, vec![0; size]).unwrap();

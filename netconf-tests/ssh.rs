@@ -7,6 +7,7 @@ mod revoked_keys;
 
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::session::{Session, Speaks};
 use crate::support::ssh::Client;
 use crate::support::timer::with_short_timer;
@@ -46,7 +47,7 @@ impl Keys {
     }
 
     fn generate(&self, name: &str, kind: &str, bits: &str) {
-        let status = Command::new("ssh-keygen")
+        let status = needs::command("ssh-keygen")
             .args(["-q", "-N", "", "-t", kind, "-b", bits, "-f"])
             .arg(self.private(name))
             .status()
@@ -80,7 +81,7 @@ fn agent(keys: &Keys, more: &str) -> Agent {
 /// Returns the command for OpenSSH's client with this user and key. It ignores the configuration of
 /// the machine.
 fn ssh(agent: &Agent, user: &str, key: &Path) -> Command {
-    let mut command = Command::new("ssh");
+    let mut command = needs::command("ssh");
     command.args(["-F", "none", "-T", "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no"]);
     command.args(["-o", "UserKnownHostsFile=/dev/null", "-o", "LogLevel=ERROR"]);
     command.args(["-o", "IdentitiesOnly=yes", "-o", "IdentityAgent=none"]);
@@ -154,7 +155,7 @@ fn a_user_logs_in_with_a_password() {
     ] {
         std::fs::write(&helper, format!("#!/bin/sh\necho '{password}'\n")).expect("a file");
         std::fs::set_permissions(&helper, std::fs::Permissions::from_mode(0o700)).expect("a mode");
-        let mut command = Command::new("ssh");
+        let mut command = needs::command("ssh");
         // If an option is given twice, OpenSSH uses the first value.
         command.args(["-o", "BatchMode=no", "-o", "NumberOfPasswordPrompts=1"]);
         command.args(["-o", "PubkeyAuthentication=no", "-o"]);
@@ -304,7 +305,7 @@ fn the_host_key_does_not_change() {
     let keys = Keys::new();
     let mut agent = agent(&keys, "");
     let scan = |agent: &Agent| -> String {
-        let output = Command::new("ssh-keyscan")
+        let output = needs::command("ssh-keyscan")
             .args(["-t", "ed25519", "-p", &agent.ssh_port().to_string(), "127.0.0.1"])
             .output()
             .expect("ssh-keyscan");
@@ -327,7 +328,7 @@ fn all_configured_host_keys_are_offered() {
     let directory = tempfile::tempdir().expect("a directory");
     let host_key = |name: &str, arguments: &[&str]| {
         let path = directory.path().join(name);
-        let mut command = Command::new("ssh-keygen");
+        let mut command = needs::command("ssh-keygen");
         let status = command.args(arguments).args(["-q", "-N", "", "-f"]).arg(&path).status();
         assert!(status.expect("ssh-keygen").success());
         path
@@ -344,7 +345,7 @@ fn all_configured_host_keys_are_offered() {
         let hosts = directory.path().join("known_hosts");
         let line = format!("[127.0.0.1]:{} {public}", agent.ssh_port());
         std::fs::write(&hosts, line).expect("a file");
-        let mut command = Command::new("ssh");
+        let mut command = needs::command("ssh");
         // If an option is given twice, OpenSSH uses the first value.
         command.args(["-o", "StrictHostKeyChecking=yes", "-o", "LogLevel=INFO", "-o"]);
         command.arg(format!("UserKnownHostsFile={}", hosts.display()));

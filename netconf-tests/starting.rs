@@ -1,6 +1,7 @@
 //! How the agent starts, fails to start, and ends.
 
 use crate::support::agent::{Agent, NotStarted, Settings, Ssh, StandardFlags, root};
+use crate::support::needs;
 use crate::support::routes::routes;
 use crate::support::session::edit_config;
 use crate::support::xml::Element;
@@ -258,7 +259,7 @@ fn an_invalid_host_key_is_reported() {
     let agent = Agent::stopped(Settings::default());
     let key = |name: &str, arguments: &[&str]| {
         let path = agent.path(name);
-        let mut command = std::process::Command::new("ssh-keygen");
+        let mut command = needs::command("ssh-keygen");
         let status = command.args(arguments).arg("-q").arg("-f").arg(&path).status();
         assert!(status.expect("ssh-keygen").success());
         path.to_string_lossy().into_owned()

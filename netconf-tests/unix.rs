@@ -3,7 +3,7 @@
 
 use crate::support::agent::{Agent, Settings, program};
 use crate::support::eventually;
-use crate::support::is_skipped;
+use crate::support::needs;
 use crate::support::session::{REPLACE, Session, Speaks, data, edit_config};
 use crate::support::wire::Wire;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
@@ -20,22 +20,10 @@ fn connect(agent: &Agent) -> Wire {
 /// The number of an account that no machine has, and of its primary group.
 pub(crate) const ACCOUNT: &str = "54321";
 
-/// Returns false if `QUORATE_ACCOUNTS=skip` omits the tests with other accounts. Only root can use one.
-pub(crate) fn may_use_accounts() -> bool {
-    if is_skipped("QUORATE_ACCOUNTS", "root for other accounts") {
-        return false;
-    }
-    assert!(
-        rustix::process::geteuid().is_root(),
-        "only root can use another account: run as root, or set QUORATE_ACCOUNTS=skip"
-    );
-    true
-}
-
 /// Starts an agent whose name service knows `ACCOUNT` as `remote`, in the groups `staff` and
 /// `no admin`. The result is `None` if such tests are omitted.
 pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
-    may_use_accounts().then_some(())?;
+    needs::ACCOUNTS.is_met().then_some(())?;
     settings.file += "[unix]\nmode = \"0666\"\n";
     let agent = Agent::stopped(settings);
     let open = |name| std::fs::set_permissions(agent.path(name), PermissionsExt::from_mode(0o755));
@@ -82,7 +70,7 @@ fn the_name_service_identifies_all_accounts_except_those_for_recovery() {
 
 #[test]
 fn a_session_ends_when_its_account_loses_the_group_admin() {
-    if !may_use_accounts() || is_skipped("QUORATE_NAMESPACES", "root for namespaces") {
+    if !needs::ACCOUNTS.is_met() || !needs::MOUNTS.is_met() {
         return;
     }
     let mut agent = Agent::stopped(Settings {

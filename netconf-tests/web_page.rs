@@ -2,6 +2,7 @@
 
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, root};
 use crate::support::cluster::{Cluster, free_address};
+use crate::support::needs;
 use crate::support::socket::await_listed;
 use std::process::{Child, Command, Stdio};
 
@@ -33,7 +34,7 @@ pub(crate) struct Device(Child);
 
 impl Device {
     pub(crate) fn start(agent: &Agent) -> Self {
-        let mut command = Command::new("python3");
+        let mut command = needs::command("python3");
         command.arg("-B").arg(root().join("netconf-tests/web_page/device.py"));
         command.env("PYTHONPATH", root().join("tools/clients/python"));
         command.env("QUORATE_SOCKET", agent.path("applications.sock"));

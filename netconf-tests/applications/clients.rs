@@ -8,7 +8,7 @@ mod examples;
 mod files;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod probe;
-mod program;
+pub(crate) mod program;
 mod rust;
 mod scripted;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]

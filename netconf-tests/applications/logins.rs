@@ -2,12 +2,12 @@
 
 use super::device::{settings, xml};
 use crate::support::agent::{Agent, PASSWORD, Settings};
+use crate::support::needs;
 use crate::support::session::{Session, Speaks};
 use crate::support::socket::Socket;
 use crate::support::ssh::Client;
 use serde_json::{Value, json};
 use std::net::Ipv4Addr;
-use std::process::Command;
 use std::thread::scope;
 
 pub(super) fn agent() -> Agent {
@@ -71,7 +71,7 @@ fn the_application_is_asked_once_about_a_key() {
     let (mut users, key) =
         (Socket::attach(&agent, "users", json!({ "logins": true })), agent.path("key"));
     assert!(
-        Command::new("ssh-keygen")
+        needs::command("ssh-keygen")
             .args(["-q", "-N", "", "-C", "", "-t", "ed25519", "-f"])
             .arg(&key)
             .status()

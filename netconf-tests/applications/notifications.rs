@@ -4,9 +4,9 @@ use super::device::{SENSOR, agent, provide, provider, settings};
 use super::support::Relay;
 use crate::support::agent::Agent;
 use crate::support::events::{ALL, SlowReader};
+use crate::support::needs;
 use crate::support::resident;
 use crate::support::socket::Socket;
-use crate::unix::may_use_accounts;
 use serde_json::{Value, json};
 
 const PORT_A: &str = "/box:ports/port[name='a']";
@@ -42,7 +42,7 @@ fn a_notification_is_sent_with_its_defaults_and_stored_before_its_result() {
 fn an_invalid_or_forged_notification_is_refused_and_not_sent() {
     let mut settings = settings();
     settings.file += "[applications]\ngroup = 'daemon'\n";
-    let agent = if may_use_accounts() { Agent::start_with(settings) } else { agent() };
+    let agent = if needs::ACCOUNTS.is_met() { Agent::start_with(settings) } else { agent() };
     let mut socket = Socket::attach(&agent, "sender", json!({}));
     let start = json!({ "username": "root", "session-id": 1 });
     for (params, tag) in [
@@ -68,7 +68,7 @@ fn an_invalid_or_forged_notification_is_refused_and_not_sent() {
     let wrong =
         socket.request("notify", json!({ "event": { "down": { "wanted": "x" } }, "path": PORT_A }));
     assert_eq!(wrong.unwrap_err()["data"]["path"], format!("{PORT_A}/down/wanted"));
-    if may_use_accounts() {
+    if needs::ACCOUNTS.is_met() {
         let mut stranger = Relay::of_account(&agent, "nobody");
         stranger.socket.try_attach("stranger", json!({})).unwrap();
         let error = stranger.socket.request("notify", json!({ "event": { "box:opened": {} } }));

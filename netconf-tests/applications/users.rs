@@ -3,6 +3,7 @@
 use super::support::{REQUIRED, RESET, ROUTE, Relay, agent_with, route_edit};
 use crate::support::access::{People, nacm, xml};
 use crate::support::agent::{Agent, Settings};
+use crate::support::needs;
 use crate::support::routes::{read_ids, routes};
 use crate::support::socket::{Socket, await_listed};
 use serde_json::{Value, json};
@@ -91,7 +92,7 @@ fn the_socket_is_closed_to_others_unless_it_has_a_group() {
 
 #[test]
 fn only_listed_accounts_take_part_and_all_others_are_under_access_control() {
-    if !crate::unix::may_use_accounts() {
+    if !needs::ACCOUNTS.is_met() {
         return;
     }
     let agent = agent_with(&format!(

@@ -4,6 +4,7 @@ use super::{await_line, count, metric, start, vault};
 use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::tls::Certificates;
 use crate::support::wire::PATIENCE;
 use rustix::net::sockopt;
@@ -11,7 +12,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixDatagram;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 /// The limit of lines that wait for a receiver.
 const SYSLOG_QUEUE_MAX: usize = 4096;
@@ -43,7 +44,7 @@ struct Rsyslog<'a> {
 impl<'a> Rsyslog<'a> {
     fn start(files: &'a Certificates) -> Self {
         fs::write(files.path("lines"), "").unwrap();
-        let mut command = Command::new("/usr/sbin/rsyslogd");
+        let mut command = needs::command("/usr/sbin/rsyslogd");
         command.args(["-n", "-iNONE", "-f"]).arg(files.path("rsyslog.conf")).stderr(Stdio::null());
 
         let rsyslog = Self { process: command.spawn().expect("rsyslog"), files };

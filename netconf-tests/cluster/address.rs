@@ -7,6 +7,7 @@ use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::bridge::Bridge;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::session::{Session, Speaks};
 use crate::support::ssh::Client;
 use rustix::process::{Pid, Signal, kill_process};
@@ -383,9 +384,7 @@ fn an_endless_answer_ends_the_connection() {
 
 #[test]
 fn other_addresses_raise_an_alarm() {
-    if crate::support::is_skipped("QUORATE_NAMESPACES", "root to set addresses") {
-        return;
-    }
+    needs::NETWORKS.require();
 
     let cluster = Cluster::start_with(2, ATTENDED);
     // There is no such interface, so nothing is set.

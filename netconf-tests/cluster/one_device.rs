@@ -4,10 +4,10 @@ use super::{lock, unlock};
 use crate::support::agent::{Agent, Settings, Ssh};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::routes::{no_routes, read_ids, routes};
 use crate::support::session::{Session, edit_config};
 use std::collections::BTreeSet;
-use std::process::Command;
 
 const SHARED: &str = "[datastores]\ncandidate-scope = 'cluster'\n";
 
@@ -89,7 +89,7 @@ fn conflicts_and_confirmed_commits_work_as_on_one_node() {
 
 /// Returns the keys that OpenSSH sees.
 fn scan(agent: &Agent) -> BTreeSet<String> {
-    let output = Command::new("ssh-keyscan")
+    let output = needs::command("ssh-keyscan")
         .args(["-p", &agent.ssh_port().to_string(), "127.0.0.1"])
         .output()
         .unwrap();

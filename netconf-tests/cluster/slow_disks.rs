@@ -116,14 +116,14 @@ mod long {
     use crate::support::push::{Subscriber, terms};
     use crate::support::routes::{ids, read_routes, routes};
     use crate::support::{eventually, http};
-    use std::process::{Child, Command};
+    use std::process::Child;
 
     /// Holds the flushes of an agent, until it is dropped.
     struct HangingDisk(Child);
 
     impl HangingDisk {
         fn of(agent: &Agent) -> Self {
-            let mut strace = Command::new("strace");
+            let mut strace = crate::support::needs::command("strace");
             strace.args(["-qfo", "/dev/null", "-e", "inject=fdatasync:delay_exit=600s", "-p"]);
             let disk = Self(strace.arg(agent.pid().to_string()).spawn().expect("strace"));
 

@@ -4,6 +4,7 @@ use super::{USER, agent, output_text, program};
 use crate::ssh::Keys;
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::eventually;
+use crate::support::needs;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -36,7 +37,7 @@ fn ncclient_and_netconf_console2_commit_after_unrelated_keys() {
         keys.public("rsa")
     );
     let agent = Agent::start_with(Settings { file, ssh: Ssh::On, ..Settings::default() });
-    let mut client = Command::new("ssh-agent");
+    let mut client = needs::command("ssh-agent");
     client.arg(python).arg(source("with_defaults.py")).args(login(&agent)).arg(keys.private("rsa"));
     check(&agent, &mut client, &["console", "key", "seven", "ten"]);
     eventually("a line for each refused key", || {

@@ -35,7 +35,8 @@ def commit(name, **login):
         session.commit()
 
 
-SSH.mkdir()
+# Newer versions of ssh-agent create it.
+SSH.mkdir(exist_ok=True)
 (SSH / "known_hosts").write_text(run("ssh-keyscan", "-t", "ed25519", "-p", PORT, "127.0.0.1"))
 add_keys("1234567")
 commit("seven", password=PASSWORD)

@@ -3,6 +3,7 @@
 use crate::support::agent::{Agent, Settings, root};
 use crate::support::bridge::Bridge;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::reply::Reply;
 use crate::support::socket::{await_listed, command};
 use std::io::Read;
@@ -165,6 +166,8 @@ impl Device {
 
     /// Does the same with these options.
     pub(super) fn serve_dhcp_with(&mut self, options: &[&str]) {
+        needs::program("dnsmasq");
+        needs::program("udhcpc");
         let mut command = self.command();
         command.args(["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping"]);
         command.args(["--leasefile-ro", "--dhcp-range=10.77.0.100,10.77.0.100,2m"]);

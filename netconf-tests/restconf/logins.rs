@@ -4,6 +4,7 @@ use super::{check, check_size, clients, send, set_size};
 use crate::support::agent::{Agent, PASSWORD};
 use crate::support::cluster::Cluster;
 use crate::support::http::{Client, settings};
+use crate::support::needs;
 use crate::support::tls::Certificates;
 use serde_json::json;
 use std::fs;
@@ -35,7 +36,7 @@ fn the_created_certificate_stays_and_its_key_is_private() {
 fn the_common_name_of_the_created_certificate_is_a_name_of_the_server() {
     let agent = Agent::start_with(settings());
     let mut client = Client::at(&agent);
-    let mut openssl = std::process::Command::new("openssl");
+    let mut openssl = needs::command("openssl");
     openssl.args(["x509", "-noout", "-subject", "-in"]).arg(&client.authority);
     let subject = String::from_utf8(openssl.output().unwrap().stdout).unwrap();
 

@@ -3,6 +3,7 @@
 use super::{Logins, cli, script};
 use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, Settings};
+use crate::support::needs;
 use crate::support::{RandomNumbers, eventually};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
@@ -29,7 +30,7 @@ impl Terminal {
     }
 
     fn tmux(&self, words: &[&str]) -> String {
-        let mut command = Command::new("tmux");
+        let mut command = needs::command("tmux");
         command
             .env("LC_ALL", "C.UTF-8")
             .args(["-u", "-f", "/dev/null", "-S"])

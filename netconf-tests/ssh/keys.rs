@@ -2,6 +2,7 @@
 
 use super::{Keys, agent, logs, run, ssh};
 use crate::support::agent::{Agent, PASSWORD, Settings, Ssh};
+use crate::support::needs;
 use crate::support::ssh::Client;
 use russh::keys::PrivateKey;
 use russh::keys::ssh_key::LineEnding;
@@ -21,7 +22,7 @@ fn enters(agent: &Agent, user: &str, key: &Path, options: &[&str]) -> bool {
 
 fn scan(agent: &Agent, kind: &str) -> String {
     let port = agent.ssh_port().to_string();
-    let output = run(Command::new("ssh-keyscan").args(["-t", kind, "-p", &port, "127.0.0.1"]));
+    let output = run(needs::command("ssh-keyscan").args(["-t", kind, "-p", &port, "127.0.0.1"]));
     String::from_utf8(output.stdout).unwrap().split_whitespace().last().expect("a key").to_owned()
 }
 
@@ -85,7 +86,7 @@ fn host_keys_can_be_pem_in_any_encoding_and_readable_by_the_own_group() {
             let name = format!("{format}{bits}");
             let path = keys.private(&name);
             let arguments = ["-N", "", "-m", format, "-t", kind, "-b", bits, "-f"];
-            assert!(run(Command::new("ssh-keygen").args(arguments).arg(&path)).status.success());
+            assert!(run(needs::command("ssh-keygen").args(arguments).arg(&path)).status.success());
             fs::write(&path, utf16(&fs::read_to_string(&path).unwrap())).unwrap();
             fs::set_permissions(&path, Permissions::from_mode(0o440)).unwrap();
             let agent = agent(&keys, &format!("[ssh]\nhost-keys = [{path:?}]"));
@@ -110,7 +111,7 @@ fn a_damaged_or_shared_host_key_is_refused() {
     check(" is encrypted");
     fs::set_permissions(path, Permissions::from_mode(0o604)).unwrap();
     check(" can be read by others");
-    if rustix::process::geteuid().is_root() {
+    if needs::ACCOUNTS.is_met() {
         fs::set_permissions(path, Permissions::from_mode(0o440)).unwrap();
         std::os::unix::fs::chown(path, None, Some(4242)).unwrap();
         check(" can be read by others");
@@ -168,7 +169,7 @@ fn a_certificate_admits_only_what_its_authority_has_signed() {
         ("keys", "rsa", "-n keys", "-T", false),
         ("nobody", "rsa", "-n nobody", "-T", false),
     ] {
-        let mut sign = Command::new("ssh-keygen");
+        let mut sign = needs::command("ssh-keygen");
         sign.args(["-I", "test", "-s"]).arg(keys.private(signer)).args(options.split_whitespace());
         assert!(run(sign.arg(key.with_extension("pub"))).status.success());
         assert_eq!(enters(&agent, user, &key, &[terminal]), expected, "{user} {signer} {options}");

@@ -3,6 +3,7 @@
 use super::{logs, netconf, run, ssh};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh};
 use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::needs;
 use crate::support::session::{Session, Speaks};
 use crate::support::ssh::Client;
 use std::fs;
@@ -67,7 +68,9 @@ impl KeyRing {
         let certificate = self.path(&format!("{name}-cert.pub"));
         let file =
             if certificate.exists() { certificate } else { self.path(&format!("{name}.pub")) };
-        run(Command::new("ssh-keygen").arg("-Qf").arg(self.path("list")).arg(file)).status.success()
+        run(needs::command("ssh-keygen").arg("-Qf").arg(self.path("list")).arg(file))
+            .status
+            .success()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::session::{Session, Speaks};
 use super::wire::{PATIENCE, Wire};
+use crate::support::needs;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::ffi::OsStr;
 use std::fmt::Write as _;
@@ -230,6 +231,10 @@ impl Agent {
     }
 
     fn command(&self) -> Command {
+        if let Some(runner) = self.settings.runner.first() {
+            needs::program(runner);
+        }
+
         let program = [program().display().to_string()];
         let mut words = self.settings.runner.iter().chain(&program);
         let mut command = Command::new(words.next().expect("a program"));

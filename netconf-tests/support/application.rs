@@ -16,7 +16,8 @@ pub(crate) fn runner(test: &str, directory: &Path) -> Vec<String> {
     let program = std::env::current_exe().expect("this program's path");
     let (program, directory) = (program.display(), directory.display());
     let script = format!(
-        "{ARGUMENTS}=\"$*\" {DIRECTORY}='{directory}' exec '{program}' --exact '{test}' --nocapture"
+        "{ARGUMENTS}=\"$*\" {DIRECTORY}='{directory}' exec '{program}' --exact '{test}' \
+         --include-ignored --nocapture"
     );
     ["sh", "-c", &script, "sh"].map(str::to_owned).to_vec()
 }

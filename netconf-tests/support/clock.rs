@@ -1,11 +1,14 @@
 //! A wall clock that a test sets, with libfaketime.
 
+use crate::support::needs;
+
 /// The clock of the agents that have its `variables`.
 pub(crate) struct FakeClock(tempfile::TempDir);
 
 impl FakeClock {
     /// Returns a clock that is ahead by `offset`, such as `+3600` or `+3d`.
     pub(crate) fn at(offset: &str) -> Self {
+        needs::FAKE_TIME.require();
         let clock = Self(tempfile::tempdir().unwrap());
         clock.set(offset);
         clock

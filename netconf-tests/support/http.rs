@@ -2,6 +2,7 @@
 
 use super::agent::{Agent, PASSWORD, Settings};
 use super::wire::PATIENCE;
+use crate::support::needs;
 use std::io::{Seek, Write};
 use std::path::PathBuf;
 use std::process::Command;
@@ -56,7 +57,7 @@ impl Client {
 
     /// Returns a command that prints the head and the body of the response as they arrive.
     pub(crate) fn command(&self, path: &str) -> Command {
-        let mut command = Command::new("curl");
+        let mut command = needs::command("curl");
         command.args(["-q", "-sSigN", "--path-as-is", "--noproxy", "*", "-H", "Expect:"]);
         command.args(["--max-time", &PATIENCE.as_secs().to_string()]);
         command.arg("--cacert").arg(&self.authority).arg(format!("{}{path}", self.origin));

@@ -11,6 +11,7 @@ pub(crate) mod cluster;
 pub(crate) mod collector;
 pub(crate) mod events;
 pub(crate) mod http;
+pub(crate) mod needs;
 pub(crate) mod network;
 pub(crate) mod push;
 pub(crate) mod reply;
@@ -45,16 +46,6 @@ pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T
         let pause = began.elapsed() / 4;
         std::thread::sleep(pause.clamp(Duration::from_millis(5), Duration::from_millis(100)));
     }
-}
-
-/// Returns whether this environment variable lets the test end at once. `tools/test` then names the
-/// test as skipped, with its need.
-pub(crate) fn is_skipped(variable: &str, need: &str) -> bool {
-    let is_skipped = std::env::var(variable).is_ok_and(|value| value == "skip");
-    if is_skipped {
-        eprintln!("skipped: tests that need {need} ({variable}=skip)");
-    }
-    is_skipped
 }
 
 /// Returns whether tests that repeat random faults should make many rounds, as they do in

@@ -1,9 +1,8 @@
 //! A network that a test can cut. Each member runs in its own network namespace, and nftables blocks
-//! the packets between them. This needs root, `ip` and `nft`. If these are missing,
-//! `QUORATE_NAMESPACES=skip` omits the tests, and they print a line that says so.
+//! the packets between them.
 
 use super::cluster::Cluster;
-use crate::support::is_skipped;
+use crate::support::needs;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -26,15 +25,9 @@ impl Network {
     #[track_caller]
     pub(super) fn without_links(nodes: usize) -> Option<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        if is_skipped("QUORATE_NAMESPACES", "root for namespaces") {
+        if !needs::NETWORKS.is_met() {
             return None;
         }
-        let exists = |program: &str| succeeds(program, &["-V"]);
-        assert!(
-            rustix::process::geteuid().is_root() && exists("nft") && exists("ip"),
-            "cannot disconnect members: install `ip` and `nft` and run as root, or set \
-             QUORATE_NAMESPACES=skip"
-        );
         let name = format!("q{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let network = Self { name, nodes };
         for node in 0..nodes {

@@ -1,30 +1,28 @@
 //! A file system of 16 MiB in memory, as on small devices.
 
 use super::eventually;
-use crate::support::is_skipped;
+use crate::support::needs;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A mounted file system. It is unmounted when this value is dropped. Only root can mount one. If
-/// the tests cannot run as root, `QUORATE_SMALL_DISK=skip` omits them, and they print a line that
-/// says so.
+/// A mounted file system. It is unmounted when this value is dropped.
 pub(crate) struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
     /// Mounts a file system. Returns `None` if these tests are to be omitted.
     #[track_caller]
     pub(crate) fn mount() -> Option<Self> {
-        if is_skipped("QUORATE_SMALL_DISK", "root for a small disk") {
+        if !needs::MOUNTS.is_met() {
             return None;
         }
         let directory = tempfile::tempdir().expect("a directory");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", "size=16m", "tmpfs"]).arg(directory.path());
         let mounted = mount.status().is_ok_and(|status| status.success());
-        assert!(mounted, "cannot mount a file system: run as root, or set QUORATE_SMALL_DISK=skip");
+        assert!(mounted, "cannot mount a file system");
         Some(Self(directory))
     }
 

@@ -4,6 +4,7 @@ use super::agent::Agent;
 use super::eventually;
 use super::session::{Session, Speaks};
 use super::wire::Wire;
+use crate::support::needs;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -39,6 +40,7 @@ impl Certificates {
     }
 
     fn command(&self, script: &str) -> Command {
+        needs::program("openssl");
         let mut command = Command::new("sh");
         command.current_dir(self.0.path()).args(["-ec", script]);
         command
@@ -47,6 +49,10 @@ impl Certificates {
     /// Runs a script in the directory, and returns its output.
     #[track_caller]
     pub(crate) fn run(&self, script: &str) -> String {
+        if let Some((program @ ("ss" | "ssh-keyscan"), _)) = script.split_once(' ') {
+            needs::program(program);
+        }
+
         let output = self.command(script).output().expect("a shell");
         assert!(output.status.success(), "{script}: {output:?}");
         String::from_utf8_lossy(&output.stdout).trim().to_owned()

@@ -7,6 +7,7 @@ models. So the tests of a program run in one process, and not each in its own as
 import argparse
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -26,8 +27,12 @@ PROCESSORS = len(os.sched_getaffinity(0))
 WIRE_THREADS = PROCESSORS + 2
 # The tests of these crates need no real clock, so they run in the gaps that the others leave.
 PURE_PROGRAMS = ("quorate_cluster", "quorate_model", "quorate_protocols", "tidy")
-# A test over the wire prints this and the reason if it does not run (`support::is_skipped`).
+# A test over the wire prints this and the reason if it does not run (`support::needs`).
 SKIP_MARK = "skipped: "
+# tools/test-attribute ignores the slowest tests with this reason, except in the optimized build.
+SLOW_MARK = "slow: `tools/test --all` runs it"
+# Only with this does a test program of the stable toolchain report events and times.
+UNSTABLE = {"RUSTC_BOOTSTRAP": "1"}
 PROGRESS_SECONDS = 15
 SHOWN_LINES = 12
 
@@ -40,6 +45,7 @@ class Program:
     path: str
     directory: Path
     tests: list[str]
+    slow: set[str]
 
 
 class Report:
@@ -108,14 +114,17 @@ def first_panic(output: str) -> list[str]:
     return [line[:400] for line in lines[start : start + SHOWN_LINES]]
 
 
-def listed(path: str, *options: str) -> set[str]:
-    output = subprocess.check_output([path, "--list", "--format=terse", *options], text=True)
-    return {line.removesuffix(": test") for line in output.splitlines()}
+def listed(path: str) -> dict[str, str]:
+    """Returns the tests of a program, each with the reason why it is ignored, if it is."""
+    command = [path, "--list", "-Zunstable-options", "--format=json"]
+    output = subprocess.check_output(command, env=os.environ | UNSTABLE, text=True)
+    tests = [event for event in map(json.loads, output.splitlines()) if event["type"] == "test"]
+    return {it["name"]: it["ignore_message"] or ("ignored" if it["ignore"] else "") for it in tests}
 
 
-def build() -> list[Program]:
-    """Builds the test programs. Each gets all its tests that are not marked `#[ignore]`."""
-    command = ["cargo", "test-optimized", "--locked", "--no-run"]
+def build(is_optimized: bool) -> list[Program]:
+    """Builds the test programs. Each gets all its tests, except those of `tools/check --long`."""
+    command = ["cargo", "test-optimized" if is_optimized else "test", "--locked", "--no-run"]
     command.append("--message-format=json-render-diagnostics")
     cargo = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if cargo.returncode != 0:
@@ -126,16 +135,20 @@ def build() -> list[Program]:
         message = json.loads(line)
         path = message.get("executable")
         if path and message["profile"]["test"]:
-            tests = sorted(listed(path) - listed(path, "--ignored"))
+            reasons = listed(path)
+            slow = {test for test, reason in reasons.items() if reason == SLOW_MARK}
+            tests = sorted(test for test, reason in reasons.items() if not reason or test in slow)
             directory = Path(message["manifest_path"]).parent
-            programs.append(Program(message["target"]["name"], path, directory, tests))
+            programs.append(Program(message["target"]["name"], path, directory, tests, slow))
     return programs
 
 
-def choose(programs: list[Program], names: list[str], wants_slowest: bool) -> None:
+def choose(programs: list[Program], names: list[str]) -> None:
     """Removes the tests that are not to run."""
-    slowest = {line for line in SLOWEST.read_text().splitlines() if line and line[0] != "#"}
-    unknown = slowest.difference(*(program.tests for program in programs))
+    lines = [line for line in SLOWEST.read_text().splitlines() if line and line[0] != "#"]
+    tests = {test for program in programs for test in program.tests}
+    modules = {test[: found.end()] for test in tests for found in re.finditer("::", test)}
+    unknown = set(lines) - tests - modules
     if unknown:
         sys.exit(f"test: {SLOWEST} names tests that do not exist: {' '.join(sorted(unknown))}")
 
@@ -146,20 +159,19 @@ def choose(programs: list[Program], names: list[str], wants_slowest: bool) -> No
     for program in programs:
         if names:
             program.tests = [test for test in program.tests if any(it in test for it in names)]
-        elif not wants_slowest:
-            program.tests = [test for test in program.tests if test not in slowest]
+        else:
+            program.tests = [test for test in program.tests if test not in program.slow]
 
 
 def run(program: Program, report: Report) -> None:
     """Runs the tests of a program, each once."""
     command = [program.path, "-Zunstable-options", "--format=json", "--report-time"]
-    command += ["--show-output", "--exact", *program.tests]
+    command += ["--show-output", "--include-ignored", "--exact", *program.tests]
     if program.name in PURE_PROGRAMS:
         command = ["nice", "-n", "19", *command]
 
-    # Only with RUSTC_BOOTSTRAP does a test program of the stable toolchain report events and times.
     threads = WIRE_THREADS if program.name == "netconf" else PROCESSORS
-    variables = {"RUST_TEST_THREADS": str(threads), **os.environ, "RUSTC_BOOTSTRAP": "1"}
+    variables = {"RUST_TEST_THREADS": str(threads), **os.environ, **UNSTABLE}
     errors = RESULTS / f"{program.name}.stderr"
     with errors.open("w") as stderr:
         process = subprocess.Popen(
@@ -203,9 +215,9 @@ def main() -> int:
 
     print("\n==> build", flush=True)
     began = time.monotonic()
-    programs = build()
+    programs = build(options.all)
     print(f"    build: {time.monotonic() - began:.0f} s", flush=True)
-    choose(programs, options.names, options.all)
+    choose(programs, options.names)
 
     print("\n==> tests", flush=True)
     shutil.rmtree(RESULTS, ignore_errors=True)

@@ -43,6 +43,11 @@ fn check(command: Command, removed: &str) -> String {
     example.prints(&["eth0 up", "eth1 up", "eth2 up"]);
     let message = session.edit("running", &interfaces("!eth0")).error().message;
     assert!(message.ends_with("eth0 carries the management connection and must stay enabled"));
+    session.edit("candidate", &interfaces("!eth0")).ok();
+    assert_eq!(
+        session.request("<validate><source><candidate/></source></validate>").error().message,
+        message
+    );
 
     // The configuration changes while the example cannot reach the agent.
     let elsewhere = format!("[applications]\npath = {:?}\n", agent.path("elsewhere.sock"));

@@ -2,6 +2,7 @@
 
 use crate::support::agent::root;
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::wire::PATIENCE;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -72,8 +73,8 @@ impl Language {
 }
 
 /// Returns the command for a script that can import the library, but no installed package.
-pub(super) fn python(script: &str) -> Command {
-    let mut command = Command::new("python3");
+pub(crate) fn python(script: &str) -> Command {
+    let mut command = needs::command("python3");
     command.args(["-B", "-S", "-Xutf8", "-Werror"]).arg(root().join(script));
     command.env("PYTHONPATH", root().join("tools/clients/python"));
     command
@@ -83,7 +84,7 @@ fn rust(program: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.arg("::the_rust_library_votes_applies_provides_and_calls");
     // With several threads, the harness would also print that the test takes long.
-    command.args(["--nocapture", "--quiet", "--test-threads=1"]);
+    command.args(["--include-ignored", "--nocapture", "--quiet", "--test-threads=1"]);
     command.env(RUST_PROGRAM, program).env("RUST_BACKTRACE", "0");
     command
 }
@@ -116,14 +117,14 @@ fn compiled() -> &'static Path {
 }
 
 /// A running application. It is killed when this value is dropped.
-pub(super) struct Program {
+pub(crate) struct Program {
     child: Child,
     lines: Receiver<String>,
     errors: NamedTempFile,
 }
 
 impl Program {
-    pub(super) fn start(mut command: Command, socket: &Path) -> Self {
+    pub(crate) fn start(mut command: Command, socket: &Path) -> Self {
         let errors = NamedTempFile::new().unwrap();
         command.env("QUORATE_SOCKET", socket).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.stderr(errors.reopen().unwrap()).spawn().expect("a program");

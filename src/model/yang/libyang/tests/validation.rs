@@ -297,7 +297,8 @@ fn validation_does_not_leak_memory() {
     // The memory of other tests must not count, so this one repeats itself in a process of its own.
     if std::env::var_os("QUORATE_TEST_ALONE").is_none() {
         let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-        alone.arg("validation_does_not_leak_memory").env("QUORATE_TEST_ALONE", "1");
+        alone.args(["--include-ignored", "validation_does_not_leak_memory"]);
+        alone.env("QUORATE_TEST_ALONE", "1");
         let output = String::from_utf8(alone.output().unwrap().stdout).unwrap();
         assert!(output.contains(" 1 passed"), "{output}");
         return;

@@ -29,60 +29,8 @@ at_least() {
     [[ $(printf '%s\n%s\n' "$2" "$1" | sort -V | head -n 1) == "$2" ]]
 }
 
-# Installs Debian packages, or newer versions of them. Prints the command if the user is not root.
-packages_listed=
-install_packages() {
-    [[ $EUID -eq 0 ]] || die "packages are missing; run as root: apt-get install --yes $*"
-    command -v apt-get >/dev/null || die "packages are missing, and apt-get was not found: $*"
-    printf 'installing: %s\n' "$*"
-    # The package lists may be old, or missing on a new machine. Without a network, old lists may be
-    # sufficient.
-    [[ -n $packages_listed ]] || apt-get update -qq || true
-    packages_listed=yes
-    DEBIAN_FRONTEND=noninteractive apt-get install --yes -qq --no-install-recommends "$@" </dev/null >/dev/null
-}
-
-# Installs the Debian packages that are missing.
-need_packages() {
-    local package missing=()
-    command -v dpkg-query >/dev/null || return 0
-    for package in "$@"; do
-        dpkg-query --show --showformat='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
-            missing+=("$package")
-    done
-    ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
-}
-
-# Installs the packages that a build needs.
-build_packages() {
-    need_packages build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler
-    # tools/yang-modules downloads the standard modules with pip.
-    python3 -m pip --version >/dev/null 2>&1 || need_packages python3 python3-pip
-}
-
-# Installs the packages that the tests need.
-test_packages() {
-    build_packages
-    # The tests use its client to log in, also on the screen of tmux.
-    need_packages openssh-client tmux
-    # The tests of RESTCONF use them as clients.
-    need_packages curl openssl
-    # The tests send audit lines to it.
-    need_packages rsyslog rsyslog-openssl
-    # The tests give an agent a slow disk and a wrong clock with them.
-    need_packages strace faketime
-    # The tests of quorate-pam start FreeRADIUS.
-    [[ ${QUORATE_INTEROP:-} == skip ]] || "$root/tools/build/radius"
-    # Only root can create the network namespaces in which the tests disconnect members.
-    [[ $EUID -ne 0 ]] || need_packages iproute2 iputils-ping nftables
-    # In them, quorate-linux gets a lease.
-    [[ $EUID -ne 0 ]] || need_packages dnsmasq-base udhcpc
-}
-
-# Lets the tests that need root skip themselves, if the user is somebody else.
-skip_without_root() {
-    [[ $EUID -eq 0 ]] || export QUORATE_ACCOUNTS=skip QUORATE_NAMESPACES=skip QUORATE_SMALL_DISK=skip
-}
+# shellcheck source=tools/build/packages.sh
+. "$root/tools/build/packages.sh"
 
 # Prints the version of the cargo in directory $1, or nothing if none runs there.
 cargo_version() {
@@ -101,28 +49,31 @@ need_patched_russh() {
     done
 }
 
-# Puts a cargo of the required rust-version first in PATH: an installed one if possible, otherwise
-# Debian's. With an argument, its formatter and linter are required, too.
-need_cargo() {
-    local wanted directory version
-    wanted=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$root/Cargo.toml")
-    [[ -n $wanted ]] || die 'Cargo.toml states no rust-version'
-    for directory in "$(dirname "$(command -v cargo || echo /nowhere/cargo)")" "${CARGO_HOME:-$HOME/.cargo}/bin" /usr/bin; do
+rust_version() {
+    sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$root/Cargo.toml"
+}
+
+# Puts an installed cargo of the required rust-version first in PATH, or fails if there is none.
+find_cargo() {
+    local directory version home=$HOME
+    # Under sudo, the Rust of the calling user counts.
+    [[ -z ${SUDO_USER:-} || -x $HOME/.cargo/bin/cargo ]] || home=$(getent passwd "$SUDO_USER" | cut -d : -f 6)
+    [[ $home == "$HOME" || ! -d $home/.rustup ]] || export RUSTUP_HOME=${RUSTUP_HOME:-$home/.rustup}
+
+    for directory in "$(dirname "$(command -v cargo || echo /nowhere/cargo)")" "${CARGO_HOME:-$home/.cargo}/bin" /usr/bin; do
         version=$(cd "$root" && cargo_version "$directory")
-        if [[ -n $version ]] && at_least "$version" "$wanted"; then
-            PATH=$directory:$PATH
-            break
+        if [[ -n $version ]] && at_least "$version" "$(rust_version)"; then
+            export PATH=$directory:$PATH
+            return 0
         fi
-        version=
     done
-    if [[ -z $version ]]; then
-        install_packages rustc-web cargo-web
-        PATH=/usr/bin:$PATH
-        version=$(cargo_version /usr/bin)
-        [[ -n $version ]] && at_least "$version" "$wanted" ||
-            die "cargo $wanted is required, but the packages contain ${version:-none}; see https://rustup.rs"
-    fi
-    export PATH
+    return 1
+}
+
+# Makes sure that there is such a cargo. With an argument, its formatter and linter are required, too.
+need_cargo() {
+    find_cargo || build_packages
+    find_cargo || die "this needs Rust $(rust_version) or later: see https://rustup.rs"
     need_patched_russh
     [[ $# -eq 0 ]] && return 0
     cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 && return 0
@@ -139,8 +90,8 @@ need_cargo() {
 need_venv() {
     local venv=$root/.venv${1:-}
     local requirements=$root/netconf-tests/requirements${1:-}.txt stamp=$venv/requirements.txt
-    cmp --silent "$requirements" "$stamp" && return 0
-    python3 -c 'import ensurepip, venv' 2>/dev/null || need_packages python3 python3-venv
+    [[ -e $stamp && $(<"$stamp") == "$(<"$requirements")" ]] && return 0
+    need_packages python3-venv
     rm -rf "$venv"
     python3 -m venv "$venv"
     "$venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$requirements"

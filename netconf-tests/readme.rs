@@ -1,6 +1,7 @@
 //! Follows README and the pages in `src/docs` to the letter, and checks that they are complete.
 //! `applications/clients/examples.rs` follows the pages about devices.
 
+use crate::applications::clients::program::{Program, python as with_library};
 use crate::interop;
 use crate::shell::script;
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, program, root};
@@ -89,7 +90,7 @@ fn the_table_of_releases_has_this_version() {
 }
 
 #[test]
-fn ncclient_commits_on_one_member_and_reads_on_another() {
+fn a_hook_vetoes_and_then_ncclient_commits_on_one_member_and_reads_on_another() {
     let Some(python) = interop::program("python") else { return };
     let modules = Some(["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec());
     let file =
@@ -99,7 +100,22 @@ fn ncclient_commits_on_one_member_and_reads_on_another() {
     let [first, second] = [0, 1].map(|node| &cluster.nodes[node].agent);
     script(first, "configure; set interfaces interface eth0 type ethernetCsmacd; commit").ok();
 
-    let example = part("README.md", "```python\n", "```")
+    assert_eq!(part("README.md", "```python\n", "```"), read("tools/examples/hook.py"));
+    let _hook =
+        Program::start(with_library("tools/examples/hook.py"), &first.path("applications.sock"));
+    let disable = |end| {
+        script(second, &format!("configure; set interfaces interface eth0 enabled false; {end}"))
+    };
+    eventually("the hook", || disable("commit check; discard").result().err());
+    let veto = part("README.md", "admin@n2# commit\nerror: ", "\n").replace("n1", "node-0");
+    disable("commit").fails_with(&veto);
+
+    let disabled = "<interfaces xmlns='urn:ietf:params:xml:ns:yang:ietf-interfaces'><interface>\
+                    <name>eth0</name><enabled>false</enabled></interface></interfaces>";
+    first.session().edit("candidate", disabled).ok();
+    first.session().request("<commit/>").error();
+
+    let example = part("README.md", "on another:\n\n```python\n", "```")
         .replace("=8301,", &format!("={},", first.ssh_port()))
         .replace("=8302,", &format!("={},", second.ssh_port()))
         .replace("input(\"Password: \")", &format!("{PASSWORD:?}"));

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The three members of tools/quickstart --cluster. That script sources this file, and sets these variables.
-declare data binary port https_port root
+declare data binary port https_port root device cluster_data devices_data
 
 configure_cluster() {
     local hash number seeds='seeds = ["127.0.0.1:8831", "127.0.0.1:8832", "127.0.0.1:8833"]'
@@ -10,26 +10,35 @@ configure_cluster() {
     done
 }
 
-# Writes the files that all members share. Sets `password` and its `hash`.
+# Writes the files that all members share. Sets the `hash` of the password.
 configure_shared() {
     umask 077
     mkdir -p "$data"
-    password=$(head -c 15 /dev/urandom | base64 | tr '+/' 'xy')
-    hash=$("$binary" hash-password <<<"$password")
+    hash=$(new_password)
     head -c 32 /dev/urandom | base64 >"$data/secret"
-    initial_interfaces >"$data/initial.xml"
+    if [[ $device == yes ]]; then
+        cp "$root/tools/device/initial.xml" "$data"
+    else
+        initial_interfaces >"$data/initial.xml"
+    fi
 }
 
 # Writes the settings of a member. Each has its own directory, also for models, as a device has.
 configure_member() {
     local name=$1 number=$2 hash=$3 cluster_settings=$4
+    local directories="\"$root/yang/standard\"" modules='"ietf-interfaces", "iana-if-type"'
+    local features='"ietf-interfaces:*", "ietf-system:authentication", "ietf-system:local-users"'
+    if [[ $device == yes ]]; then
+        directories+=", \"$root/tools/device\"" modules='"example-device"' features=
+    fi
+
     mkdir -p "$data/$name/models"
     cat >"$data/$name/quorate.toml" <<TOML
 # Created by tools/quickstart. The file conf/quorate.toml explains all settings.
 data-dir = "data"
-yang-dirs = ["models", "$root/yang/standard"]
-modules = ["ietf-interfaces", "iana-if-type"]
-features = ["ietf-interfaces:*", "ietf-system:authentication", "ietf-system:local-users"]
+yang-dirs = ["models", $directories]
+modules = [$modules]
+features = [$features]
 initial-config = "../initial.xml"
 model-switch = "lossless"
 
@@ -57,6 +66,7 @@ name = "admin"
 password-hash = '$hash'
 admin = true
 TOML
+    [[ $device != yes ]] || cat "$root/tools/device/required.toml" >>"$data/$name/quorate.toml"
 }
 
 # Returns whether the process whose id is in file $1 runs. Another process may have got its id since
@@ -73,6 +83,8 @@ start_member() {
     ! member_runs "$1" || die "$1 runs already"
     setsid "$data/quorate" run --config "$data/$1/quorate.toml" </dev/null >>"$data/$1/log" 2>&1 &
     echo $! >"$data/$1/pid"
+    # Otherwise, bash would report a crash in the middle of other output.
+    disown $!
 }
 
 # Waits until member $1 serves clients.
@@ -85,23 +97,37 @@ await_member() {
     done
 }
 
+# Ends member $1 with signal $2, which is TERM by default.
 stop_member() {
     local deadline=$((SECONDS + 60))
     member_runs "$1" || return 0
-    kill "$(<"$data/$1/pid")"
+    kill -s "${2:-TERM}" "$(<"$data/$1/pid")"
     while member_runs "$1"; do
         ((SECONDS < deadline)) || die "$1 has not stopped: see $data/$1/log"
         sleep 0.1
     done
 }
 
-# Carries out --stop or --start ($1) for member $2.
+# Prints the directory of the cluster with devices if its quickstart runs, or else that of the plain one.
+running_cluster() {
+    if process_runs "$devices_data/pid" quickstart; then
+        echo "$devices_data"
+    else
+        echo "$cluster_data"
+    fi
+}
+
+# Carries out --stop, --crash or --start ($1) for member $2.
 operate_member() {
     [[ $2 == n[123] ]] || die "$1 needs the name of a member: n1, n2, n3, card-a or card-b"
     [[ -e $data/quorate ]] || die 'there is no cluster yet: run tools/quickstart --cluster'
     if [[ $1 == --stop ]]; then
         stop_member "$2"
         echo "$2 has stopped."
+    elif [[ $1 == --crash ]]; then
+        member_runs "$2" || die "$2 does not run"
+        stop_member "$2" KILL
+        echo "$2 has crashed."
     else
         start_member "$2"
         await_member "$2"
@@ -110,21 +136,33 @@ operate_member() {
 }
 
 explain_cluster() {
-    local number command=${QUICKSTART_CLUSTER_DIR:+QUICKSTART_CLUSTER_DIR=$data }$root/tools/quickstart
-    printf '\nThree members run until Ctrl-C, and each takes writes. User: admin   Password: %s\n\n' \
-        "${password:-(it was printed at the first start)}"
+    local number command
+    command=${QUICKSTART_CLUSTER_DIR:+QUICKSTART_CLUSTER_DIR=$(quoted "$data") }$(quoted "$root/tools/quickstart")
+    printf '\nThree members run until Ctrl-C, and each takes writes. User: admin   Password: %s\n\n' "$(password)"
     for number in 1 2 3; do
         echo "  n$number   ssh -p $((port + number)) admin@127.0.0.1   https://127.0.0.1:$((https_port + number))/"
     done
     cat <<HINTS
 
-NETCONF uses the port of SSH. RESTCONF and gNMI use that of the web page. In a second terminal:
+NETCONF uses the SSH port. RESTCONF and gNMI use the HTTPS port. Try a failover in a second terminal:
 
-  $binary cluster status --socket $data/n1/netconf.sock
-  $command --stop n2
-  $command --start n2
+  $command --crash n1
+  $(quoted "$binary") cluster status --socket $(quoted "$data/n2/netconf.sock")
+  $command --start n1
+HINTS
+    [[ $device == yes ]] || explain_hook
+    explain_clients $((port + 1))
+    printf '\nThe settings, the log and the certificate (data/https.crt) of n1 are in %s.\n' "$data/n1"
+}
 
-The settings, the log and the certificate (data/https.crt) of n1 are in $data/n1.
+explain_hook() {
+    cat <<HINTS
+
+Attach a hook to n1. While it runs, it vetoes this commit on n2:
+
+  export PYTHONPATH=$(quoted "$root/tools/clients/python") QUORATE_SOCKET=$(quoted "$data/n1/applications.sock")
+  python3 $(quoted "$root/tools/examples/hook.py") &
+  ssh -p $((port + 2)) admin@127.0.0.1 'configure; set interfaces interface eth0 enabled false; commit'
 HINTS
 }
 
@@ -140,10 +178,12 @@ run_cluster() {
     for member in n1 n2 n3; do
         ! member_runs $member || die "$member runs already: stop it with tools/quickstart --stop $member"
     done
-    trap 'stop_member n1; stop_member n2; stop_member n3' EXIT
+    echo $$ >"$data/pid"
+    trap 'kill $(jobs -p) 2>/dev/null || true; stop_member n1; stop_member n2; stop_member n3' EXIT
     trap 'exit 0' INT TERM HUP
     for member in n1 n2 n3; do
         start_member $member
+        [[ $device != yes ]] || start_device "$data/$member" > >(sed --unbuffered "s/^/$member: /")
     done
     for member in n1 n2 n3; do
         await_member $member

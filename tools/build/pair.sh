@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The two cards of tools/quickstart --pair. That script sources this file after cluster.sh, and sets
 # these variables.
-declare data binary port https_port root password
+declare data binary port https_port root
 
 # The seconds from the reset of a card to its start.
 readonly boot_s=3
@@ -143,10 +143,11 @@ watch_pair() {
 }
 
 explain_pair() {
-    local command=${QUICKSTART_PAIR_DIR:+QUICKSTART_PAIR_DIR=$data }$root/tools/quickstart
+    local command
+    command=${QUICKSTART_PAIR_DIR:+QUICKSTART_PAIR_DIR=$(quoted "$data") }$(quoted "$root/tools/quickstart")
     cat <<HINTS
 
-Two cards run until Ctrl-C, and both take writes. User: admin   Password: ${password:-(it was printed at the first start)}
+Two cards run until Ctrl-C, and both take writes. User: admin   Password: $(password)
 
   card-a   ssh -p $((port + 4)) admin@127.0.0.1   https://127.0.0.1:$((https_port + 4))/
   card-b   ssh -p $((port + 5)) admin@127.0.0.1   https://127.0.0.1:$((https_port + 5))/
@@ -154,14 +155,14 @@ Two cards run until Ctrl-C, and both take writes. User: admin   Password: ${pass
 Try these in a second terminal. Before each failure, wait here for "failover possible".
 
 The state of the pair:
-  $binary cluster status --socket $data/card-a/netconf.sock
+  $(quoted "$binary") cluster status --socket $(quoted "$data/card-a/netconf.sock")
 A planned stop, which needs no fence:
   $command --stop card-a
   $command --start card-a
 A crash. The partner resets the card, and goes on alone until it has started again:
   $command --crash card-b
 A test of the fence of card-a, which resets card-b:
-  $binary cluster test-fence --yes --socket $data/card-a/netconf.sock
+  $(quoted "$binary") cluster test-fence --yes --socket $(quoted "$data/card-a/netconf.sock")
 
 The fence, the settings and the logs are in $data.
 This quickstart gives the cards no virtual IP.

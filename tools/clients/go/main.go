@@ -33,7 +33,7 @@ type message struct {
 }
 
 var attach = object{"jsonrpc": "2.0", "id": 1, "method": "attach", "params": object{
-	"protocol": 1, "application": "interfaces", "phases": []string{"prepare", "commit"},
+	"protocol": 1, "application": "interfaces", "phases": []string{"validate", "commit"},
 	"subscriptions": []object{{"path": "/ietf-interfaces:interfaces/interface"}},
 	"providers":     []object{{"path": "/ietf-interfaces:interfaces-state/interface"}},
 }}
@@ -99,7 +99,7 @@ func serve(connection net.Conn) error {
 // answer completes a request, and returns "result" or "error" with its value.
 func answer(request message, refused bool, seen map[string]bool) (string, object) {
 	switch request.Method {
-	case "prepare":
+	case "validate":
 		if refused {
 			return "error", object{"code": 1,
 				"message": "eth0 carries the management connection and must stay enabled"}

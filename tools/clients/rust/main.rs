@@ -52,7 +52,7 @@ pub(crate) fn main() -> Result<(), String> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
 
     Application::new("interfaces")
-        .prepare(INTERFACE, check)
+        .validate(INTERFACE, check)
         .commit(INTERFACE, apply)
         .provide("/ietf-interfaces:interfaces-state/interface", state)
         .run()

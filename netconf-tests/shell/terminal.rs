@@ -14,6 +14,8 @@ pub(super) struct Terminal(tempfile::TempDir);
 impl Terminal {
     /// Starts a command line, and waits for its prompt.
     pub(super) fn open(command: &Command, columns: u32, rows: u32) -> Self {
+        needs::program("tmux");
+
         let terminal = Self(tempfile::tempdir().unwrap());
         let line = format!("{command:?}; echo status $?; cat");
         terminal.tmux(&[
@@ -30,7 +32,7 @@ impl Terminal {
     }
 
     fn tmux(&self, words: &[&str]) -> String {
-        let mut command = needs::command("tmux");
+        let mut command = Command::new("tmux");
         command
             .env("LC_ALL", "C.UTF-8")
             .args(["-u", "-f", "/dev/null", "-S"])

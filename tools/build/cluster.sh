@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The three members of tools/quickstart --cluster. That script sources this file, and sets these variables.
-declare data binary port https_port root device cluster_data devices_data
+declare data login binary port https_port root device cluster_data devices_data
 
 configure_cluster() {
     local hash number seeds='seeds = ["127.0.0.1:8831", "127.0.0.1:8832", "127.0.0.1:8833"]'
@@ -140,13 +140,13 @@ explain_cluster() {
     command=${QUICKSTART_CLUSTER_DIR:+QUICKSTART_CLUSTER_DIR=$(quoted "$data") }$(quoted "$root/tools/quickstart")
     printf '\nThree members run until Ctrl-C, and each takes writes. User: admin   Password: %s\n\n' "$(password)"
     for number in 1 2 3; do
-        echo "  n$number   ssh -p $((port + number)) admin@127.0.0.1   https://127.0.0.1:$((https_port + number))/"
+        echo "  n$number   ssh -p $((port + number)) $login   https://127.0.0.1:$((https_port + number))/"
     done
     cat <<HINTS
 
 NETCONF uses the SSH port. RESTCONF and gNMI use the HTTPS port. Try a failover in a second terminal:
 
-  $command --crash n1
+  $command --crash n1; sleep 2
   $(quoted "$binary") cluster status --socket $(quoted "$data/n2/netconf.sock")
   $command --start n1
 HINTS
@@ -158,17 +158,21 @@ HINTS
 explain_hook() {
     cat <<HINTS
 
-Attach a hook to n1. While it runs, it vetoes this commit on n2:
+Attach a hook to n1. While both run, it vetoes this commit on n2. To end it: kill %python3
 
   export PYTHONPATH=$(quoted "$root/tools/clients/python") QUORATE_SOCKET=$(quoted "$data/n1/applications.sock")
-  python3 $(quoted "$root/tools/examples/hook.py") &
-  ssh -p $((port + 2)) admin@127.0.0.1 'configure; set interfaces interface eth0 enabled false; commit'
+  python3 -B $(quoted "$root/tools/examples/hook.py") &
+  ssh -p $((port + 2)) $login 'configure; set interfaces interface eth0 enabled false; commit'
 HINTS
 }
 
 # Creates the cluster. If $1 is yes, runs it until this script is stopped.
 run_cluster() {
     local member
+    if [[ $1 == yes ]] && process_runs "$(running_cluster)/pid" quickstart; then
+        die 'a cluster runs already: end the other quickstart with Ctrl-C'
+    fi
+
     [[ -L $data/quorate ]] || configure_cluster
     # This link is made last: without it, the next run creates everything again.
     ln --symbolic --force "$(realpath "$binary")" "$data/quorate"
@@ -183,7 +187,7 @@ run_cluster() {
     trap 'exit 0' INT TERM HUP
     for member in n1 n2 n3; do
         start_member $member
-        [[ $device != yes ]] || start_device "$data/$member" > >(sed --unbuffered "s/^/$member: /")
+        [[ $device != yes ]] || start_device "$data/$member" > >(sed --unbuffered "s/^/$member: /") 2>&1
     done
     for member in n1 n2 n3; do
         await_member $member

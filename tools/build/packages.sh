@@ -76,8 +76,10 @@ advise_packages() {
         for_pacman+=${pacman:+ $pacman}
     done
 
-    ((EUID != 0)) || sudo=
-    printf '%s: packages are missing. Install them with the package manager of this system:\n' "$program"
+    if ((EUID == 0)) || ! command -v sudo >/dev/null; then
+        sudo=
+    fi
+    printf '%s: packages are missing. Install them as root, with the package manager of this system:\n' "$program"
     command -v pacman >/dev/null || echo "  ${sudo}dnf install$for_dnf"
     command -v dnf >/dev/null || echo "  ${sudo}pacman -S --needed$for_pacman"
 }
@@ -128,7 +130,7 @@ build_packages() {
         fi
 
         rust=(rustc-web cargo-web)
-        command -v apt-get >/dev/null || echo "$program: $wanted: see https://rustup.rs" >&2
+        command -v apt-get >/dev/null || die "$wanted: see https://rustup.rs"
     fi
 
     need_packages build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler \

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # The two cards of tools/quickstart --pair. That script sources this file after cluster.sh, and sets
 # these variables.
-declare data binary port https_port root
+declare data login binary port https_port root
 
 # The seconds from the reset of a card to its start.
 readonly boot_s=3
@@ -149,10 +149,10 @@ explain_pair() {
 
 Two cards run until Ctrl-C, and both take writes. User: admin   Password: $(password)
 
-  card-a   ssh -p $((port + 4)) admin@127.0.0.1   https://127.0.0.1:$((https_port + 4))/
-  card-b   ssh -p $((port + 5)) admin@127.0.0.1   https://127.0.0.1:$((https_port + 5))/
+  card-a   ssh -p $((port + 4)) $login   https://127.0.0.1:$((https_port + 4))/
+  card-b   ssh -p $((port + 5)) $login   https://127.0.0.1:$((https_port + 5))/
 
-Try these in a second terminal. Before each failure, wait here for "failover possible".
+Try these in a second terminal. Before each failure, wait until this one shows that a failover is possible.
 
 The state of the pair:
   $(quoted "$binary") cluster status --socket $(quoted "$data/card-a/netconf.sock")

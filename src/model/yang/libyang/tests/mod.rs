@@ -117,7 +117,7 @@ fn every_standard_module_compiles_on_its_own() {
     for entry in std::fs::read_dir(&dir).unwrap() {
         let file = entry.unwrap().file_name().into_string().unwrap();
         let text = std::fs::read_to_string(dir.join(&file)).unwrap();
-        if text.lines().any(|line| line.starts_with("submodule")) {
+        if file == "LICENSE" || text.lines().any(|line| line.starts_with("submodule")) {
             continue;
         }
         let name = file.trim_end_matches(".yang").to_owned();

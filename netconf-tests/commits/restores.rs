@@ -163,6 +163,26 @@ fn load_replace_refuses_a_partial_export() {
 }
 
 #[test]
+fn import_checks_a_partial_export_that_is_not_its_first_file() {
+    let agent = Agent::start_with(settings());
+    std::fs::write(agent.path("small"), "set box name b").unwrap();
+    std::fs::write(agent.path("part"), JSON).unwrap();
+    quorate(&agent, "import small").result().unwrap();
+    quorate(&agent, "import small part").result().unwrap();
+
+    let mut people = People::at(&agent);
+    people.check("root read /a:box => box{name=a}");
+    people.reset(STAFF, DATA);
+    quorate(&agent, "import small part").fails_with("is partial");
+
+    std::fs::write(agent.path("whole"), quorate(&agent, "export").ok()).unwrap();
+    quorate(&agent, "import whole part").result().unwrap();
+    quorate(&agent, "import --merge small part").result().unwrap();
+    people.check(&format!("root read /a:box => {DATA}"));
+    assert!(has_rules(&mut people));
+}
+
+#[test]
 fn the_log_says_how_to_undo_the_loss_of_all_rules_and_passwords() {
     let agent = Agent::start_with(Settings {
         file: "[cluster]\nnode-name = 'n1'\n".to_owned(),

@@ -5,6 +5,7 @@ use super::shell::run_script;
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::runtime::connection::ShellEnd;
 use clap::Args;
+use quorate_model::management::export_mark::ExportMarks;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
 use quorate_protocols::shell::words::printable;
 use std::borrow::Cow;
@@ -93,6 +94,11 @@ impl ImportArguments {
     ) -> anyhow::Result<ShellEnd> {
         let part = if self.shared { " shared" } else { "" };
         let mut commands = vec![begin.to_owned()];
+
+        // The agent checks a partial export only when it replaces. The next command undoes this one.
+        let partial = later_partial_export(files).filter(|_| !self.merge);
+        commands.extend(partial.map(|file| format!("load override bytes {}", file.text.len())));
+
         for (at, file) in files.iter().enumerate() {
             let mode = if self.merge || at > 0 { "merge" } else { "override" };
             commands.push(format!("load {mode}{part} bytes {}", file.text.len()));
@@ -101,7 +107,7 @@ impl ImportArguments {
 
         let input: Cow<'_, str> = match files {
             [only] => (&only.text).into(),
-            files => files.iter().map(|file| &*file.text).collect(),
+            files => partial.into_iter().chain(files).map(|file| &*file.text).collect(),
         };
         run_script(&self.socket, commands.join("; "), &input, output)
     }
@@ -118,6 +124,16 @@ impl ImportArguments {
             None => files.iter().map(|file| &*file.name).collect::<Vec<_>>().join(", "),
         }
     }
+}
+
+/// Returns a partial export among the later files, unless it is merged into a whole configuration.
+fn later_partial_export(files: &[ImportedFile]) -> Option<&ImportedFile> {
+    const SIGNS_OF_RULES: [&str; 3] = ["ietf-netconf-acm", "set nacm ", "nacm {"];
+
+    let (first, later) = files.split_first()?;
+    let partial = later.iter().find(|file| ExportMarks::of_text(&file.text).partial.is_some())?;
+    let is_whole = SIGNS_OF_RULES.iter().any(|sign| first.text.contains(sign));
+    (!is_whole).then_some(partial)
 }
 
 /// Shortens JSON, which the agent must hold in its memory. No string in it has a line break.

@@ -53,6 +53,13 @@ fn shelf_files(agent: &Agent) -> usize {
 }
 
 #[test]
+fn the_agent_uses_no_transparent_huge_pages() {
+    let agent = Agent::start();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).unwrap();
+    assert!(!status.contains("THP_enabled:\t1"), "{status}");
+}
+
+#[test]
 fn old_revisions_go_to_the_disk_and_survive_a_crash() {
     let mut agent = small_agent();
     fill_history(&agent);

@@ -14,13 +14,15 @@ const FAST: u8 = 0;
 const COLLECTING: u8 = 1;
 /// New blocks come from the C library. This mode never ends.
 const FRUGAL: u8 = 2;
+/// Nothing has been allocated yet.
+const UNUSED: u8 = 3;
 
 /// Blocks of this size always come from the C library, which maps each of them. So they grow without a
 /// copy, and leave the process as soon as they are freed.
 const LARGE_BYTES: usize = 1 << 20;
 
 /// `Allocator` follows it. Nothing else names mimalloc, so a program with another one does not link it.
-static MODE: AtomicU8 = AtomicU8::new(FAST);
+static MODE: AtomicU8 = AtomicU8::new(UNUSED);
 
 /// The allocator of the program `quorate`.
 #[derive(Debug)]
@@ -66,7 +68,27 @@ fn is_frugal() -> bool {
     match MODE.load(Ordering::Relaxed) {
         FAST => false,
         FRUGAL => true,
+        UNUSED => {
+            disable_huge_pages();
+            MODE.compare_exchange(UNUSED, FAST, Ordering::Relaxed, Ordering::Relaxed) == Err(FRUGAL)
+        }
         _ => after_collecting(),
+    }
+}
+
+/// Does what `MIMALLOC_ALLOW_THP=0` does, unless that variable is set. If the kernel's mode is `always`,
+/// transparent huge pages triple the memory. The feature `no_thp` of mimalloc does not prevent that.
+#[cold]
+fn disable_huge_pages() {
+    use nix::libc::{PR_SET_THP_DISABLE, c_ulong, getenv, prctl};
+    const ON: c_ulong = 1;
+    const NONE: c_ulong = 0;
+
+    // SAFETY: The name ends with a null byte, and `prctl` takes only numbers. Neither allocates.
+    unsafe {
+        if getenv(c"MIMALLOC_ALLOW_THP".as_ptr()).is_null() {
+            prctl(PR_SET_THP_DISABLE, ON, NONE, NONE, NONE);
+        }
     }
 }
 

@@ -46,6 +46,8 @@ pub(crate) struct ClientSession {
     pub(super) is_relayed: bool,
     /// True if the agent never learns of the session. It can only read.
     pub(super) is_probe: bool,
+    /// True if it serves a configured subscription.
+    pub(super) is_configured: bool,
     /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
     pub(super) ends_with_logout: AtomicBool,
     /// Counts the denials and other failures that have an audit line.
@@ -78,6 +80,7 @@ impl ClientSession {
             id_elsewhere: None,
             is_relayed: false,
             is_probe: false,
+            is_configured: false,
             ends_with_logout: AtomicBool::new(false),
             logged_failures: AtomicU32::new(0),
             stale_reads: AtomicU32::new(0),

@@ -116,7 +116,13 @@ impl ClientSession {
 
         let total = &self.service.publisher.selected_bytes;
         let bytes_max = memory::shares().selections();
-        let add = |used: usize| (used + bytes <= bytes_max).then_some(used + bytes);
+
+        // A selection grows with running, and with defaults it can outgrow the share. It must be able
+        // to begin again after a restart, if it is configured or the only large one.
+        let has_room = !memory::is_tight();
+        let may_exceed = |used| has_room && (self.is_configured || used <= bytes_max / 16);
+        let add =
+            |used: usize| (used + bytes <= bytes_max || may_exceed(used)).then_some(used + bytes);
         if total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             let message = format!(
                 "the data of all subscriptions would take more than {} MiB: select less",

@@ -61,7 +61,8 @@ pub(super) async fn session_of(
     };
 
     // Unlike the start of a subscription, this check writes no audit line for each attempt.
-    let session = ClientSession::new(service, client);
+    let mut session = ClientSession::new(service, client);
+    session.is_configured = true;
     if !session.may_go_on(&session.stream_permit(Establish.qualified_name())).await {
         return Err(format!("its owner {user} may not use establish-subscription"));
     }

@@ -59,9 +59,10 @@ pub(crate) const RAFT_MESSAGE_BYTES: u64 = 1 << 20;
 /// (PROTOCOL F12). The limit is low in tests, so that they cover both ways.
 pub(crate) const RAFT_LARGE_BYTES: usize = if LOW_LIMITS { 256 } else { 1 << 20 };
 /// Bytes of Raft messages from one member that wait until the long entries before them are decoded.
-/// Beyond this, messages are dropped, and Raft sends them again. A single one is always accepted.
+/// Beyond this, or beyond `MemoryShares::member_queue`, messages are dropped, and Raft sends them
+/// again. A single one is always accepted.
 /// The limit is low in tests, so that they reach it.
-pub(crate) const RAFT_WAITING_BYTES_MAX: usize = if LOW_LIMITS { 4096 } else { 256 << 20 };
+pub(crate) const RAFT_WAITING_BYTES_MAX: usize = if LOW_LIMITS { 4096 } else { 64 << 20 };
 /// Bytes of the entries in one write to the log. A longer write happens on a thread of its own. The
 /// limit is low in tests, so that they cover both ways.
 pub(crate) const LONG_WRITE_BYTES: usize = if LOW_LIMITS { 512 } else { 4 << 20 };
@@ -89,6 +90,10 @@ pub(crate) const IDLE_HEARTBEAT_TICKS: u64 = KEEPALIVE_MS / TICK_MS;
 /// Missed ticks that Raft gets at once. After a pause, a member must not stand for election before
 /// it could receive the messages of a leader.
 pub(crate) const TICKS_AT_ONCE: u64 = 8;
+/// The shortest election timeout of a member whose own thread often wakes up late, in ticks.
+pub(crate) const THROTTLED_ELECTION_TICKS: usize = 200;
+/// Milliseconds for which that timeout stays in force.
+pub(crate) const THROTTLED_COUNTS_MS: u64 = 60_000;
 /// Milliseconds between two `Keepalive` messages of a member to the leader.
 pub(crate) const KEEPALIVE_MS: u64 = 50;
 /// The duration of a read lease in milliseconds: a member may answer reads for this long without a
@@ -245,6 +250,11 @@ pub const GIVE_UP_VOTE_MS: u64 = 2_000;
 pub(crate) const PAIR_REPORT_MS: u64 = 100;
 /// Milliseconds after which a leader proposes `Paired` again, if a card is still not armed.
 pub(crate) const PAIR_AGAIN_MS: u64 = 1_000;
+/// The least and the most milliseconds for which a card that stalls again and again stays without a vote.
+pub(crate) const VOTE_BACK_OFF_MS: std::ops::RangeInclusive<u64> =
+    if LOW_LIMITS { 100..=400 } else { 10_000..=600_000 };
+/// Milliseconds after which the stalls of a card with a vote are forgotten.
+pub(crate) const STALL_COUNTS_MS: u64 = 600_000;
 /// A flush is too slow for a vote if it takes this many percent of the silence before a fence.
 pub(crate) const SLOW_FLUSH_PERCENT: u64 = 60;
 /// Milliseconds without such a flush after which a card wants its vote again.

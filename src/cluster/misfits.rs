@@ -1,28 +1,44 @@
 //! Checks whether stored data fit other YANG models.
 
 use quorate_model::api::change::{Author, new_change, new_configuration};
+use quorate_model::base::growth;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::limits::VALIDATION_ERRORS_MAX;
-use quorate_model::base::steps::Steps;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::document::{DocumentError, read_fitting_document};
 use quorate_model::yang::error::DataError;
+use quorate_model::yang::pieces::each_piece;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::DiffBase;
-use quorate_model::yang::tree::Tree;
+use quorate_model::yang::tree::{ChildRef, ContainerRef, Tree};
 use quorate_model::yang::validate::{Before, Index, TreeBefore, settle};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Bytes of the values that are written and read again at once.
+pub const PIECE_BYTES: usize = 64 << 10;
 
 /// Returns the reasons why data that were written under other models do not fit `schema`.
 ///
 /// Either the data are invalid, or a value, a key or the order of a list would change under
 /// `schema`. Each reason is a line with the path. There are none if the data fit.
 pub fn misfits(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
-    let mut misfits = differences(schema, tree);
+    let mut misfits = Vec::new();
+    each_piece(schema, tree, PIECE_BYTES, &mut |piece| {
+        if misfits.len() < VALIDATION_ERRORS_MAX && !growth::is_refused() {
+            misfits.extend(differences(schema, &piece));
+        }
+    });
+    misfits.dedup();
+    misfits.truncate(VALIDATION_ERRORS_MAX);
+    if misfits.is_empty() {
+        misfits.extend(rival_case(schema, tree.root.as_ref()));
+    }
+
     let (nothing, index) = (Tree::empty(tree.seed), Index::empty(tree.seed));
     let before =
         TreeBefore { tree: &DiffBase::new(&nothing), known: Before::Unknown, index: &index };
-    if let Ok(Err(faults)) = settle(schema, before, tree, &|_| Ok(true), &Steps::only(u64::MAX)) {
+    if let Ok(Err(faults)) = settle(schema, before, tree, &|_| Ok(true), &growth::steps()) {
         misfits.extend(faults.iter().map(|fault| located(schema, fault)));
     }
     misfits
@@ -63,8 +79,62 @@ fn differences(schema: &Arc<Schema>, tree: &Tree) -> Vec<String> {
     if found.is_empty() { vec!["the order of a list has changed".to_owned()] } else { found }
 }
 
+/// Finds siblings in different cases of a choice, which may lie in different pieces. The recursion is
+/// as deep as the schema.
+pub fn rival_case(schema: &Schema, data: ContainerRef<'_>) -> Option<String> {
+    let mut chosen = BTreeMap::new();
+    data.iter().find_map(|(id, child)| {
+        let node = schema.node(id);
+        if node.cases.iter().any(|it| *chosen.entry(it.choice).or_insert(it.case) != it.case) {
+            let name = &node.name;
+            return Some(format!(
+                "{name} and one of its siblings belong to different cases of a choice"
+            ));
+        }
+
+        match child {
+            ChildRef::Container(inner) => rival_case(schema, inner),
+            ChildRef::List(list) => list.iter().find_map(|(_, entry)| rival_case(schema, entry)),
+            ChildRef::Leaf(_) | ChildRef::LeafList(_) | ChildRef::Any(_) => None,
+        }
+    })
+}
+
 /// Returns the message of a fault with its path.
 fn located(schema: &Schema, fault: &DataError) -> String {
     let path = fault.path.as_ref().map(|path| quorate_model::yang::path_text::print(schema, path));
     path.map_or_else(|| fault.message.clone(), |path| format!("{path}: {}", fault.message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Arc, misfits};
+    use crate::replication::models::renumbered;
+    use quorate_model::datastore::apply::tree_of;
+    use quorate_model::document::read_fragment;
+    use quorate_model::yang::libyang::compile_for_test;
+    use quorate_model::yang::tree::Seed;
+
+    const NODES: &str = "leaf a { type string; } leaf-list b { type uint32; }";
+
+    /// Returns the misfits of data in several pieces under a model with these nodes.
+    fn check(nodes: &str) -> String {
+        let [from, to] = [NODES, nodes].map(|nodes| {
+            let text =
+                format!("module m {{ namespace 'urn:m'; prefix m; container c {{ {nodes} }} }}");
+            Arc::new(compile_for_test(&[("m", &text)]))
+        });
+        let values: String = (0..=20_000).map(|value| format!("<b>{value}</b>")).collect();
+        let edit = read_fragment(&format!("<c xmlns='urn:m'><a>1</a>{values}</c>"), &from).unwrap();
+        let tree = tree_of(&from, Seed(1), &edit).unwrap();
+
+        misfits(&to, &renumbered(&tree, &from, &to).unwrap()).concat()
+    }
+
+    #[test]
+    fn misfits_are_found_in_the_last_piece_and_between_pieces() {
+        assert_eq!(check(NODES), "");
+        assert!(check(&NODES.replace("uint32;", "uint32 { range 0..19999; }")).contains("/m:c/b"));
+        assert!(check(&format!("choice one {{ {NODES} }}")).contains("different cases"));
+    }
 }

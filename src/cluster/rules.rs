@@ -260,6 +260,10 @@ pub(crate) enum Rule {
     ArmedAcrossSwitch,
     /// The only voter of a pair follows no other leader (P8).
     SplitKeepsLogs,
+    /// A member holds a long entry only once, however often it arrives (F12).
+    CopiesAreDropped,
+    /// The messages that wait for a long entry stay within the memory budget (F12).
+    QueuesFollowBudget,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -421,5 +425,7 @@ impl Rule {
         (Rule::SwitchIsAwaited, "switch-is-awaited"),
         (Rule::ArmedAcrossSwitch, "armed-across-switch"),
         (Rule::SplitKeepsLogs, "split-keeps-logs"),
+        (Rule::CopiesAreDropped, "copies-are-dropped"),
+        (Rule::QueuesFollowBudget, "queues-follow-budget"),
     ];
 }

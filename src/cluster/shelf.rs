@@ -29,6 +29,8 @@ pub struct Shelving {
     pub memory_max: usize,
     /// Bytes on the shelf.
     pub bytes_max: u64,
+    /// Says whether the process can take so many more bytes.
+    pub has_room_for: fn(u64) -> bool,
 }
 
 impl ShelvedBytes for Vec<u8> {
@@ -54,6 +56,11 @@ impl Shelving {
             }
         }
 
-        Arc::new(Self { shelf: Box::new(SimulatedShelf), memory_max, bytes_max: u64::MAX })
+        Arc::new(Self {
+            shelf: Box::new(SimulatedShelf),
+            memory_max,
+            bytes_max: u64::MAX,
+            has_room_for: |_| true,
+        })
     }
 }

@@ -279,6 +279,9 @@ struct Inbox {
 
 impl Engine {
     fn run(&mut self, mut inbox: Inbox, replayed: oneshot::Sender<()>) -> Result<(), EngineError> {
+        self.pulse.progress.watch_this_thread();
+        self.peers.work().progress.watch_this_thread();
+
         if self.agent.room().is_full() {
             self.free_log_space();
         }

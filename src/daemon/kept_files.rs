@@ -43,21 +43,17 @@ fn number_of(file: &str, prefix: &str) -> u64 {
     rest.split(['-', '.']).next().and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
-/// Returns a file with earlier data. Its second line is a digest of the data, so that a damaged file
-/// is noticed.
-pub(super) fn backup(first_line: &str, data: &[u8]) -> Vec<u8> {
-    [first_line.as_bytes(), digest_line(data).as_bytes(), data].concat()
-}
-
-fn digest_line(data: &[u8]) -> String {
-    format!("\n<!-- SHA-256 of the rest: {} -->\n", Digest(Sha256::digest(data).into()))
+/// Returns the beginning of a file with earlier data. Its second line is the digest of the data, so
+/// that a damaged file is noticed.
+pub(super) fn backup_head(first_line: &str, digest: Digest) -> String {
+    format!("{first_line}\n<!-- SHA-256 of the rest: {digest} -->\n")
 }
 
 /// Returns the data in such a file, if it begins with this line and is not damaged.
 pub(super) fn content_of_backup<'t>(text: &'t [u8], first_line: &str) -> Option<&'t [u8]> {
-    let rest = text.strip_prefix(first_line.as_bytes())?;
-    let data = rest.get(digest_line(&[]).len()..)?;
-    (rest.strip_suffix(data)? == digest_line(data).as_bytes()).then_some(data)
+    let (head, data) = text.split_at_checked(backup_head(first_line, Digest::default()).len())?;
+    (head == backup_head(first_line, Digest(Sha256::digest(data).into())).as_bytes())
+        .then_some(data)
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@ use crate::limits::RESUME_FINISH_MS;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::computations;
 use crate::runtime::handle::AgentHandle;
-use crate::runtime::memory;
 use crate::runtime::shutdown::{Shutdown, ShutdownSender};
 use crate::runtime::tasks::boxed;
 use crate::runtime::{clock, shutdown};
@@ -308,13 +307,6 @@ async fn after_replay(replayed: oneshot::Receiver<()>, peers: impl Future<Output
     }
 }
 
-/// New firmware has two sets of models for a while. That must not keep a device from starting.
-fn set_memory_budget(settings: &Settings) {
-    if let Err(error) = memory::set_budget(settings.memory_mib) {
-        tracing::warn!("{error}");
-    }
-}
-
 impl RunningNode {
     /// Starts a node and opens its local socket.
     ///
@@ -324,7 +316,6 @@ impl RunningNode {
     pub(super) fn start(program: &Program, models: &NodeModels) -> anyhow::Result<Self> {
         let settings = &program.settings.for_served(models)?;
         let server = server(models, settings)?;
-        set_memory_budget(settings);
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         // Reserve the address before joining. A node that joins can become a voter before it is
         // ready. If it ended then because SSH cannot open, the others might have no majority.

@@ -1,6 +1,7 @@
 //! The parts of a process that outlast one start of its node.
 
 use super::configuration::Settings;
+use super::configuration::served::ModelSwitch;
 use super::engine::EngineError;
 use super::linked::Application;
 use super::linked::server::LinkedSocket;
@@ -10,6 +11,7 @@ use super::startup::start::Registered;
 use crate::limits::RESUME_WAIT_S;
 use crate::runtime::clock;
 use crate::runtime::disk::{OpenError, RealDisk};
+use quorate_model::base::growth::NoMemory;
 use std::time::Duration;
 
 /// The settings and the linked code of a process. It starts its node again after a switch to new models, and after
@@ -41,7 +43,15 @@ impl Program {
         super::recovery::factory_reset::complete(&self.settings)?;
         super::migration::encryption::convert_directory(&self.settings)?;
         let models = NodeModels::choose(&self.settings, self.models.take())?;
-        let node = RunningNode::start(self, &models)?;
+        let node = match RunningNode::start(self, &models) {
+            Err(error) if error.is::<NoMemory>() && self.settings.model_switch.is_none() => {
+                tracing::warn!("too little memory to convert the configuration to the new models");
+                self.settings.model_switch = Some(ModelSwitch::Lossless);
+                drop(models);
+                return self.start();
+            }
+            started => started?,
+        };
         self.models = Some(models);
         match self.applications.drain(..).try_for_each(|linked| self.socket.connector.start(linked))
         {

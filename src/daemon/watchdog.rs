@@ -1,12 +1,16 @@
 //! Tells a supervisor with a watchdog that the agent makes progress (sd_watchdog_enabled(3)).
 
 use super::readiness::Supervisor;
+use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::progress::ThreadProgress;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 /// The number of messages within the time limit of the supervisor.
 const MESSAGES_PER_LIMIT: u32 = 4;
+/// Milliseconds after which a start that makes progress asks for more time.
+const LONG_START_MS: u64 = 60_000;
 
 /// The thread that sends the messages. It ends when this value is dropped.
 pub(super) struct Watchdog(SyncSender<AgentHandle>);
@@ -22,8 +26,13 @@ impl Watchdog {
         let pause = limit / MESSAGES_PER_LIMIT;
         // Other members do not matter: a restart would not bring them back.
         let works = move |agent: &AgentHandle| {
-            agent.busy_ms().is_some_and(|busy_ms| Duration::from_millis(busy_ms) < pause)
+            agent.stalled_ms().is_some_and(|stalled_ms| Duration::from_millis(stalled_ms) < pause)
         };
+
+        let began = clock::now();
+        let start = ThreadProgress::default();
+        start.watch_this_thread();
+
         let (sender, started) = sync_channel(1);
         std::thread::Builder::new().name("watchdog".to_owned()).spawn(move || {
             let mut agent = None;
@@ -31,6 +40,14 @@ impl Watchdog {
                 if agent.as_ref().is_none_or(works) {
                     supervisor.alive();
                 }
+
+                // A slow processor can take longer to load the data than the supervisor allows.
+                let now = clock::now();
+                let is_long = agent.is_none() && now.ms_since(began) > LONG_START_MS;
+                if is_long && start.stalled_ms(began, now) == 0 {
+                    supervisor.starts_later(Duration::ZERO);
+                }
+
                 match started.recv_timeout(pause) {
                     Ok(handle) => agent = Some(handle),
                     Err(RecvTimeoutError::Timeout) => {}

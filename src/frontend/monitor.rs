@@ -176,9 +176,9 @@ fn asks_for_writes(query: &str) -> Option<bool> {
 /// Checks that the agent's thread makes progress. The state of other members does not matter: a
 /// supervisor must not restart a node because others are missing.
 fn is_alive(sessions: &SessionService) -> Result<(), String> {
-    match sessions.busy_ms() {
-        Some(busy_ms) if busy_ms < MONITOR_ALIVE_MS => Ok(()),
-        Some(busy_ms) => Err(format!("the agent has not reacted for {} s", busy_ms / 1000)),
+    match sessions.stalled_ms() {
+        Some(stalled_ms) if stalled_ms < MONITOR_ALIVE_MS => Ok(()),
+        Some(stalled_ms) => Err(format!("the agent has not reacted for {} s", stalled_ms / 1000)),
         None => Err("the agent has ended".to_owned()),
     }
 }

@@ -11,9 +11,10 @@ pub(crate) const PEER_NOTES_MAX: usize = MEMBERS_MAX + 1;
 pub(crate) const PEER_PROMPT_BYTES_MAX: usize = 1 << 20;
 /// Bytes of a message between members on the bulk connection: a request and its envelope.
 pub(crate) const PEER_BULK_BYTES_MAX: usize = LOG_RECORD_BYTES_MAX;
-/// Bytes of long log entries from one member that wait for the agent. Beyond this, the node stops
-/// reading from that member.
+/// Bytes of the long log entries in one message.
 pub(crate) const PEER_LARGE_BYTES_MAX: usize = 256 << 20;
+/// Bytes of a message that waits for the agent without counting towards the memory budget.
+pub(crate) const PEER_UNCOUNTED_BYTES: usize = 16 << 10;
 /// Bytes of a message that is encoded and decoded on threads of its own, so that it blocks neither
 /// the agent nor its connection.
 pub(crate) const PEER_LONG_MESSAGE_BYTES: usize = 1 << 20;
@@ -36,8 +37,10 @@ pub(crate) const PEER_PING_MS: u64 = 500;
 pub(crate) const PEER_WORKING_MS: u64 = 50;
 /// Milliseconds after the last work of the agent until it counts as idle.
 pub(crate) const PEER_STIRRED_MS: u64 = 1_000;
-/// Milliseconds for which an agent that computes without a pause counts as alive.
+/// Milliseconds for which an agent whose step makes no progress counts as alive.
 pub(crate) const AGENT_WORK_MS_MAX: u64 = 10_000;
+/// Milliseconds for which the use of a processor counts as progress. Then it is an endless loop.
+pub(crate) const COMPUTING_MS_MAX: u64 = 600_000;
 /// Milliseconds per MiB that a write to the log may take. The agent that waits for the write counts
 /// as alive for that long. A write of less than one MiB gets no time, because a leader whose disk
 /// hangs must be replaced.

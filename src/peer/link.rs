@@ -14,8 +14,8 @@ use super::roster::Roster;
 use super::work::Work;
 use super::{PeerEvent, PeerEventSender, time_stamp};
 use crate::limits::{
-    PEER_BULK_BYTES_MAX, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS, PEER_PROMPT_BYTES_MAX,
-    PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
+    COMPUTING_MS_MAX, PEER_BULK_BYTES_MAX, PEER_GOODBYE_MS, PEER_HANDSHAKE_MS, PEER_PING_MS,
+    PEER_PROMPT_BYTES_MAX, PEER_PROMPT_QUEUE_BYTES, PEER_WRITE_STALL_MS,
 };
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
@@ -429,7 +429,11 @@ impl Links {
 
     /// Sends the messages in the queue, or a sign of life if there are none.
     async fn transmit(&self, link: &Link, lane: Lane) -> LaneError {
-        let stall = Duration::from_millis(PEER_WRITE_STALL_MS);
+        let stall = Duration::from_millis(match lane {
+            Lane::Prompt => PEER_WRITE_STALL_MS,
+            // A slow member reads nothing here while it decodes a long entry. A dead one is silent.
+            Lane::Bulk => COMPUTING_MS_MAX,
+        });
         let LaneSender { queue, outlet } = link.sender(lane);
         loop {
             let sign = self.wait(link, lane).await;

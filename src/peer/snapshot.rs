@@ -7,7 +7,8 @@
 use super::frame::{self, FrameError};
 use super::{PeerEvent, PeerEventSender};
 use crate::limits::{
-    PEER_SNAPSHOT_FRAME_BYTES_MAX, PEER_SNAPSHOT_PIECES_MAX, PEER_SNAPSHOT_STALL_S,
+    COMPUTING_MS_MAX, PEER_SNAPSHOT_FRAME_BYTES_MAX, PEER_SNAPSHOT_PIECES_MAX,
+    PEER_SNAPSHOT_STALL_S,
 };
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::runtime::tasks::spawn_blocking;
@@ -26,6 +27,8 @@ use tokio::time::Instant;
 
 /// The longest time without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(PEER_SNAPSHOT_STALL_S);
+/// The time that a slow member may need for one MiB of a snapshot.
+const DECODING_PER_MIB: Duration = Duration::from_secs(10);
 /// Received bytes after which the progress in the status is updated.
 const PROGRESS_BYTES: u64 = 4 << 20;
 
@@ -105,9 +108,11 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
     let (sender, mut batches) = mpsc::channel(PEER_SNAPSHOT_PIECES_MAX);
     // The task ends after the last piece, or when the connection is lost.
     let reading = spawn_blocking(move || read_pieces(disk, index, frame, &sender));
+    let mut sent_bytes = 0;
     while let Some(batch) = batches.recv().await {
         for piece in batch {
-            frame::write(stream, &piece, STALL_TIMEOUT).await?;
+            sent_bytes += piece.len();
+            frame::write(stream, &piece, receiver_timeout(sent_bytes)).await?;
         }
     }
     drop(batches);
@@ -115,13 +120,20 @@ pub(super) async fn send<S: AsyncRead + AsyncWrite + Unpin>(
         .await
         .map_err(|error| SnapshotTransferError::Disk(error.to_string()))?
         .map_err(SnapshotTransferError::Disk)?;
-    let answer = frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, STALL_TIMEOUT).await?;
+    let answer =
+        frame::read(stream, PEER_SNAPSHOT_FRAME_BYTES_MAX, receiver_timeout(sent_bytes)).await?;
     match postcard::from_bytes(&answer)? {
         TransferOutcome::Durable => Ok(()),
         TransferOutcome::Failed(why) => {
             Err(SnapshotTransferError::Refused(super::greeting::one_line(&why)))
         }
     }
+}
+
+/// Returns for how long the receiver may be silent. It reads nothing while it computes a revision.
+fn receiver_timeout(sent_bytes: usize) -> Duration {
+    let mib = u32::try_from(sent_bytes >> 20).unwrap_or(u32::MAX);
+    (DECODING_PER_MIB * mib).clamp(STALL_TIMEOUT, Duration::from_millis(COMPUTING_MS_MAX))
 }
 
 /// Reads the snapshot from the disk, and passes the header, the pieces and the end to `sender`.

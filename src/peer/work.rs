@@ -8,7 +8,9 @@
 
 use crate::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS};
 use crate::runtime::clock;
+use crate::runtime::progress::ThreadProgress;
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};
+use quorate_model::base::time::Timestamp;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -16,8 +18,11 @@ use tokio::time::sleep;
 /// The times until which the agent counts as alive, in milliseconds of the clock.
 #[derive(Debug, Default)]
 pub(crate) struct Work {
-    /// 0 means that the agent's thread waits for events, and can send messages itself.
+    /// 0 means that the agent's thread waits for no write.
     thread: AtomicU64,
+    /// The beginning of its computation, or 0.
+    computes_since: AtomicU64,
+    pub(crate) progress: ThreadProgress,
     /// 0 means that there is no long write on another thread. During one, the agent sends no
     /// messages of Raft.
     long_write: AtomicU64,
@@ -40,16 +45,19 @@ impl Work {
 
     /// Records that the agent begins a computation.
     pub(crate) fn computes(&self) {
-        lasts(&self.thread, AGENT_WORK_MS_MAX);
+        self.computes_since.store(clock::now().0.max(1), Ordering::Relaxed);
+        self.thread.store(0, Ordering::Relaxed);
     }
 
     /// Records that the agent's thread waits until the disk has written this number of bytes.
     pub(crate) fn writes(&self, bytes: u64) {
         lasts(&self.thread, duration_ms(bytes));
+        self.computes_since.store(0, Ordering::Relaxed);
     }
 
     /// Records that the agent's thread waits for events.
     pub(crate) fn rests(&self) {
+        self.computes_since.store(0, Ordering::Relaxed);
         self.thread.store(0, Ordering::Relaxed);
     }
 
@@ -93,8 +101,12 @@ impl Work {
 
     /// Returns whether the agent is busy, but not for too long.
     pub(super) fn goes_on(&self) -> bool {
-        let now = clock::now().0;
-        [&self.thread, &self.long_write].iter().any(|until| now < until.load(Ordering::Relaxed))
+        let now = clock::now();
+        let since = self.computes_since.load(Ordering::Relaxed);
+        if since != 0 && self.progress.stalled_ms(Timestamp(since), now) < AGENT_WORK_MS_MAX {
+            return true;
+        }
+        [&self.thread, &self.long_write].iter().any(|until| now.0 < until.load(Ordering::Relaxed))
     }
 }
 

@@ -206,7 +206,12 @@ impl Disk for RealDisk {
     fn shelving(&self) -> Option<Arc<Shelving>> {
         let bytes_max = self.total_bytes() / KEPT_DISK_PART;
         let shelf = Box::new(shelf::FileShelf::new(self.directory.clone(), bytes_max));
-        Some(Arc::new(Shelving { shelf, memory_max: memory::shares().history(), bytes_max }))
+        Some(Arc::new(Shelving {
+            shelf,
+            memory_max: memory::shares().history(),
+            bytes_max,
+            has_room_for: memory::has_room_for,
+        }))
     }
 
     fn cipher(&self) -> &Cipher {

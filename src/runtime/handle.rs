@@ -7,6 +7,7 @@ use self::catch_up::Currency;
 pub(crate) use self::catch_up::LeftBehind;
 use super::admission::MemoryReservation;
 use super::clock;
+use super::progress::ThreadProgress;
 use super::shutdown::Shutdown;
 use crate::limits::{HANG_MS, PUSH_QUEUE_MAX};
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};
@@ -60,6 +61,7 @@ pub(crate) struct Pulse {
     busy_since_ms: AtomicU64,
     /// The end of the last step that took longer than a read lease lasts.
     stall_ended_ms: AtomicU64,
+    pub(crate) progress: ThreadProgress,
 }
 
 /// The read lease of this node: the time until which reads can trust the view (PROTOCOL M2).
@@ -134,6 +136,13 @@ impl AgentHandle {
                 since => clock::now().ms_since(Timestamp(since)),
             }
         })
+    }
+
+    /// Does the same for the time without progress. A restart would not shorten a long computation.
+    pub(crate) fn stalled_ms(&self) -> Option<u64> {
+        let now = clock::now();
+        let began = Timestamp(now.0.saturating_sub(self.busy_ms()?));
+        Some(self.pulse.progress.stalled_ms(began, now))
     }
 
     /// Sends a request and waits for the answer. Returns `None` if the agent has ended. In this
@@ -282,7 +291,7 @@ pub(crate) async fn report_hangs(agent: AgentHandle, mut shutdown: Shutdown) {
             () = shutdown.requested() => return,
             () = clock::next_multiple(HANG_CHECK_MS) => {}
         }
-        let busy_ms = agent.busy_ms().unwrap_or_default();
+        let busy_ms = agent.stalled_ms().unwrap_or_default();
         if busy_ms >= HANG_MS && !is_reported {
             tracing::warn!(
                 busy_ms,

@@ -66,6 +66,15 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
 
     let least = fixed + MEMORY_USABLE_MIN;
     let (bytes, ceiling) = match (setting_mib.map(|mib| mib << 20), machine_limits()) {
+        (Some(setting), (Some(limit), _)) if limit < setting => {
+            tracing::warn!(
+                memory_mib = setting >> 20,
+                limit_mib = limit >> 20,
+                "memory-mib exceeds the limit of the control group, so the kernel may kill the agent: \
+                 lower the setting, or raise the limit"
+            );
+            (setting, setting)
+        }
         (Some(limit), _) | (None, (Some(limit), _)) => (limit, limit),
         (None, (None, machine)) => (machine.midpoint(used), machine),
     };
@@ -115,6 +124,21 @@ pub(crate) fn is_tight() -> bool {
 /// Returns whether so much memory is in use that no large work may begin.
 pub(crate) fn is_short() -> bool {
     has_less_left_than(1)
+}
+
+/// Returns the bytes by which the process can grow until memory is short.
+pub(crate) fn room() -> u64 {
+    let Some(budget) = BUDGET.get() else { return u64::MAX };
+    let size = budget.statm.as_ref().and_then(anonymous_bytes).unwrap_or_default();
+    (budget.ceiling - budget.margin).saturating_sub(size)
+}
+
+/// Returns whether so many more bytes fit. If necessary, it returns unused memory to the kernel first.
+pub(crate) fn has_room_for(bytes: u64) -> bool {
+    bytes <= room() || {
+        allocator::give_back();
+        bytes <= room()
+    }
 }
 
 /// Returns unused memory to the kernel, before large work that cannot be refused.

@@ -43,9 +43,9 @@ impl SessionService {
         self.usable_view().is_some()
     }
 
-    /// Returns how long the agent has been busy with one step, or `None` if it has ended.
-    pub(crate) fn busy_ms(&self) -> Option<u64> {
-        self.agent.busy_ms()
+    /// Returns how long the agent has made no progress, or `None` if it has ended.
+    pub(crate) fn stalled_ms(&self) -> Option<u64> {
+        self.agent.stalled_ms()
     }
 
     /// Returns the page with all metrics.

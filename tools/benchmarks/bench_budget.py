@@ -93,7 +93,7 @@ def watchers(agent: Device) -> Iterator[list[int]]:
 
 
 @contextlib.contextmanager
-def capped(agent: Device) -> Iterator[str]:
+def capped(agent: Device, cap_mib: int = BUDGET_MIB) -> Iterator[str]:
     """Lets the kernel kill the agent if it exceeds the budget. Returns a note about that."""
     lines = pathlib.Path("/proc/self/cgroup").read_text().splitlines()
     own = [line.split(":", 2)[2] for line in lines if ":memory:" in line]
@@ -103,11 +103,11 @@ def capped(agent: Device) -> Iterator[str]:
         name = f"quorate-bench-{os.getpid()}-{agent.directory.name}"
         group = pathlib.Path(f"/sys/fs/cgroup/memory{own[0]}/{name}")
         group.mkdir()
-        (group / "memory.limit_in_bytes").write_text(f"{BUDGET_MIB}M")
+        (group / "memory.limit_in_bytes").write_text(f"{cap_mib}M")
         (group / "memory.swappiness").write_text("0")
         agent.runner = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', str(group / "cgroup.procs")]
     elif os.geteuid() == 0 and pathlib.Path("/run/systemd/system").exists():
-        limits = [f"--property=MemoryMax={BUDGET_MIB}M", "--property=MemorySwapMax=0"]
+        limits = [f"--property=MemoryMax={cap_mib}M", "--property=MemorySwapMax=0"]
         agent.runner = ["systemd-run", "--scope", "--quiet", *limits]
 
     try:

@@ -11,6 +11,30 @@ mod long {
                                 -e inject=fdatasync:delay_exit=2200ms:when=1..8";
 
     #[test]
+    #[ignore = "waits for the back-off: `tools/check --long` runs it"]
+    fn a_standby_that_stalls_again_waits_for_its_vote_but_not_for_its_fence() {
+        // With the default timers, a paused card is still connected when it is fenced.
+        let mut chassis = Chassis::stopped(&Default::default());
+        for card in 0..2 {
+            let file = &mut chassis.agent(card).settings().file;
+            *file = file.replace("round-trip-ms", "#");
+        }
+        chassis.start_both();
+
+        for id in 1..=3 {
+            chassis.card(1).pause();
+            await_write(&chassis, 0, id);
+            chassis.agent(1).await_end();
+
+            let since = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
+            chassis.bring_back(1);
+            let waited = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap() - since;
+            assert!(waited.as_secs() >= 10 * u64::from(id - 1), "{waited:?}");
+        }
+        check_fence_runs(&chassis, 3);
+    }
+
+    #[test]
     #[ignore = "waits for slow flushes: `tools/check --long` runs it"]
     fn a_slow_standby_stays_a_learner_until_its_disk_is_fast() {
         let mut chassis = Chassis::start();

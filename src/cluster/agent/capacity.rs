@@ -7,10 +7,43 @@ use crate::replication::candidate::SharedRequest;
 use crate::replication::message::RequestBody;
 use crate::replication::state::State;
 use quorate_model::base::ids::Incarnation;
+use quorate_model::base::memory::MemoryShares;
+use quorate_model::datastore::running::Running;
 use quorate_model::management::error::RequestError;
 
 /// The least memory for one byte of encoded data: as a message, as a request, and in a tree.
 const DECODED_PER_BYTE: usize = 3;
+
+/// Notices when running leaves no room for its copies. A count walks through running, so it is
+/// repeated only after many changes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Headroom {
+    /// The bytes that may change before the next count.
+    slack_bytes: u64,
+    /// See `ClusterState::exceeded_safe_memory`.
+    pub(super) exceeded: Option<usize>,
+}
+
+impl Headroom {
+    /// Records the change that has led to this state.
+    pub(super) fn follow(&mut self, state: &State) {
+        let bytes = state.kept.newest().map_or(u64::MAX, |change| change.weight());
+        self.slack_bytes = self.slack_bytes.saturating_sub(bytes);
+    }
+
+    pub(super) fn count_when_due(&mut self, state: &State, memory: MemoryShares) {
+        let Some(safe) = memory.safe_configuration().filter(|safe| state.memory_bound > *safe)
+        else {
+            *self = Self::default();
+            return;
+        };
+        if self.slack_bytes == 0 {
+            let bytes = state.running.bytes_beside(&Running::default(), safe);
+            self.exceeded = (bytes > safe).then_some(safe);
+            self.slack_bytes = u64::try_from(safe / 16).unwrap_or(u64::MAX);
+        }
+    }
+}
 
 /// Returns the least memory that a member has for running, and that member.
 pub(super) fn smallest_capacity(around: &Surroundings, state: &State) -> (usize, Incarnation) {

@@ -54,6 +54,14 @@ pub(super) struct Difference {
     pub(super) result_digest: Digest,
 }
 
+/// Long log entries that have arrived at a follower.
+#[derive(Debug, Clone)]
+pub(super) struct Arrival {
+    pub(super) payloads: Vec<EntryPayload>,
+    /// The revision before running, to which an entry may return.
+    pub(super) previous: Option<Running>,
+}
+
 /// A long log entry that was read when it arrived.
 #[derive(Debug)]
 pub struct ReadEntry {
@@ -112,12 +120,13 @@ impl Evaluation {
     /// Reads log entries, and returns the last one. Applies it, if it was made on these data.
     pub(super) fn read(
         &self,
-        payloads: &[EntryPayload],
+        Arrival { payloads, previous }: &Arrival,
         steps: &Steps<'_>,
     ) -> Result<ReadEntry, String> {
         let (schema, running) = (&self.schema, &self.views.running);
-        let decode =
-            |payload: &EntryPayload| Entry::decode(payload).map_err(|error| error.to_string());
+        let decode = |payload: &EntryPayload| {
+            Entry::decode_shared(payload).map_err(|error| error.to_string())
+        };
         let (last, earlier) = payloads.split_last().ok_or("there is no entry")?;
         for payload in earlier {
             decode(payload)?.check(schema)?;
@@ -127,8 +136,7 @@ impl Evaluation {
         let mut successor = None;
         if let Some(decision) = entry.decision_with_diff(schema)
             && running.digest(schema) == decision.base_digest
-            && let Ok(result) =
-                running.changed(decision.member(), &decision.diff, schema, self.rules.local_owner())
+            && let Ok(result) = decision.applied_to(running, previous.as_ref(), schema, self.rules)
         {
             // The digests of subtrees are stored with them, so the agent gets this one at once.
             result.digest(schema);

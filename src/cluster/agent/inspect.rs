@@ -3,7 +3,7 @@
 use crate::agent::Agent;
 use crate::agent::leader::duties::rollback_due;
 use crate::logging;
-use crate::raft::{ConfState, LogPosition};
+use crate::raft::{ConfState, EntryPayload, LogPosition};
 use crate::replication::state::State;
 use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::time::Now;
@@ -70,6 +70,11 @@ impl Agent {
         {
             logging::debug!(%error, "the forwarded proposal was dropped");
         }
+    }
+
+    /// Returns the waiting Raft frames of each member, as their own bytes and their long entries.
+    pub(crate) fn waiting_frames(&self) -> Vec<Vec<(usize, &[EntryPayload])>> {
+        self.member.waiting_frames()
     }
 
     /// Returns the current state.

@@ -71,7 +71,7 @@ impl Agent {
         self.around.peers.begin_contacts(&self.around.context);
         if self.around.state.schema_id != self.around.schema.schema_id {
             let Some(body) = self.member.entry_for_own_models(&mut self.around) else { return };
-            propose_own(&mut self.around, body);
+            propose_own(&mut self.around, body, self.member.converted_tree());
         }
 
         self.around.follow_with_index();

@@ -20,16 +20,17 @@ pub fn replay(mut state: State, entries: &[LogEntry], schema: &Schema) -> Result
         let unreadable_entry = |why: String| format!("log entry {index} cannot be read: {why}");
         let bytes = match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => continue,
-            EntryKind::Normal => entry.data.to_vec(),
+            EntryKind::Normal => entry.data.clone(),
             EntryKind::Membership => {
                 let change = MembershipChange::decode(&entry.data);
-                change.map_err(|why| unreadable_entry(why.to_owned()))?.context().to_vec()
+                change.map_err(|why| unreadable_entry(why.to_owned()))?.context().to_vec().into()
             }
         };
         if bytes.is_empty() {
             continue;
         }
-        let decoded = Entry::decode(&bytes).map_err(|error| unreadable_entry(error.to_string()))?;
+        let decoded =
+            Entry::decode_shared(&bytes).map_err(|error| unreadable_entry(error.to_string()))?;
         let position = Position { index, term: entry.term };
         let knowledge = Knowledge { schema, result: None, settled: None, rules: Rules::default() };
         let (next, applied) = apply(&state, position, &decoded, knowledge);

@@ -2,6 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::access::enforcement;
+use crate::agent::capacity::Headroom;
 use crate::agent::context::Context;
 use crate::agent::context::Phase;
 use crate::agent::member::overload::Slowness;
@@ -52,6 +53,7 @@ pub(super) struct Facts {
     pub(super) set_aside: Vec<String>,
     /// The size of running in memory when it was last measured.
     pub(super) measured_bytes: usize,
+    pub(super) headroom: Headroom,
     /// The members that run, but do not work with this one, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
@@ -199,6 +201,8 @@ impl Agent {
 impl Context {
     /// Replaces an estimate that says that running does not fit by its real size.
     pub(super) fn measure_running(&mut self) {
+        self.facts.headroom.count_when_due(&self.state, self.parameters.memory);
+
         let is_measured = self.facts.measured_bytes == self.state.memory_bound;
         if !is_measured && self.state.memory_bound > self.parameters.memory.configuration() {
             self.state.memory_bound = self.state.measure_memory();
@@ -389,6 +393,7 @@ impl Snapshot {
             is_disk_slow: self.slowness.of_disk,
             is_thread_slow: self.slowness.of_thread,
             exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
+            exceeded_safe_memory: self.facts.headroom.exceeded,
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
             history: history(state),
         }

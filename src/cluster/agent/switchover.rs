@@ -163,7 +163,8 @@ impl Switchover {
             return Some(asked);
         }
         // The origin sends a request again if it is dropped.
-        if self.held.len() < TX_QUEUE_MAX {
+        let is_copy = self.held.iter().any(|held| held.txid() == asked.txid());
+        if !is_copy && self.held.len() < TX_QUEUE_MAX {
             self.held.push(asked);
         }
         None

@@ -49,13 +49,17 @@ pub(super) struct ElectionTimeouts {
     timeout: usize,
     /// The term and the role of the node when the timeout was drawn.
     drawn_as: (u64, StateRole),
+    /// If this is a multiple of `ticks`, only one of so many ticks counts.
+    pub(super) least_ticks: usize,
+    skipped: usize,
 }
 
 impl ElectionTimeouts {
     pub(super) fn new(ticks: usize, seed: u64) -> ElectionTimeouts {
         let generator = SplitMix64::new(seed);
         let drawn_as = (0, StateRole::Follower);
-        let mut timeouts = ElectionTimeouts { ticks, generator, timeout: 0, drawn_as };
+        let mut timeouts =
+            ElectionTimeouts { ticks, generator, timeout: 0, drawn_as, least_ticks: 0, skipped: 0 };
         timeouts.draw();
         timeouts
     }
@@ -78,6 +82,16 @@ impl ElectionTimeouts {
             self.draw();
         }
         over
+    }
+
+    /// Cancels out the next tick if it does not count. Heartbeats have a counter of their own.
+    pub(super) fn before_tick<T: Storage>(&mut self, raft: &mut Raft<T>) {
+        if (self.skipped + 2) * self.ticks <= self.least_ticks {
+            self.skipped += 1;
+            raft.election_elapsed = raft.election_elapsed.saturating_sub(1);
+        } else {
+            self.skipped = 0;
+        }
     }
 
     /// Returns the ticks before which no timeout expires.

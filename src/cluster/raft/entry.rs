@@ -25,6 +25,12 @@ impl EntryPayload {
     }
 }
 
+impl AsRef<[u8]> for EntryPayload {
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
 impl Deref for EntryPayload {
     type Target = [u8];
 

@@ -149,8 +149,14 @@ impl RaftNode {
         self.lacks_room && !self.is_leader()
     }
 
+    /// Lets this node wait for about so many ticks, at least, before it stands for election or steps down.
+    pub(crate) fn stretch_timeouts(&mut self, ticks: usize) {
+        self.timeouts.least_ticks = ticks;
+    }
+
     /// Advances the time by one tick.
     pub(crate) fn tick(&mut self) {
+        self.timeouts.before_tick(&mut self.raw.raft);
         self.raw.tick();
         self.renew_timeout();
         let raft = &self.raw.raft;

@@ -482,12 +482,9 @@ fn result(state: &State, decision: &Decision, knowledge: Knowledge<'_>) -> Resul
             return Ok(pending.restored(before, knowledge.rules));
         }
         (_, _, Some(view)) => before.with_view(member, view.clone(), knowledge.rules.local_owner()),
-        (_, _, None) => before.changed(
-            member,
-            &decision.diff,
-            knowledge.schema,
-            knowledge.rules.local_owner(),
-        )?,
+        (_, _, None) => {
+            decision.applied_to(before, state.kept.previous(), knowledge.schema, knowledge.rules)?
+        }
     };
     if running.layout().is_some()
         && let Some(record) = state.member_named(member)

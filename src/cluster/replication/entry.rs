@@ -4,7 +4,11 @@ use super::candidate::CandidateStep;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use super::web_logins::WebLoginChange;
 use crate::level::{self, FeatureLevel};
+use crate::limits::RAFT_LARGE_BYTES;
+use crate::raft::EntryPayload;
 use crate::replication::confirmed::ConfirmedStep;
+use crate::rules::Rules;
+use bytes::Bytes;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
@@ -15,6 +19,7 @@ use quorate_model::datastore::layout::LayoutPaths;
 use quorate_model::datastore::named_footprint::NamedPath;
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::datastore::running::LocalDifference;
+use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::check_encoded;
 use serde::{Deserialize, Serialize};
@@ -343,7 +348,7 @@ pub struct Decision {
     /// The canonical difference, encoded by `yang::tree`. Empty for a rollback, because apply
     /// restores the tree that the state holds.
     #[serde(skip)]
-    pub diff: Vec<u8>,
+    pub diff: Bytes,
     /// The member whose view the diff changes, if that is not the origin. It follows the head of the entry.
     #[serde(skip)]
     pub view: Option<SmolStr>,
@@ -353,6 +358,25 @@ pub struct Decision {
 }
 
 impl Decision {
+    /// Returns `running` after the diff. A long diff that returns to `previous` is not decoded, so that
+    /// undoing a deletion needs no second copy of the data.
+    pub(crate) fn applied_to(
+        &self,
+        running: &Running,
+        previous: Option<&Running>,
+        schema: &Schema,
+        rules: Rules,
+    ) -> Result<Running, String> {
+        if let Some(previous) = previous
+            && self.diff.len() > RAFT_LARGE_BYTES
+            && previous.digest(schema) == self.result_digest
+        {
+            let view = previous.view(self.member());
+            return Ok(running.with_view(self.member(), view, rules.local_owner()));
+        }
+        running.changed(self.member(), &self.diff, schema, rules.local_owner())
+    }
+
     /// Returns whether it takes a confirmed commit back.
     pub(crate) fn restores(&self) -> bool {
         matches!(
@@ -382,8 +406,7 @@ pub struct EntryError(String);
 impl Entry {
     /// Returns the entry in the format of the log: the length of the head, the head, the diff.
     pub fn encode(&self) -> Result<Vec<u8>, EntryError> {
-        let diff =
-            if let Body::Decision(decision) = &self.body { decision.diff.as_slice() } else { &[] };
+        let diff = if let Body::Decision(decision) = &self.body { &*decision.diff } else { &[] };
         let mut bytes = self.encode_head(diff.len())?;
         bytes.extend_from_slice(diff);
         Ok(bytes)
@@ -395,7 +418,7 @@ impl Entry {
         if decision.diff.len() <= COPIED_BYTES_MAX {
             return self.encode();
         }
-        let mut bytes = std::mem::take(&mut decision.diff);
+        let mut bytes = Vec::from(std::mem::take(&mut decision.diff));
         bytes.splice(..0, self.encode_head(0)?);
         Ok(bytes)
     }
@@ -445,6 +468,16 @@ impl Entry {
 
     /// Decodes an entry.
     pub fn decode(bytes: &[u8]) -> Result<Entry, EntryError> {
+        Self::decode_with(bytes, &Bytes::copy_from_slice)
+    }
+
+    /// Decodes an entry that may be long. Its diff shares the memory of the payload.
+    pub fn decode_shared(payload: &EntryPayload) -> Result<Entry, EntryError> {
+        let bytes = Bytes::from_owner(payload.clone());
+        Self::decode_with(&bytes, &|diff| bytes.slice_ref(diff))
+    }
+
+    fn decode_with(bytes: &[u8], take_diff: &dyn Fn(&[u8]) -> Bytes) -> Result<Entry, EntryError> {
         let short = || EntryError("it ends too early".to_owned());
         let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>().ok_or_else(short)?;
         let length = usize::try_from(u32::from_le_bytes(*length))
@@ -459,7 +492,7 @@ impl Entry {
         let (mut entry, rest) = postcard::take_from_bytes::<Entry>(head).map_err(failed)?;
         let rest = Some(rest).filter(|rest| !rest.is_empty());
         if let Body::Decision(decision) = &mut entry.body {
-            decision.diff = diff.to_vec();
+            decision.diff = take_diff(diff);
             if let Some((view, rest)) =
                 rest.map(postcard::take_from_bytes::<SmolStr>).transpose().map_err(failed)?
             {

@@ -11,7 +11,7 @@ use super::state::{Committed, State};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::{Tree, TreeDecoder, encode_tree};
+use quorate_model::yang::tree::{Seed, Tree, TreeDecoder, encode_tree};
 use smol_str::SmolStr;
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ pub(super) fn change_models(
     let (from, to) = (former.as_deref().unwrap_or(own), next.as_deref().unwrap_or(own));
     let mut effect = Effect::default();
     let changed = match data {
-        Some(data) => take_data(state, data, to).map(|before| {
+        Some(data) => take_data(state, data, knowledge.result, to).map(|before| {
             effect.revision = Some((state.revision, before));
         }),
         None if from.schema_id == to.schema_id => Ok(()),
@@ -72,11 +72,15 @@ pub(super) fn change_models(
 /// Replaces running with converted data. A pending confirmed commit ends, because the new data do
 /// not contain its changes. The earlier revisions are forgotten, because their modules are not in
 /// use any more. Returns an empty tree in place of the earlier running.
-fn take_data(state: &mut State, data: &NewData, schema: &Schema) -> Result<Running, String> {
+fn take_data(
+    state: &mut State,
+    data: &NewData,
+    known: Option<&Tree>,
+    schema: &Schema,
+) -> Result<Running, String> {
     let seed = state.running.shared.seed;
-    let mut decoder = TreeDecoder::new(schema, seed);
-    let read = decoder.push(&data.tree).and_then(|()| decoder.finish());
-    state.running = data.local.beside(read.map_err(|error| error.to_string())?, schema)?;
+    let shared = known.cloned().map_or_else(|| decoded(&data.tree, schema, seed), Ok)?;
+    state.running = data.local.beside(shared, schema)?;
     state.take_back();
     state.kept.keep_newest(0);
     state.memory_bound = usize::MAX;
@@ -93,6 +97,13 @@ fn take_data(state: &mut State, data: &NewData, schema: &Schema) -> Result<Runni
         message_id: None,
     });
     Ok(Tree::empty(seed).into())
+}
+
+fn decoded(bytes: &[u8], schema: &Schema, seed: Seed) -> Result<Tree, String> {
+    let mut decoder = TreeDecoder::new(schema, seed);
+    // The decoder copies each chunk.
+    let read = bytes.chunks(64 << 10).try_for_each(|chunk| decoder.push(chunk));
+    read.and_then(|()| decoder.finish()).map_err(|error| error.to_string())
 }
 
 /// Gives the trees the numbers of other modules. Going back from running, keeps the earlier
@@ -117,6 +128,13 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
 }
 
 impl State {
+    /// Returns about how much further memory it takes to give the trees the numbers of other modules.
+    pub fn renumbering_bytes(&self) -> usize {
+        let base = self.confirmed.as_ref().map(|pending| &pending.base);
+        let base_bytes = base.map_or(0, |base| base.bytes_beside(&Running::default(), usize::MAX));
+        self.measure_memory() + base_bytes + self.kept.rebuilding_bytes()
+    }
+
     /// Returns the schema whose numbers the trees have, on a node with the schema `own`.
     pub fn models<'a>(&'a self, own: &'a Schema) -> &'a Schema {
         self.former.as_deref().unwrap_or(own)

@@ -16,6 +16,10 @@ use std::sync::Arc;
 /// Bytes of memory that all earlier revisions would take as trees. The newest one is kept even if
 /// it takes more, so that the deletion of a large configuration can be undone.
 const KEPT_MEMORY_MAX: usize = 64 << 20;
+/// The usual memory of a tree for one byte of its encoding.
+const MEMORY_PER_STORED_BYTE: u64 = 3;
+/// A tree of this size always fits.
+const SMALL_TREE_BYTES: u64 = 1 << 20;
 
 /// The earlier revisions: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX` bytes of changes and
 /// `KEPT_MEMORY_MAX` bytes of memory together.
@@ -93,6 +97,8 @@ pub struct RevisionsBuilder {
     shelving: Option<Arc<Shelving>>,
     /// True if a revision has found no room, so that the older ones are of no use.
     has_gap: bool,
+    /// True if a revision was too large to be computed, so that the older ones cannot be either.
+    has_unread: bool,
 }
 
 impl RevisionFacts {
@@ -126,6 +132,17 @@ impl EarlierRevisions {
     /// Returns the facts of the revision before running.
     pub(crate) fn newest(&self) -> Option<RevisionFacts> {
         self.recent.back().map(|past| past.facts)
+    }
+
+    /// Returns the revision before running.
+    pub(crate) fn previous(&self) -> Option<&Running> {
+        self.recent.back().map(|past| &past.running)
+    }
+
+    /// Returns about how much memory a `RevisionsBuilder` takes for these revisions.
+    pub(crate) fn rebuilding_bytes(&self) -> usize {
+        let largest = self.shelved.iter().map(|shelved| shelved.facts.memory).max();
+        self.sums.recent_memory + largest.unwrap_or_default()
     }
 
     /// Returns a revision, if it is in memory.
@@ -387,6 +404,7 @@ impl RevisionsBuilder {
             shelved: Vec::new(),
             shelving,
             has_gap: false,
+            has_unread: false,
         }
     }
 
@@ -416,6 +434,35 @@ impl RevisionsBuilder {
                 None => self.has_gap = true,
             },
             Some(_) | None => self.recent.push(PastRevision { facts, running }),
+        }
+        Ok(())
+    }
+
+    /// Does the same for a revision in a snapshot. If its tree would exhaust the memory, its difference
+    /// goes to the shelf unread.
+    pub(crate) fn add_stored(
+        &mut self,
+        (revision, cost): (Revision, u64),
+        way_back: WayBack,
+        schema: &Schema,
+    ) -> Result<(), String> {
+        let estimate = way_back.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
+        let is_short = |shelving: &&Shelving| {
+            self.has_unread || estimate > SMALL_TREE_BYTES && !(shelving.has_room_for)(estimate)
+        };
+        let shelving = self.shelving.as_deref().filter(|_| !self.recent.is_empty());
+        let Some(shelving) = shelving.filter(is_short) else {
+            return self.add((revision, cost), way_back, schema);
+        };
+
+        self.has_unread = true;
+        let memory = usize::try_from(way_back.bytes()).unwrap_or(KEPT_MEMORY_MAX);
+        let facts = RevisionFacts { revision, cost, memory };
+        match way_back.moved_to(shelving).filter(|_| !self.has_gap) {
+            Some(way_back) => {
+                self.shelved.push(ShelvedRevision { facts, way_back, replaced: [].into() })
+            }
+            None => self.has_gap = true,
         }
         Ok(())
     }

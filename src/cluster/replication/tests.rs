@@ -146,7 +146,7 @@ impl Log {
             view: None,
             empties_candidate: false,
             comment: Some("why".to_owned()),
-            diff: if restores { Vec::new() } else { encode_diff(&change, &*schema) },
+            diff: if restores { Vec::new() } else { encode_diff(&change, &*schema) }.into(),
         }
     }
 
@@ -297,7 +297,7 @@ fn data_with_another_digest_than_stated_diverge_and_do_not_change() {
     decision.result_digest = Digest([1; 32]);
     assert!(matches!(log.apply(decide(decision)), Applied::Diverged { .. }));
     let mut decision = log.decision(None, "top=x", None);
-    decision.diff = vec![255];
+    decision.diff = vec![255].into();
     assert!(matches!(log.apply(decide(decision)), Applied::Unreadable(_)));
 }
 
@@ -567,7 +567,7 @@ fn the_history_and_its_outcomes_are_bounded() {
         log.done(lock);
         let mut decision = log.decision(Some(session(1, 1)), "", None);
         let after = &contents[turn % 2];
-        decision.diff = encode_diff(&diff(&log.state.running.shared, after), &*schema);
+        decision.diff = encode_diff(&diff(&log.state.running.shared, after), &*schema).into();
         decision.result_digest = Running::from(after.clone()).digest(&schema);
         log.index += 1;
         let position = Position { index: LogIndex(log.index), term: TERM };

@@ -154,6 +154,7 @@ impl crate::agent::effects::Environment for Host<'_> {
         let chance = &mut self.world.chance;
         let most = if chance.below(8) == 0 { 2_000 * MS } else { 40 * MS };
         let takes = chance.below(most);
+        let takes = self.world.slowed(self.n, takes);
         self.life()?.evaluations.insert(started.id);
         self.world.oracle.counts.evaluations += 1;
         let started = Box::new(started);

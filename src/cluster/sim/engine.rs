@@ -246,7 +246,7 @@ impl World {
             seeds: self.seed_parameters(),
             models: self.model_parameters(n),
             datastores: datastores.expect("a valid configuration of the datastores"),
-            memory: Default::default(),
+            memory: self.memory_of(n),
             shares_candidate: self.device.has_begun,
             host_keys: Arc::default(),
             preference: u8::from(self.device.preferred == Some(n)),
@@ -329,6 +329,7 @@ impl World {
             if pauses && course.left() > 0 {
                 life.course = Some(course);
                 let takes = self.chance.below(3 * MS);
+                let takes = self.slowed(n, takes);
                 self.for_life(n, takes, |node, life| WorldEvent::GoOn { node, life });
                 return Ok(None);
             }

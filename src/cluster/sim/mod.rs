@@ -47,6 +47,7 @@ mod scenarios;
 mod seeds;
 mod separation;
 mod sharing;
+mod small_members;
 mod stand_ins;
 mod trace;
 mod upgrade;

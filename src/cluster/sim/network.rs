@@ -190,7 +190,9 @@ impl World {
         {
             return;
         }
-        self.dispatch(from, to, Cargo::Message(message.lane(), bytes, message.beside().to_vec()));
+        // As on a real network, the receiver gets bytes of its own.
+        let copies = message.beside().iter().map(|payload| payload.to_vec().into()).collect();
+        self.dispatch(from, to, Cargo::Message(message.lane(), bytes, copies));
     }
 
     /// Decides whether a message goes astray instead of being sent. Sometimes only a copy goes

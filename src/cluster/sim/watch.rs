@@ -29,6 +29,7 @@ impl World {
             }
         }
 
+        self.check_queues(n)?;
         self.check_card(n, effects)?;
         if self.is_split_off(n) {
             return Ok(());

@@ -69,11 +69,53 @@ pub fn replace_file(disk: &dyn Disk, file: &str, bytes: &[u8]) -> Result<(), Dis
     replace_stored(disk, file, bytes)
 }
 
+/// Writes the content of a file that is too long for memory.
+pub type FileContent<'a> = &'a dyn Fn(&mut dyn io::Write) -> io::Result<()>;
+
+/// Does the same as `replace_file` for such a content. It is always encrypted if there is a key.
+pub fn replace_long_file(
+    disk: &dyn Disk,
+    file: &str,
+    content: FileContent<'_>,
+) -> Result<(), DiskError> {
+    replace_with(disk, file, |temporary| {
+        let mut out = Appender { disk, file: temporary, length: 0 };
+        let written = disk.cipher().write_file(&mut out, content);
+        written.map_err(|error| error.downcast().unwrap_or_else(DiskError::of_encryption(file)))
+    })
+}
+
+struct Appender<'a> {
+    disk: &'a dyn Disk,
+    file: &'a str,
+    length: u64,
+}
+
+impl io::Write for Appender<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.disk.write(self.file, self.length, bytes).map_err(io::Error::other)?;
+        self.length += u64::try_from(bytes.len()).map_err(io::Error::other)?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// Does the same with bytes that have the form for the disk.
 pub(super) fn replace_stored(disk: &dyn Disk, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
+    replace_with(disk, file, |temporary| disk.write(temporary, 0, bytes))
+}
+
+fn replace_with(
+    disk: &dyn Disk,
+    file: &str,
+    write: impl FnOnce(&str) -> Result<(), DiskError>,
+) -> Result<(), DiskError> {
     let temporary = super::temporary(file);
     disk.create(&temporary, 0)?;
-    disk.write(&temporary, 0, bytes).inspect_err(|error| {
+    write(&temporary).inspect_err(|error| {
         if error.is_no_space() {
             // If this fails, the next start removes the file.
             disk.remove(&temporary).unwrap_or_default();

@@ -47,7 +47,7 @@ pub mod simulated_disk;
 
 pub use cipher::{Cipher, StorageKey};
 pub use commit_index::write_commit_index;
-pub use disk::{Disk, DiskError, replace_file};
+pub use disk::{Disk, DiskError, FileContent, replace_file, replace_long_file};
 pub use encryption::{FILE as ENCRYPTION_FILE, apply_key};
 pub use events::{EventCursor, EventFiles, EventLog, EventRecord, verify_events};
 pub use identity::{FILE as IDENTITY_FILE, IdentityError, MemberIdentity};

@@ -16,21 +16,26 @@
 //! proposes its result as the log entry `Schema`, and all members apply it.
 
 mod access_rules;
+mod files;
+mod pieces;
 pub(in crate::daemon) mod prepared;
 mod startup;
 mod views;
 
+use self::files::{digest_of, write, write_long};
+use self::pieces::StoredView;
 use self::prepared::{PreparedConversion, StartData, StartTerms};
 use self::views::ConvertedViews;
-use super::converter::{Bounds, convert};
+use super::converter::{Bounds, TooLong, convert};
 use super::former;
 use super::set_aside::{
     SET_ASIDE, first_line_for, set_aside, set_aside_file, short, without_values,
 };
 use crate::daemon::configuration::Settings;
-use crate::daemon::kept_files::{FileSeries, backup, content_of_backup, delete_oldest, kept_files};
+use crate::daemon::kept_files::{FileSeries, backup_head, content_of_backup, kept_files};
 use crate::daemon::readiness::Supervisor;
-use crate::limits::{CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX};
+use crate::limits::{CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, FREE_GROWTH_BYTES};
+use crate::runtime::memory;
 use crate::service::auth::hashing;
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::agent::replay::replay;
@@ -40,7 +45,8 @@ use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::replication::models::renumbered;
 use quorate_cluster::replication::state::State;
-use quorate_cluster::storage::{Disk, DiskError, Reserve, read_file, replace_file};
+use quorate_cluster::storage::{Disk, Reserve, read_file};
+use quorate_model::base::growth;
 use quorate_model::base::ids::{Digest, Lineage, Revision};
 use quorate_model::base::models::OnLoss;
 use quorate_model::base::steps::Steps;
@@ -56,8 +62,9 @@ use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::{Tree, encode_tree};
+use quorate_model::yang::tree::{Seed, Tree, encode_tree};
 use quorate_model::yang::validate::{Removed, ValidPart, valid_part};
+use std::io::Write;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,6 +82,12 @@ pub(in crate::daemon) struct ModelChange<'a> {
     pub(in crate::daemon) disk: &'a Arc<dyn Disk>,
     pub(in crate::daemon) schema: &'a Arc<Schema>,
     pub(in crate::daemon) lineage: Lineage,
+}
+
+/// A configuration that is not validated yet, and the parts that could not be parsed.
+struct ParsedConfiguration {
+    tree: Tree,
+    misfits: Vec<Misfit>,
 }
 
 /// The part of a configuration that fits the models of this node, and the parts that do not.
@@ -122,7 +135,7 @@ impl ModelChange<'_> {
     ///
     /// # Errors
     /// If the data directory cannot be read or written, or if there are no stored data and the
-    /// initial configuration is not valid.
+    /// initial configuration is not valid. After `NoMemory`, the node must serve its earlier models.
     pub(in crate::daemon) fn prepare(
         &self,
         raft: &RecoveredLog,
@@ -145,7 +158,13 @@ impl ModelChange<'_> {
 
         let can_go_back = terms.switch.is_some() && state.former.is_some();
         let terms = StartTerms { switch: terms.switch.filter(|_| can_go_back), ..terms };
-        match self.convert(&state, initial.as_ref(), terms) {
+        let convert = || self.convert(&state, initial.as_ref(), terms);
+
+        // A single node without `model-switch` can start again with its earlier models, too.
+        let may_refuse =
+            can_go_back || state.former.is_some() && self.settings.model_switch.is_none();
+        let converted = if may_refuse { memory::watched(convert) } else { convert() };
+        match converted {
             Ok(conversion) => {
                 Ok(StartData { conversion: Some(conversion), initial, cannot_convert: false })
             }
@@ -205,6 +224,8 @@ impl ModelChange<'_> {
 
         if terms.switch.is_some() {
             prepared.set_unsaved_aside(state, &state.shared_models(self.schema));
+        } else {
+            prepared.check_memory(state)?;
         }
 
         let of = state.running.digest(state.models(self.schema));
@@ -221,7 +242,8 @@ impl ModelChange<'_> {
 
     /// Saves everything that the conversion leaves out. Returns the comment for the history.
     fn save(&self, state: &State, converted: &ConvertedViews) -> anyhow::Result<String> {
-        let ConvertedViews { running, misfits, method, stored, bytes, .. } = converted;
+        let ConvertedViews { running, misfits, method, stored, stored_bytes, bytes, .. } =
+            converted;
         let (disk, from, (source, _)) =
             (&**self.disk, state.shared_models(self.schema), data_to_convert(state));
         anyhow::ensure!(
@@ -241,18 +263,20 @@ impl ModelChange<'_> {
         let left = running.digest(self.schema);
         let former = format!("{FORMER}{revision}-{}.xml", short(state.schema_id));
         let next = Revision(revision.0.saturating_add(1));
-        let text = backup(&self.first_line(next, left), stored);
+        let head =
+            backup_head(&self.first_line(next, left), digest_of(&|out| stored.write_to(out)));
+        let text = |out: &mut dyn Write| stored.write_after(&head, out);
         // If earlier data are restored, the current data are only a converted form of them, perhaps
         // without some parts. Do not save the current data: if they were restored later, nobody
         // would notice that parts are missing.
         let has_former = matches!(method, Method::Restored(_))
-            || write(disk, &former, &text, FORMER_FILES, for_log)?;
+            || write_long(disk, &former, &text, FORMER_FILES, for_log)?;
         // Nobody knows what a program leaves out.
         anyhow::ensure!(
             has_former || !matches!(method, Method::Program),
             "disk full: there is no space to save the configuration from before the conversion. \
              Free {} KiB and start again, or start with the modules that were used last",
-            (text.len() >> 10).saturating_add(1)
+            ((head.len() + stored_bytes) >> 10).saturating_add(1)
         );
         let mut comment = format!("models changed: {method}");
         if matches!(method, Method::ProgramFailed(_)) {
@@ -297,6 +321,7 @@ impl ModelChange<'_> {
     /// Returns whether the data fit the models without any change.
     fn fits(&self, from: &Schema, tree: &Tree) -> bool {
         !self.loses_denial(from, tree)
+            && growth::take(tree.bytes_beside(&Tree::default(), usize::MAX)).is_ok()
             && renumbered(tree, from, self.schema).is_ok_and(|tree| {
                 misfits(self.schema, &tree).is_empty()
                     && !PasswordLeafs::of(self.schema).are_in(tree.root.as_ref())
@@ -317,6 +342,7 @@ impl ModelChange<'_> {
         files.retain(|file| file.ends_with(&suffix));
         for file in files.iter().rev() {
             let length = usize::try_from(self.disk.size(file)?)?;
+            growth::take(2 * length)?;
             match read_file(&**self.disk, file, length) {
                 Ok(text) => {
                     if let Some(content) = content_of_backup(&text, first_line) {
@@ -342,11 +368,11 @@ impl ModelChange<'_> {
     fn converted(
         &self,
         earlier: Option<(String, Vec<u8>)>,
-        stored: &[u8],
+        stored: StoredView<'_>,
         initial: &Initial,
     ) -> (FittedConfiguration, Method) {
         if let Some((file, text)) = earlier {
-            match self.read(&text, initial) {
+            match self.read(text, initial) {
                 Ok(fitted) => return (fitted, Method::Restored(file)),
                 Err(reason) => tracing::error!(
                     file,
@@ -368,22 +394,32 @@ impl ModelChange<'_> {
     /// such program, and the reason if its result cannot be used.
     fn run_converter(
         &self,
-        stored: &[u8],
+        stored: StoredView<'_>,
         initial: &Initial,
     ) -> Option<Result<FittedConfiguration, String>> {
         let program = self.settings.data_converter.as_ref()?;
         let time = Duration::from_secs(self.settings.data_converter_timeout_s);
-        let bounds = Bounds { time, bytes: CONVERTED_BYTES_MAX };
+        let input = stored.text().ok()?;
+        let bounds =
+            Bounds { time, bytes: CONVERTED_BYTES_MAX.min(memory::room().max(FREE_GROWTH_BYTES)) };
         Supervisor::from_environment().starts_later(time);
-        let converted = convert(Command::new(program), stored.to_vec(), bounds);
+        let converted = convert(Command::new(program), input, bounds);
+        if bounds.bytes < CONVERTED_BYTES_MAX
+            && converted.as_ref().is_err_and(|it| it.is::<TooLong>())
+        {
+            // The fault lies with the memory, and so the whole conversion is refused.
+            growth::take(usize::MAX).ok()?;
+        }
+
         let fitted = converted.map_err(|error| format!("{error:#}")).and_then(|text| {
-            match self.read(&text, initial) {
+            match self.read(text, initial) {
                 Ok(fitted) if !fitted.has_data => Err("its output contains no data".to_owned()),
                 read => read.map_err(|reason| {
                     format!("cannot use its output: {}", without_values(&reason))
                 }),
             }
         });
+        growth::take(0).ok()?;
         Some(fitted.inspect_err(|error| {
             let program = program.display();
             tracing::error!(
@@ -397,7 +433,8 @@ impl ModelChange<'_> {
     /// access rules never replace the stored ones.
     fn valid_initial(&self, initial: Option<&Edit>, before: &Tree) -> Initial {
         let nothing = Tree::empty(before.seed);
-        let fitted = initial.and_then(|edit| self.fit(edit, &nothing).ok());
+        let tree = initial.and_then(|edit| tree_of(self.schema, before.seed, edit).ok());
+        let fitted = tree.and_then(|tree| self.fit(tree, &nothing).ok());
         let valid = fitted.filter(|fitted| fitted.misfits.is_empty());
         Initial {
             is_given: valid.is_some(),
@@ -410,9 +447,15 @@ impl ModelChange<'_> {
     /// # Errors
     /// Returns the reason why no part of it can be served. Without an initial configuration, an
     /// empty one is served then.
-    fn read(&self, text: &[u8], initial: &Initial) -> Result<FittedConfiguration, String> {
-        let (mut edit, mut misfits) =
-            read_fitting(text, self.schema).map_err(|error| error.to_string())?;
+    fn read(&self, text: Vec<u8>, initial: &Initial) -> Result<FittedConfiguration, String> {
+        self.usable_part(self.parse(text, initial.tree.seed)?, initial)
+    }
+
+    fn parse(&self, text: Vec<u8>, seed: Seed) -> Result<ParsedConfiguration, String> {
+        let (mut edit, misfits) =
+            read_fitting(&text, self.schema).map_err(|error| error.to_string())?;
+        drop(text);
+
         let count = PasswordLeafs::of(self.schema).hash_stored(&mut edit, &hashing::new_hash_text);
         if count > 0 {
             tracing::warn!(
@@ -420,7 +463,17 @@ impl ModelChange<'_> {
                 "could not hash stored passwords: they are keys, empty or too long"
             );
         }
-        let mut fitted = self.fit(&edit, &initial.tree)?;
+        let tree = tree_of(self.schema, seed, &edit).map_err(|fault| fault.message)?;
+        Ok(ParsedConfiguration { tree, misfits })
+    }
+
+    fn usable_part(
+        &self,
+        parsed: ParsedConfiguration,
+        initial: &Initial,
+    ) -> Result<FittedConfiguration, String> {
+        let ParsedConfiguration { tree, mut misfits } = parsed;
+        let mut fitted = self.fit(tree, &initial.tree)?;
         misfits.append(&mut fitted.misfits);
         if let Some(owners) = OwnerWriter::of(self.schema) {
             let lost = Vec::from_iter(misfits.iter().map(|misfit| &*misfit.path));
@@ -435,9 +488,19 @@ impl ModelChange<'_> {
         }
     }
 
-    /// Does the same, but returns the initial configuration if no part can be served.
-    fn read_or_replace(&self, text: &[u8], initial: &Initial) -> FittedConfiguration {
-        self.read(text, initial).unwrap_or_else(|reason| {
+    /// Reads the stored data, or returns the initial configuration if no part can be served.
+    fn read_or_replace(&self, stored: StoredView<'_>, initial: &Initial) -> FittedConfiguration {
+        let read = self.parse_stored(stored).and_then(|parsed| self.usable_part(parsed, initial));
+        read.unwrap_or_else(|reason| {
+            let Ok(text) = stored.text() else {
+                // Memory is short, so the caller discards this result.
+                return FittedConfiguration {
+                    tree: initial.tree.clone(),
+                    misfits: Vec::new(),
+                    has_data: false,
+                };
+            };
+
             if initial.is_given {
                 tracing::error!(
                     reason = without_values(&reason),
@@ -451,7 +514,7 @@ impl ModelChange<'_> {
                 );
             }
             let (path, namespace) = ("/".to_owned(), String::new());
-            let xml = String::from_utf8_lossy(text).into_owned();
+            let xml = String::from_utf8_lossy(&text).into_owned();
             let misfits = vec![Misfit { path, reason, namespace, prefixes: Vec::new(), xml }];
             FittedConfiguration { tree: initial.tree.clone(), misfits, has_data: false }
         })
@@ -468,8 +531,7 @@ impl ModelChange<'_> {
     /// Splits a configuration into the valid part and the parts that do not fit. If the models
     /// require a node in every configuration and `initial` does not have it either, the valid part
     /// lacks that node.
-    fn fit(&self, edit: &Edit, initial: &Tree) -> Result<FittedConfiguration, String> {
-        let all = tree_of(self.schema, initial.seed, edit).map_err(|fault| fault.message)?;
+    fn fit(&self, all: Tree, initial: &Tree) -> Result<FittedConfiguration, String> {
         // This never runs on the thread of the agent, so it may take long.
         let steps = Steps::only(FITTING_STEPS_MAX);
         let ValidPart { tree, removed, lacking } = valid_part(self.schema, &all, initial, &steps)?;
@@ -511,43 +573,6 @@ impl ModelChange<'_> {
     }
 }
 
-/// Writes a file, and deletes the oldest files with the same prefix. On a full disk it uses the
-/// reserve. It writes no file if the log would have less than `for_log` bytes then. Returns whether
-/// it has written the file.
-fn write(
-    disk: &dyn Disk,
-    file: &str,
-    text: &[u8],
-    kept: FileSeries,
-    for_log: u64,
-) -> anyhow::Result<bool> {
-    // An earlier start may have saved it.
-    if let Ok(size) = disk.size(file)
-        && read_file(disk, file, usize::try_from(size)?).is_ok_and(|saved| saved == text)
-    {
-        return Ok(true);
-    }
-    let needed = u64::try_from(text.len())?.saturating_add(for_log);
-    let has_room = Reserve::make_room(disk, needed)?;
-    let written = has_room.then(|| replace_file(disk, file, text));
-    let is_full = |error: &DiskError| error.is_no_space();
-    if written.as_ref().is_none_or(|written| written.as_ref().is_err_and(is_full)) {
-        tracing::error!(
-            file,
-            "disk full: could not save this backup of the configuration from before the change of \
-             the YANG modules"
-        );
-        return Ok(false);
-    }
-    written.transpose()?;
-    tracing::warn!(
-        file,
-        "saved a backup of configuration data before the change of the YANG modules"
-    );
-    delete_oldest(disk, kept, file)?;
-    Ok(true)
-}
-
 /// Returns the data to convert, and their revision. A pending confirmed commit is rolled back unless it
 /// is confirmed, so its base is converted.
 fn data_to_convert(state: &State) -> (&Running, Revision) {
@@ -567,7 +592,7 @@ pub(in crate::daemon) fn has_data(raft: &RecoveredLog, snapshot: &State) -> bool
 /// Returns the models that are needed to read the data in the directory.
 fn models_of(snapshot: &State, raft: &RecoveredLog, own: Digest) -> Vec<Digest> {
     let in_log = raft.entries.iter().filter_map(|entry| {
-        let Body::Schema { schema_id, .. } = Entry::decode(&entry.data).ok()?.body else {
+        let Body::Schema { schema_id, .. } = Entry::decode_shared(&entry.data).ok()?.body else {
             return None;
         };
         Some(schema_id)

@@ -16,6 +16,11 @@ pub(in crate::daemon) struct Bounds {
     pub(in crate::daemon) bytes: u64,
 }
 
+/// The output has exceeded `Bounds::bytes`.
+#[derive(Debug, thiserror::Error)]
+#[error("it wrote more than {0} bytes")]
+pub(in crate::daemon) struct TooLong(u64);
+
 /// Runs the program with `data` as its input, and returns its output.
 ///
 /// # Errors
@@ -65,7 +70,7 @@ pub(in crate::daemon) fn convert(
         .recv_timeout(bounds.time)
         .context("it ended, but its standard output is still open")??;
     let is_too_long = u64::try_from(bytes.len()).is_ok_and(|length| length > bounds.bytes);
-    anyhow::ensure!(!is_too_long, "it wrote more than {} bytes", bounds.bytes);
+    anyhow::ensure!(!is_too_long, TooLong(bounds.bytes));
     anyhow::ensure!(status.success(), "it ended with {status}");
     anyhow::ensure!(!bytes.is_empty(), "it wrote nothing");
     Ok(bytes)

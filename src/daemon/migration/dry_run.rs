@@ -5,9 +5,11 @@ use super::handover::Handover;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::initial::read_initial;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::memory;
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::storage::Disk;
+use quorate_model::base::growth::NoMemory;
 use quorate_model::base::ids::{Lineage, Revision};
 use quorate_model::base::limits::AGENT_STACK_BYTES;
 use quorate_model::base::models::DryRunResult;
@@ -37,12 +39,14 @@ impl DryRunner {
         let thread = std::thread::Builder::new().name("dry-run".to_owned());
         let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
             // The log lines of a conversion would report as done what is only tried.
-            let run = || with_default(NoSubscriber::new(), || self.run(*state));
+            let run = || with_default(NoSubscriber::new(), || memory::watched(|| self.run(*state)));
             let result = match catch_unwind(AssertUnwindSafe(run)) {
                 Ok(Ok(result)) => result,
+                Ok(Err(error)) if error.is::<NoMemory>() => DryRunResult::without_memory(),
                 Ok(Err(error)) => failure(&format!("{error:#}")),
                 Err(_) => failure("it has panicked"),
             };
+            memory::trim();
 
             // The engine may have stopped in the meantime.
             self.results.blocking_send(Input::DryRun(result)).ok();
@@ -70,6 +74,7 @@ impl DryRunner {
         let last = self.handover.content().prepared.take();
         let last = last.filter(|last| !last.depends_on_converter());
         let prepared = change.prepared(&state, initial.as_ref(), last)?;
+        prepared.check_memory(&state)?;
 
         let result = prepared.result();
         self.handover.content().prepared = Some(prepared);

@@ -7,6 +7,7 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::migration::former::{self, replace_file_with_reserve};
 use crate::daemon::migration::handover::Handover;
 use crate::limits::OFFER_NAMES_MAX;
+use crate::runtime::memory;
 use quorate_cluster::agent::ModelParameters;
 use quorate_cluster::agent::effects::ModelsNote;
 use quorate_cluster::replication::entry::{Body, Entry};
@@ -54,6 +55,12 @@ impl NodeModels {
         let handover = before.as_ref().map(|before| before.handover.clone()).unwrap_or_default();
         let (earlier, offered) = before.map_or((None, None), |it| (Some(it.served), it.offered));
         let own = offered.map_or_else(|| models::load(settings, datastores(settings)?), Ok)?;
+
+        // New firmware has a second set of models for a while, which must not shrink the share of running.
+        if let Err(error) = memory::set_budget(settings.memory_mib) {
+            tracing::warn!("{error}");
+        }
+
         let mut chosen = Self {
             served: Arc::clone(&own),
             offered: None,

@@ -36,6 +36,11 @@ impl MemoryShares {
         self.limit(7)
     }
 
+    /// Returns the bytes of running beyond which these copies may not fit, unless the budget is set.
+    pub fn safe_configuration(self) -> Option<usize> {
+        self.available.map(|available| Self::of_setting(available).configuration())
+    }
+
     /// Returns the bytes for earlier revisions. Older ones go to the disk.
     pub fn history(self) -> usize {
         self.part(12)
@@ -73,7 +78,7 @@ impl MemoryShares {
         (self.usable / 12).min(APPLICATION_BACKLOG_BYTES_MAX)
     }
 
-    /// Returns the bytes for the messages that wait for one member.
+    /// Returns the bytes for the messages that wait for one member, and for those from it.
     pub fn member_queue(self) -> usize {
         self.part(16).min(PEER_BULK_QUEUE_BYTES)
     }

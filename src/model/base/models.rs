@@ -64,7 +64,23 @@ pub struct DryRunResult {
     pub change_bytes: u64,
 }
 
+/// The loss that stands for a lack of memory. Together with `lacks_space`, it also keeps a leader with
+/// an earlier program from switching.
+const NO_MEMORY: &str = "there is too little memory for the conversion";
+
+impl DryRunResult {
+    /// Returns the result on a member whose memory does not suffice for the switch.
+    pub fn without_memory() -> Self {
+        Self { loss: Some(NO_MEMORY.to_owned()), change_bytes: u64::MAX }
+    }
+}
+
 impl SwitchProspect {
+    /// Returns whether the switch would exhaust the memory of the member.
+    pub fn lacks_memory(&self) -> bool {
+        self.loss.as_deref() == Some(NO_MEMORY)
+    }
+
     /// Returns whether the member agrees to a switch without a command.
     pub fn is_clear(&self) -> bool {
         self.is_known && self.loss.is_none() && !self.lacks_space && !self.is_manual

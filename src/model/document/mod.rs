@@ -22,8 +22,10 @@ use crate::document::payload::{read_config, read_fitting_config};
 use crate::yang::error::DataError;
 use crate::yang::json::parse::SkippedMembers;
 use crate::yang::path_text;
+use crate::yang::print::{PrintProgress, Printer};
 use crate::yang::schema::Schema;
 use crate::yang::tree::Tree;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 /// The wrapper of RFC 9195. Its child `CONTENT_DATA` has the data, and the others describe them.
@@ -135,10 +137,23 @@ pub fn read_fragment(xml: &str, schema: &Schema) -> Result<Edit, DocumentError> 
 
 /// Returns `tree` as a configuration file that `read_document` can read.
 pub fn write_document(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
-    let mut text = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
-    text.extend_from_slice(&crate::yang::print::print_all(schema, tree));
-    text.extend_from_slice(b"</config>\n");
+    let mut text = Vec::new();
+    // A vector takes all bytes.
+    stream_document(schema, tree, &mut text).unwrap_or_default();
     text
+}
+
+/// Writes the same file in pieces.
+pub fn stream_document(schema: &Arc<Schema>, tree: &Tree, out: &mut dyn Write) -> io::Result<()> {
+    let mut printer = Printer::new(Arc::clone(schema), tree);
+    let mut piece = format!("<config xmlns=\"{BASE_NAMESPACE}\">").into_bytes();
+    while printer.fill(&mut piece, 64 << 10) == PrintProgress::More {
+        out.write_all(&piece)?;
+        piece.clear();
+    }
+
+    piece.extend_from_slice(b"</config>\n");
+    out.write_all(&piece)
 }
 
 #[cfg(test)]

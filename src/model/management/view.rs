@@ -234,6 +234,8 @@ pub struct ClusterState {
     pub is_thread_slow: bool,
     /// The bytes of memory that this node has for running, if running takes more (PROTOCOL M10).
     pub exceeded_memory: Option<usize>,
+    /// Without `memory-mib`: the bytes of running that leave room for its copies, if it has more.
+    pub exceeded_safe_memory: Option<usize>,
     /// The reason why this node could not serve at the virtual addresses (PROTOCOL VA5).
     pub attend_trouble: Option<AttendTrouble>,
     /// The virtual addresses that are set on this machine, with their interfaces.

@@ -15,6 +15,7 @@ pub mod mounts;
 pub mod origin;
 pub mod path;
 pub mod path_text;
+pub mod pieces;
 pub mod prefixes;
 pub mod print;
 mod rows;

@@ -3,11 +3,13 @@
 use super::{LaneError, READ_BYTES};
 use crate::limits::{
     PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX, PEER_LONG_MESSAGE_BYTES, PEER_PROMPT_BYTES_MAX,
+    PEER_UNCOUNTED_BYTES,
 };
 use crate::peer::frame::{self, FrameError, FrameHeader};
 use crate::peer::rest::{Pings, RestingLinks};
 use crate::peer::{LargeEntryPermit, time_stamp};
 use crate::runtime::admission::MemoryAccount;
+use crate::runtime::memory;
 use crate::runtime::tasks::spawn_blocking;
 use quorate_cluster::limits::PEER_SILENCE_MS;
 use quorate_cluster::raft::EntryPayload;
@@ -30,9 +32,11 @@ pub(super) struct LaneReader<R> {
     frame_received: Arc<Notify>,
     /// The maximum length of a message in bytes.
     limit: usize,
-    /// The maximum number of bytes of attachments that wait for the agent.
+    /// The maximum number of bytes of the attachments of one message.
     large_limit: usize,
-    /// The bytes of `large_limit` that are free.
+    /// The bytes of long messages that may wait for the agent. A longer message waits alone.
+    share: usize,
+    /// The bytes of `share` that are free.
     room: Arc<Semaphore>,
     /// The attachments of the next message that have arrived, and their length.
     attachments: Vec<EntryPayload>,
@@ -53,14 +57,16 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
             Lane::Prompt => (PEER_PROMPT_BYTES_MAX, 0),
             Lane::Bulk => (PEER_BULK_BYTES_MAX, PEER_LARGE_BYTES_MAX),
         };
+        let share = memory::shares().member_queue();
         Self {
+            share,
             lane,
             memory,
             frame_received,
             reader: BufReader::with_capacity(READ_BYTES, reader),
             limit,
             large_limit,
-            room: Arc::new(Semaphore::new(large_limit)),
+            room: Arc::new(Semaphore::new(share)),
             attachments: Vec::new(),
             attachment_bytes: 0,
             held: None,
@@ -68,7 +74,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         }
     }
 
-    /// Returns the next message, and the permit for the memory of its attachments.
+    /// Returns the next message, and the permit for the memory that it takes.
     pub(super) async fn next(
         &mut self,
         resting: &RestingLinks,
@@ -86,6 +92,9 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
             match announced {
                 FrameHeader::Message(0) => pings.arrived(),
                 FrameHeader::Message(length) => {
+                    if self.lane == Lane::Bulk && length > PEER_UNCOUNTED_BYTES {
+                        self.make_room(length).await?;
+                    }
                     self.memory
                         .hold(self.attachment_bytes.saturating_add(length.min(self.limit)), true);
                     let bytes =
@@ -96,6 +105,7 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
                     return Ok((message, self.held.take()));
                 }
                 FrameHeader::Attachment(length) => {
+                    self.count_attachment(length)?;
                     self.make_room(length).await?;
                     self.memory.hold(self.attachment_bytes, true);
                     let bytes = frame::read_body(&mut self.reader, length, length, silence).await?;
@@ -105,14 +115,19 @@ impl<R: AsyncRead + Unpin> LaneReader<R> {
         }
     }
 
-    /// Waits until the agent has taken enough earlier attachments to make room for `bytes`.
-    async fn make_room(&mut self, bytes: usize) -> Result<(), LaneError> {
+    fn count_attachment(&mut self, bytes: usize) -> Result<(), LaneError> {
         self.attachment_bytes = self.attachment_bytes.saturating_add(bytes);
         if self.attachment_bytes > self.large_limit {
             let (bytes, limit) = (self.attachment_bytes, self.large_limit);
             return Err(FrameError::TooLong { bytes, limit }.into());
         }
-        let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
+        Ok(())
+    }
+
+    /// Waits until the agent has taken enough earlier messages to make room for `bytes`.
+    async fn make_room(&mut self, bytes: usize) -> Result<(), LaneError> {
+        let taken = self.held.as_ref().map_or(0, |held| held.0.num_permits());
+        let permits = u32::try_from(bytes.min(self.share - taken)).unwrap_or(u32::MAX);
         let room = Arc::clone(&self.room).acquire_many_owned(permits).await;
         let room = LargeEntryPermit(room.map_err(|_closed| LaneError::AgentGone)?);
         match &mut self.held {

@@ -13,12 +13,11 @@ use crate::agent::access::{Requester, check_operation_of};
 use crate::agent::asked::{
     ForLeader, LeaderRequest, LocalRunning, OnWay, RequestContent, RequestedChange, read_body,
 };
-use crate::agent::evaluated::{Difference, Evaluated, ReadEntry};
+use crate::agent::evaluated::{Arrival, Difference, Evaluated, ReadEntry};
 use crate::agent::evaluation::owners::Author;
 use crate::agent::fault;
 use crate::agent::views::{Indexes, OtherViews, SpreadChange, Views};
 use crate::limits::NACM_RULES_MAX;
-use crate::raft::EntryPayload;
 use crate::replication::message::RequestBody;
 use crate::replication::revisions::Recall;
 use crate::rules::{Rule, Rules};
@@ -97,7 +96,7 @@ pub(super) enum Subject {
         base: Option<Tree>,
     },
     /// Long log entries that have arrived at a follower.
-    Arrived(Vec<EntryPayload>),
+    Arrived(Arrival),
 }
 
 /// An edit of the candidate.
@@ -193,8 +192,8 @@ impl Evaluation {
                 let content = read_body(body, base, &self.schema, self.before.seed);
                 return Ok(Outcome::Content(content));
             }
-            Subject::Arrived(payloads) => {
-                return Ok(Outcome::Arrived(self.read(payloads, steps).map(Box::new)));
+            Subject::Arrived(arrival) => {
+                return Ok(Outcome::Arrived(self.read(arrival, steps).map(Box::new)));
             }
         };
         match found {

@@ -110,7 +110,8 @@ impl LeaderRole {
         if around.head.state().is_none() {
             // Without a head, this node does not lead, or has not applied the first entry of its
             // term yet.
-            if around.node.is_leader() && self.decisions.early.len() < TX_QUEUE_MAX {
+            let is_copy = self.decisions.early.iter().any(|(_, early, _)| early.head.txid == txid);
+            if around.node.is_leader() && !is_copy && self.decisions.early.len() < TX_QUEUE_MAX {
                 self.decisions.early.push((from, request, view));
             }
             return;

@@ -23,6 +23,8 @@ use smol_str::SmolStr;
 /// The number of entries that a learner may be behind when it gets its vote. Under load, this many
 /// entries can be on their way.
 const CAUGHT_UP_ENTRIES: u64 = 64;
+/// The bytes of these entries. A slow learner would hold up all commits while it reads long ones.
+const CAUGHT_UP_BYTES: u64 = 1 << 20;
 
 impl LeaderRole {
     /// Leaves a joint configuration, or gives their votes to learners that are up and have caught
@@ -104,6 +106,7 @@ fn may_vote(around: &Surroundings, learner: Incarnation) -> bool {
         && matched > 0
         && matched.saturating_add(CAUGHT_UP_ENTRIES) > around.node.last_index().0
         && last_keepalive.is_some_and(|at| around.now.monotonic.ms_since(at) < VOTE_SILENCE_MS)
+        && matched >= around.node.log_tail(CAUGHT_UP_BYTES).0
 }
 
 /// Proposes the removal at once or not at all, because the member may come back.

@@ -115,8 +115,8 @@ fn propose_with(
 }
 
 /// Proposes an entry without which this node cannot start.
-pub(in crate::agent) fn propose_own(around: &mut Surroundings, body: Body) {
-    if let Err(error) = propose(around, body) {
+pub(in crate::agent) fn propose_own(around: &mut Surroundings, body: Body, result: Option<&Tree>) {
+    if let Err(error) = propose_knowing(around, body, result) {
         around.give_up(format!("the node cannot start: {error}"));
     }
 }

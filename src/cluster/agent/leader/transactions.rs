@@ -258,7 +258,7 @@ pub(super) fn decide(
         view: member.clone().filter(|member| *member != origin),
         origin,
         comment: asked.comment.clone(),
-        diff: difference.bytes,
+        diff: difference.bytes.into(),
         empties_candidate: asked.empties_candidate,
     };
     let bytes = decision.diff.len();

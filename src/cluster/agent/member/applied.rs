@@ -40,6 +40,7 @@ impl MemberRole {
         self.end_prepared_before(around, meta.position.term);
         around.facts.snapshot_index = meta.position.index;
         around.facts.join_progress = None;
+        around.facts.headroom = Default::default();
         for member in &previous.members {
             if around.state.member(member.incarnation).is_none() {
                 around.peers.forget_peer(around.now, member.incarnation);
@@ -61,7 +62,10 @@ impl MemberRole {
         let is_settled = self.settled.is_some();
         let known = around.head.take(position).or_else(|| around.previews.take(position));
         let (entry, state, applied) = match known {
-            Some(ours) => (ours.entry, ours.state, ours.applied),
+            Some(ours) => {
+                self.forget_conversion_at(around, &ours.entry);
+                (ours.entry, ours.state, ours.applied)
+            }
             None => {
                 let result = read.as_mut().and_then(|read| result_of(around, read));
                 let entry = read.map_or_else(|| Entry::decode(bytes), |read| Ok(read.entry));
@@ -72,6 +76,7 @@ impl MemberRole {
                         return None;
                     }
                 };
+                self.forget_conversion_at(around, &entry);
                 let result = result.or_else(|| self.voted_result(around, &entry.body));
                 let knowledge = Knowledge {
                     schema: &around.schema,
@@ -141,6 +146,7 @@ impl MemberRole {
         body: &Body,
     ) {
         around.facts.committed = around.facts.committed.saturating_add(1);
+        around.context.facts.headroom.follow(&around.context.state);
         let (user, session) = author(body);
         let change = Proposed {
             before: before.view(around.own_name()),

@@ -59,7 +59,7 @@ fn data_change(around: &Surroundings, before: &State, body: &Body) -> DataChange
     };
     DataChange::Edited {
         diff: if let Body::Decision(it) = body {
-            has_diff(it).then(|| it.diff.as_slice().into())
+            has_diff(it).then(|| Box::from(&*it.diff))
         } else {
             None
         },

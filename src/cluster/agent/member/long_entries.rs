@@ -4,7 +4,7 @@
 //!
 //! Raft frames that follow on the same connection wait for it. For Raft, the frames are just late.
 
-use crate::agent::evaluated::ReadEntry;
+use crate::agent::evaluated::{Arrival, ReadEntry};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{Outcome, Subject};
 use crate::agent::member::MemberRole;
@@ -13,6 +13,7 @@ use crate::limits::{LONG_ENTRIES_READ_MAX, RAFT_WAITING_BYTES_MAX};
 use crate::logging;
 use crate::raft::EntryPayload;
 use crate::replication::message::Lane;
+use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::yang::tree::Tree;
 use std::collections::{BTreeMap, VecDeque};
@@ -24,7 +25,8 @@ pub(super) struct LongEntries {
     arriving: BTreeMap<Incarnation, VecDeque<RaftFrame>>,
     /// The last long entries, oldest first.
     ///
-    /// Invariant: at most `LONG_ENTRIES_READ_MAX`. Others are read again when they are applied.
+    /// Invariant: at most `LONG_ENTRIES_READ_MAX`, and only one if they exceed the share of the
+    /// budget. Others are read again when they are applied.
     read: VecDeque<(EntryPayload, ReadEntry)>,
 }
 
@@ -40,14 +42,31 @@ impl RaftFrame {
         let large = self.large.iter().map(|payload| payload.len());
         large.fold(self.bytes.len(), usize::saturating_add)
     }
+
+    /// Drops its own copies of the long entries that wait already, and shares those. The frame itself
+    /// stays, because Raft may accept it where it rejects the earlier one.
+    fn share_entries_of(&mut self, waiting: &VecDeque<Self>) {
+        for payload in &mut self.large {
+            let mut known = waiting.iter().flat_map(|frame| &frame.large);
+            if let Some(same) = known.find(|known| *known == payload) {
+                *payload = same.clone();
+            }
+        }
+    }
 }
 
 impl LongEntries {
-    fn keep(&mut self, payload: EntryPayload, entry: ReadEntry) {
+    fn keep(&mut self, payload: EntryPayload, entry: ReadEntry, bytes_max: usize) {
         self.read.push_back((payload, entry));
-        if self.read.len() > LONG_ENTRIES_READ_MAX {
+        while self.read.len() > LONG_ENTRIES_READ_MAX
+            || self.read.len() > 1 && self.read_bytes() > bytes_max
+        {
             self.read.pop_front();
         }
+    }
+
+    fn read_bytes(&self) -> usize {
+        self.read.iter().map(|(payload, _)| payload.len()).sum()
     }
 
     /// Removes and returns an entry, if it was read before.
@@ -68,6 +87,15 @@ impl LongEntries {
 }
 
 impl MemberRole {
+    /// Returns the waiting frames of each member, as their own bytes and their long entries.
+    #[cfg(any(test, feature = "sim"))]
+    pub(in crate::agent) fn waiting_frames(&self) -> Vec<Vec<(usize, &[EntryPayload])>> {
+        let queues = self.long_entries.arriving.values();
+        queues
+            .map(|frames| frames.iter().map(|it| (it.bytes.len(), &*it.large)).collect())
+            .collect()
+    }
+
     /// Returns whether a long entry of this member is being read.
     pub(in crate::agent) fn is_reading_from(&self, member: Incarnation) -> bool {
         self.long_entries.arriving.contains_key(&member)
@@ -79,7 +107,7 @@ impl MemberRole {
         around: &mut Surroundings,
         from: Incarnation,
         lane: Lane,
-        frame: RaftFrame,
+        mut frame: RaftFrame,
     ) {
         let waits = self.long_entries.arriving.contains_key(&from);
         if frame.large.is_empty() && (!waits || lane == Lane::Prompt) {
@@ -87,8 +115,12 @@ impl MemberRole {
         }
         let frames = self.long_entries.arriving.entry(from).or_default();
         let waiting = frames.iter().map(RaftFrame::len).fold(frame.len(), usize::saturating_add);
-        if waits && waiting > RAFT_WAITING_BYTES_MAX {
+        if waits && waiting > waiting_bytes_max(around) {
             return logging::debug!(%from, "dropped a message that came too fast");
+        }
+
+        if around.rules.hold(Rule::CopiesAreDropped) {
+            frame.share_entries_of(frames);
         }
         frames.push_back(frame);
         if !waits {
@@ -127,7 +159,8 @@ impl MemberRole {
         match outcome {
             Outcome::Arrived(Ok(read)) => {
                 if let Some(last) = large.last() {
-                    self.long_entries.keep(last.clone(), *read);
+                    let bytes_max = around.parameters.memory.member_queue();
+                    self.long_entries.keep(last.clone(), *read, bytes_max);
                 }
                 self.consensus_came(around, from, &bytes, large);
             }
@@ -147,9 +180,17 @@ impl MemberRole {
     }
 }
 
+fn waiting_bytes_max(around: &Surroundings) -> usize {
+    if !around.rules.hold(Rule::QueuesFollowBudget) {
+        return RAFT_WAITING_BYTES_MAX;
+    }
+    around.parameters.memory.member_queue().min(RAFT_WAITING_BYTES_MAX)
+}
+
 /// Reads long log entries that have arrived from a member, and applies the last one to running.
 fn read_beside(around: &mut Surroundings, from: Incarnation, payloads: Vec<EntryPayload>) {
-    let mut evaluation = around.evaluation_here(Subject::Arrived(payloads));
+    let previous = around.state.kept.previous().filter(|_| around.state.former.is_none()).cloned();
+    let mut evaluation = around.evaluation_here(Subject::Arrived(Arrival { payloads, previous }));
     if around.state.former.is_some() {
         // Data of earlier YANG modules have other node numbers, so nothing can be applied to them.
         evaluation.views.running = Tree::empty(evaluation.before.seed).into();

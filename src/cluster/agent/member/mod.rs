@@ -35,7 +35,9 @@ use crate::agent::member::participants::Participants;
 use crate::agent::member::start::Conversion;
 use crate::agent::member::writes::Writes;
 use crate::agent::peers::claims::Claim;
+use crate::limits::RAFT_LARGE_BYTES;
 use crate::raft::{EntryPayload, EntryToApply};
+use crate::replication::entry::Entry;
 use quorate_model::api::hook::CallId;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex};
 use quorate_model::base::time::Timestamp;
@@ -177,9 +179,15 @@ impl MemberRole {
         self.participants.delivered.is_some()
     }
 
-    /// Removes and returns a long entry, if it was decoded when it arrived.
+    /// Returns a long entry as it was read when it arrived, or else decodes it without a copy.
     pub(super) fn take_read_entry(&mut self, payload: &EntryPayload) -> Option<ReadEntry> {
-        self.long_entries.take(payload)
+        if payload.len() <= RAFT_LARGE_BYTES {
+            return None;
+        }
+
+        let decoded =
+            || Some(ReadEntry { entry: Entry::decode_shared(payload).ok()?, successor: None });
+        self.long_entries.take(payload).or_else(decoded)
     }
 
     /// Keeps the `cluster-init` that has founded the cluster, until NETCONF opens.

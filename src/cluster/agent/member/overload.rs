@@ -12,7 +12,9 @@
 use crate::agent::member::MemberRole;
 use crate::agent::peers::MemberCondition;
 use crate::agent::surroundings::Surroundings;
-use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS};
+use crate::limits::{
+    KEEPALIVE_MS, LEAD_AT_LEAST_MS, THROTTLED_COUNTS_MS, THROTTLED_ELECTION_TICKS,
+};
 use crate::logging;
 use quorate_model::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
 use quorate_model::base::time::Timestamp;
@@ -69,6 +71,9 @@ impl Average {
 pub(super) struct Overload {
     disk: Average,
     thread: Average,
+    /// One bit for each of the last wake-ups of the thread, which is set if it was late.
+    late_wake_ups: u32,
+    throttled_until: Timestamp,
     /// True if this node has tried to transfer leadership in this term.
     offered: bool,
     /// True if this node has found no other voter that is fit to lead, and has logged this.
@@ -80,7 +85,24 @@ pub(super) struct Overload {
 impl Overload {
     pub(in crate::agent) fn new() -> Self {
         let (disk, thread) = (Average::new(SLOW_DISK_MS), Average::new(SLOW_THREAD_MS));
-        Self { disk, thread, offered: false, has_no_successor: false, ends: false }
+        Self {
+            disk,
+            thread,
+            late_wake_ups: 0,
+            throttled_until: Timestamp(0),
+            offered: false,
+            has_no_successor: false,
+            ends: false,
+        }
+    }
+
+    /// Takes the lateness of a wake-up, and returns whether many have been late recently.
+    fn is_throttled(&mut self, now: Timestamp, late_ms: u64) -> bool {
+        self.late_wake_ups = self.late_wake_ups << 1 | u32::from(late_ms >= SLOW_THREAD_MS / 2);
+        if self.late_wake_ups.count_ones() >= u32::BITS / 4 {
+            self.throttled_until = now.plus_ms(THROTTLED_COUNTS_MS);
+        }
+        now < self.throttled_until
     }
 
     /// Forgets the earlier attempts to transfer leadership.
@@ -105,7 +127,16 @@ impl MemberRole {
                     around.pair.disk_speed.flushed(around.now.monotonic, ms, fence_after_ms);
                 }
             }
-            Measured::Lateness(ms) => self.overload.thread.take(ms),
+            Measured::Lateness(ms) => {
+                self.overload.thread.take(ms);
+                let is_throttled = self.overload.is_throttled(around.now.monotonic, ms);
+                // The other members are probably just as late, and an election would not help.
+                around.node.stretch_timeouts(if is_throttled {
+                    THROTTLED_ELECTION_TICKS
+                } else {
+                    0
+                });
+            }
         }
         around.view_is_stale |= self.slowness() != slowness;
         match self.why_strained(around) {
@@ -171,7 +202,11 @@ impl MemberRole {
         let partner = around.pair.successor(around, &around.peers);
         let is_urgent = self.overload.ends || partner.is_some();
         let is_new = led_ms < least_ms && !is_urgent && around.parameters.leads;
-        let idle = around.peers.alone || !self.is_overloaded(around) || is_new;
+        // A long evaluation slows any throttled member down, and a successor would begin it anew.
+        let is_at_work = around.now.monotonic < self.overload.throttled_until
+            && around.evaluations.purposes().next().is_some()
+            && !is_urgent;
+        let idle = around.peers.alone || !self.is_overloaded(around) || is_new || is_at_work;
         if idle
             || around.node.transferring_to().is_some()
             || around.pair.awaits_successor(around, &around.peers)

@@ -3,10 +3,10 @@
 use crate::agent::effects::ModelsNote;
 use crate::agent::member::MemberRole;
 use crate::agent::surroundings::Surroundings;
-use crate::replication::entry::{Body, NewData};
+use crate::replication::entry::{Body, Entry, NewData};
 use quorate_model::base::ids::{Digest, LogIndex, Revision};
 use quorate_model::datastore::running::{LocalDifference, Running};
-use quorate_model::yang::tree::encode_tree;
+use quorate_model::yang::tree::{Tree, encode_tree};
 
 /// The number of schema mismatches that the startup error lists. `quorate verify` lists all.
 const MISFITS_SHOWN: usize = 8;
@@ -65,6 +65,24 @@ impl MemberRole {
                 around.give_up(why);
                 None
             }
+        }
+    }
+
+    /// Returns the converted shared data. The leader need not decode them from its own entry.
+    pub(in crate::agent) fn converted_tree(&self) -> Option<&Tree> {
+        let (running, _) = self.conversion.as_ref()?.data.as_ref()?;
+        Some(&running.shared)
+    }
+
+    /// Frees the conversion of this member if a committed entry puts its models in force. An entry of
+    /// an earlier leader may belong to an earlier switch.
+    pub(super) fn forget_conversion_at(&mut self, around: &Surroundings, entry: &Entry) {
+        if let Body::Schema { schema_id, .. } = entry.body
+            && schema_id == around.schema.schema_id
+            && entry.term == around.node.term()
+            && around.node.leader().is_some()
+        {
+            self.conversion = None;
         }
     }
 

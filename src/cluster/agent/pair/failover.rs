@@ -117,7 +117,7 @@ impl Pairing {
         match failover.stage {
             FailoverStage::Watching => {
                 self.lead_until_fence(context);
-                self.fence_when_due(context);
+                self.fence_when_due(context, peers);
             }
             FailoverStage::Fencing(began) => self.await_fence(context, peers, began),
             FailoverStage::Fenced => self.go_on_alone(context, peers),
@@ -139,7 +139,7 @@ impl Pairing {
         }
     }
 
-    fn fence_when_due(&mut self, context: &Context) {
+    fn fence_when_due(&mut self, context: &Context, peers: &Peers) {
         let Some(partner) = self.partner else { return };
 
         // If only the link is broken, the active card wins.
@@ -160,6 +160,17 @@ impl Pairing {
             );
             self.run_fence(context, partner);
             self.failover.stage = FailoverStage::Fencing(context.now.monotonic);
+
+            // A partner that has crashed has closed its connection.
+            if peers.connected().contains(&partner) && self.failover.failures == 0 {
+                let delay_s = self.back_off.stalled(context.now.monotonic) / 1000;
+                if delay_s > 0 {
+                    logging::warn!(
+                        delay_s,
+                        "the partner stalls repeatedly, delaying its next vote"
+                    );
+                }
+            }
         }
     }
 

@@ -5,6 +5,7 @@
 //! (`failover.rs`).
 
 mod arming;
+mod back_off;
 mod failover;
 mod fence;
 mod fence_test;
@@ -17,6 +18,7 @@ pub(crate) use arming::KeptArming;
 
 use crate::agent::context::Context;
 use crate::agent::pair::arming::Arming;
+use crate::agent::pair::back_off::VoteBackOff;
 use crate::agent::pair::failover::Failover;
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::fence_test::FenceTest;
@@ -46,6 +48,7 @@ pub(super) struct Pairing {
     /// The last time at which the disk was full.
     full_at: Option<Timestamp>,
     pub(super) disk_speed: DiskSpeed,
+    back_off: VoteBackOff,
     reports: ReportExchange,
     fence: Fence,
     failover: Failover,
@@ -78,6 +81,7 @@ impl Pairing {
         let partner = other_member(context).filter(|_| context.state.level >= PAIRS);
         if partner != self.partner {
             self.partner = partner;
+            self.back_off = VoteBackOff::default();
             self.reports.forget_partner();
             self.disarm();
         }

@@ -73,6 +73,7 @@ impl Pairing {
 
     /// Handles a new connection: the next report is sent at once.
     pub(in crate::agent) fn meet_partner(&mut self, context: &Context) {
+        self.back_off.partner_is_back(context.now.monotonic);
         self.reports.connected_at = context.now.monotonic;
         self.reports.repeat_at = context.now.monotonic;
     }

@@ -40,7 +40,11 @@ impl Pairing {
     pub(in crate::agent) fn withholds_vote(&self, context: &Context, peers: &Peers) -> bool {
         // Before its first flush, a card does not know whether its disk is slow.
         let is_unproven = self.partner_card(context, peers).is_some_and(|card| !card.is_sound);
-        is_unproven || self.partner_yields(context, peers) || self.test.is_some()
+
+        // A card that must give up its own vote has no better successor.
+        let backs_off = self.back_off.lasts(context.now.monotonic)
+            && self.yield_reason(context, peers).is_none();
+        is_unproven || backs_off || self.partner_yields(context, peers) || self.test.is_some()
     }
 
     /// Returns the partner, if this leader must hand over to it in order to give up its vote. That

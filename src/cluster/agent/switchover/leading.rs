@@ -20,6 +20,7 @@ enum SwitchObstacle {
     OtherFiles(Incarnation),
     Loss(Incarnation),
     NoSpace(Incarnation),
+    NoMemory(Incarnation),
     /// A confirmed commit is pending, leadership moves, or a member waits for a command or for its first dry run.
     NotNow,
 }
@@ -71,6 +72,9 @@ impl Agent {
         }
 
         for (member, prospect) in prospects(&self.around) {
+            if prospect.lacks_memory() {
+                return Some(SwitchObstacle::NoMemory(member));
+            }
             let minds_loss = match forced {
                 None => self.around.rules.hold(Rule::LossBlocksSwitch),
                 // The operator may have repaired the data just before the command.
@@ -227,6 +231,10 @@ fn refusal_of_switch(around: &Surroundings, obstacle: SwitchObstacle) -> Request
         ),
         SwitchObstacle::NoSpace(member) => format!(
             "the disk of {} has no space for the switch to the new YANG modules",
+            head.name_of(member)
+        ),
+        SwitchObstacle::NoMemory(member) => format!(
+            "{} has too little memory for the switch to the new YANG modules",
             head.name_of(member)
         ),
         SwitchObstacle::NotNow => match pending_commit(head) {

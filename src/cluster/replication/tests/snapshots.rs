@@ -92,3 +92,29 @@ fn damaged_snapshots_and_entries_are_errors_and_never_a_panic() {
         }
     }
 }
+
+#[test]
+fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revisions() {
+    let mut log = Log::new();
+    let long = format!("top={}", "x".repeat(400_000));
+    let states = ["top=a", &long, "", &long].map(|content| {
+        let decision = log.decision(None, content, None);
+        log.done(decide(decision));
+        log.state.clone()
+    });
+    assert!(states[3].running.shared.root.same(&states[1].running.shared.root));
+
+    let schema = schema();
+    let mut shelving = crate::shelf::Shelving::simulated(usize::MAX);
+    std::sync::Arc::get_mut(&mut shelving).unwrap().has_room_for = |_| false;
+    let mut decoder = snapshot::SnapshotDecoder::new(&schema).with_shelving(Some(shelving));
+    decoder.push(&bytes(&log.state)).unwrap();
+    let kept = decoder.finish().unwrap().kept;
+
+    for state in &states[..2] {
+        let recall = kept.recall(state.revision).unwrap();
+        assert!(recall.in_memory().is_none());
+        let steps = quorate_model::base::steps::Steps::only(u64::MAX);
+        assert!(recall.compute(&schema, &steps) == Ok(Ok(state.running.clone())));
+    }
+}

@@ -283,3 +283,10 @@ fn planted_bugs_of_pairs_are_detected() {
 fn the_planted_bug_of_events_is_detected() {
     notices("event-times-rise", 3, 0, &["S26"]);
 }
+
+#[test]
+#[ignore = "takes long: `tools/check --long` runs it"]
+fn planted_bugs_of_queues_are_detected() {
+    notices("queues-follow-budget", 3, 22, &["S50"]);
+    notices("copies-are-dropped", 3, 0, &["S50"]);
+}

@@ -29,7 +29,7 @@ impl ModelChange<'_> {
         if !is_damaged && !has_rules(schema, &fitted.tree) {
             let rules = with_rules_of(&from, &nothing, stored);
             let read = self
-                .read(&write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
+                .read(write_document(&from, &rules), &Initial { is_given: false, tree: nothing });
             is_damaged = read.as_ref().map_or(true, |rules| rules.misfits.iter().any(is_in_rules));
             if let Ok(rules) = read {
                 fitted.tree = with_rules_of(schema, &fitted.tree, &rules.tree);

@@ -6,6 +6,7 @@ use crate::daemon::migration::set_aside::{set_aside, without_values};
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::replication::state::State;
+use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::models::{DryRunResult, OnLoss};
 use quorate_model::datastore::edit::Edit;
@@ -55,7 +56,7 @@ impl ModelChange<'_> {
     /// Converts the data without writing anything. Returns `last` if it was made from the same data.
     ///
     /// # Errors
-    /// If the data directory cannot be read.
+    /// If the data directory cannot be read, or with `NoMemory`.
     pub(in crate::daemon) fn prepared(
         &self,
         state: &State,
@@ -90,12 +91,25 @@ impl ModelChange<'_> {
             && !is_unsaved
             && self.all_fits(state, data)
             && (state.confirmed.is_none() || self.all_fits(state, &state.running));
-        let converted = (!stays).then(|| self.converted_views(state, earlier, initial));
+        let converted =
+            (!stays).then(|| self.converted_views(state, earlier, initial)).transpose()?;
+
+        // Some steps report a lack of memory as data that do not fit.
+        growth::take(0)?;
         Ok(PreparedConversion { source, started, converted })
     }
 }
 
 impl PreparedConversion {
+    /// Checks that there is room for the log entry `Schema`, which a member cannot refuse.
+    pub(in crate::daemon) fn check_memory(&self, state: &State) -> Result<(), NoMemory> {
+        growth::take(match &self.converted {
+            // The bytes are in the entry, in its encoding, and on their way to the disk.
+            Some(converted) => 3 * converted.bytes,
+            None => state.renumbering_bytes(),
+        })
+    }
+
     /// Returns whether another run on the same data may give a better result, after a repair of the converter.
     pub(in crate::daemon) fn depends_on_converter(&self) -> bool {
         self.converted.as_ref().is_some_and(|converted| match converted.method {
@@ -108,7 +122,7 @@ impl PreparedConversion {
     pub(in crate::daemon) fn result(&self) -> DryRunResult {
         // A change is stored twice, in the log and in the next snapshot. The files are stored once.
         let bytes = self.converted.as_ref().map_or(0, |converted| {
-            converted.bytes + (converted.stored.len() + set_aside(&converted.misfits).len()) / 2
+            converted.bytes + (converted.stored_bytes + set_aside(&converted.misfits).len()) / 2
         });
         let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_ROOM_BYTES);
         DryRunResult { loss: self.loss(), change_bytes }

@@ -1,6 +1,6 @@
 use super::{
-    DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, SET_ASIDE, Settings, Tree, backup,
-    first_line_for, read_fitting, short, tree_of, write,
+    DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, SET_ASIDE, Settings, StoredView, Tree,
+    backup_head, digest_of, first_line_for, read_fitting, short, tree_of, write,
 };
 use crate::daemon::configuration::Overrides;
 use crate::daemon::kept_files::FileSeries;
@@ -76,7 +76,8 @@ fn earlier_data_are_restored_only_at_the_revision_that_replaced_them() {
     };
     let line = |lineage, revision| of(lineage).first_line(Revision(revision), Digest([1; 32]));
     let file = format!("{FORMER}5-{}.xml", short(schema.schema_id));
-    let mut text = backup(&line(1, 6), b"data");
+    let mut text =
+        (backup_head(&line(1, 6), digest_of(&|out| out.write_all(b"data"))) + "data").into_bytes();
     write(&*disk, &file, &text, FileSeries { prefix: FORMER, max: 2 }, 0).unwrap();
     let found = Some((file.clone(), b"data".to_vec()));
     for (lineage, revision, expected) in [(1, 6, found), (1, 8, None), (2, 6, None)] {
@@ -101,9 +102,42 @@ fn data_that_do_not_fit_into_a_log_entry_are_set_aside() {
         let name = "x".repeat(length);
         let text = format!("<top xmlns=\"urn:t\"><name>{name}</name></top>");
         let initial = Initial { is_given: false, tree: nothing.clone() };
-        let converted = change.read_or_replace(text.as_bytes(), &initial);
+        let tree = &change.parse(text.into_bytes(), Seed(1)).unwrap().tree;
+        let converted = change.read_or_replace(StoredView { schema: &schema, tree }, &initial);
         (converted.tree == nothing, converted.misfits.len())
     };
     assert_eq!(read(DATA_BYTES_MAX / 2), (false, 0));
     assert_eq!(read(DATA_BYTES_MAX), (true, 1));
+}
+
+#[test]
+fn pieces_give_the_same_result_as_the_whole_text() {
+    const NODES: &str = "leaf a { type string; } \
+        list e { key k; ordered-by user; leaf k { type string; } leaf v { type string; } }";
+    let model = |nodes: &str| {
+        let text = format!("module m {{ namespace 'urn:m'; prefix m; container c {{ {nodes} }} }}");
+        Arc::new(quorate_model::yang::libyang::compile_for_test(&[("m", &text)]))
+    };
+    let from = model(NODES);
+    let entries =
+        ["2", "1", "02"].map(|key| format!("<e><k>{key}</k><v>{}</v></e>", "x".repeat(40_000)));
+    let text = format!("<c xmlns='urn:m'><a>1</a>{}</c>", entries.concat());
+    let tree = tree_of(&from, Seed(1), &read_fitting(text.as_bytes(), &from).unwrap().0).unwrap();
+    let stored = StoredView { schema: &from, tree: &tree };
+
+    let settings = settings();
+    let disk: Arc<dyn Disk> = Arc::new(SimulatedDisk::new());
+    for (nodes, misfits) in [
+        (NODES.replace("leaf v", "leaf w"), 3),
+        (NODES.replace("k { type string", "k { type uint8"), 1),
+        (NODES.replace("list e { key k; ordered-by user;", "container e {"), 2),
+        (format!("choice one {{ {NODES} }}"), 3),
+    ] {
+        let schema = &model(&nodes);
+        let change = ModelChange { settings: &settings, disk: &disk, schema, lineage: Lineage(1) };
+        let whole = change.parse(stored.text().unwrap(), Seed(1)).unwrap();
+        let sum = change.parse_stored(stored).unwrap();
+        assert!(sum.tree == whole.tree && sum.misfits == whole.misfits, "{nodes}");
+        assert_eq!(sum.misfits.len(), misfits, "{nodes}");
+    }
 }

@@ -1,13 +1,15 @@
 //! Converts the view of each member by itself, and divides the results into shared and node-local data.
 
+use super::files::{FormerData, length_of};
+use super::pieces::StoredView;
 use super::{FittedConfiguration, Method, ModelChange, data_to_convert};
 use quorate_cluster::replication::models::all_renumbered;
 use quorate_cluster::replication::state::State;
+use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::layout::Layout;
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::document::payload::Misfit;
-use quorate_model::document::write_document;
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
@@ -17,8 +19,9 @@ pub(super) struct ConvertedViews {
     pub(super) running: Running,
     pub(super) misfits: Vec<Misfit>,
     pub(super) method: Method,
-    /// The data before the conversion: a whole view, and then the node-local data of the other members.
-    pub(super) stored: Vec<u8>,
+    pub(super) stored: FormerData,
+    /// The length of its text.
+    pub(super) stored_bytes: usize,
     /// The size of `running` in the log.
     pub(super) bytes: usize,
     /// True if node-local data have become shared, so that a member gets the values of another one.
@@ -32,6 +35,9 @@ impl ModelChange<'_> {
     pub(super) fn all_fits(&self, state: &State, running: &Running) -> bool {
         let from = state.models(self.schema);
         let keeps_layout = || {
+            if growth::take(running.bytes_beside(&Running::default(), usize::MAX)).is_err() {
+                return false;
+            }
             let renumbered = all_renumbered(running, from, self.schema);
             renumbered.is_ok_and(|it| {
                 it.layout().is_none_or(|layout| layout.fault(self.schema).is_none())
@@ -49,25 +55,27 @@ impl ModelChange<'_> {
         state: &State,
         mut earlier: Option<(String, Vec<u8>)>,
         initial: Option<&Edit>,
-    ) -> ConvertedViews {
+    ) -> Result<ConvertedViews, NoMemory> {
         let (from, (source, _)) = (state.shared_models(self.schema), data_to_convert(state));
         let initial = self.valid_initial(initial, &source.shared);
         let (mut views, mut method) = (Vec::<(SmolStr, Tree)>::new(), Method::Fitted);
         let (mut stored, mut all_misfits, mut common) = (Vec::new(), Vec::new(), Vec::new());
         for name in source.view_names(&state.member_names()) {
-            let document = write_document(&from, &source.view(&name));
-            let (fitted, used) = self.converted(earlier.take(), &document, &initial);
+            let view = source.view(&name);
+            let document = StoredView { schema: &from, tree: &view };
+            let (fitted, used) = self.converted(earlier.take(), document, &initial);
+            growth::take(0)?;
+
             let FittedConfiguration { tree, mut misfits, .. } =
                 self.with_access_rules(fitted, state);
             let heading =
                 if name.is_empty() { String::new() } else { format!("<!-- member {name} -->\n") };
             if views.is_empty() {
-                (stored, method) = ([heading.into_bytes(), document].concat(), used);
+                stored.push((heading, view));
+                method = used;
                 common.clone_from(&misfits);
             } else {
-                stored.extend(
-                    [heading.into_bytes(), write_document(&from, &source.local(&name))].concat(),
-                );
+                stored.push((heading, source.local(&name)));
                 if matches!(used, Method::ProgramFailed(_)) {
                     method = used;
                 }
@@ -97,14 +105,16 @@ impl ModelChange<'_> {
         let merges_views = !keeps_layout
             && views.iter().any(|(name, view)| !name.is_empty() && running.view(name) != *view);
         let locks_out = Nacm::of(self.schema, &running.shared).is_some_and(Nacm::needs_repair);
-        ConvertedViews {
+        let stored = FormerData { schema: from, parts: stored };
+        Ok(ConvertedViews {
             running,
             misfits: all_misfits,
             method,
+            stored_bytes: length_of(&|out| stored.write_to(out)),
             stored,
             bytes,
             merges_views,
             locks_out,
-        }
+        })
     }
 }

@@ -284,7 +284,7 @@ impl OldBody {
                 time: LogTime::default(),
                 origin: old.origin,
                 comment: old.comment,
-                diff: diff.to_vec(),
+                diff: diff.to_vec().into(),
                 view: None,
                 empties_candidate: false,
             })),

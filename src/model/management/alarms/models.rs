@@ -53,11 +53,18 @@ pub(super) fn differ(state: &ClusterState) -> Option<NodeAlarm> {
     Some(severity.alarm("models-differ", CLUSTER, cause, remedy))
 }
 
-/// Returns the alarm about a switch that would lose data, or for which a disk has no space.
+/// Returns the alarm about a switch that would lose data, or for which a member lacks memory or disk space.
 pub(super) fn blocked(state: &ClusterState) -> Option<NodeAlarm> {
     let members_where = |holds: fn(&SwitchProspect) -> bool| {
         names(state.members.iter().filter(|member| prospect(member).is_some_and(holds)), "and")
     };
+
+    let members = members_where(SwitchProspect::lacks_memory);
+    if !members.is_empty() {
+        let cause = format!("The switch to new YANG modules waits for memory on {members}.");
+        let remedy = "Delete configuration, or restart the agent there with more memory.";
+        return Some(Major.alarm("models-blocked", CLUSTER, cause, remedy));
+    }
 
     let detail = state.members.iter().find_map(|member| prospect(member)?.loss.clone());
     if detail.is_some() {

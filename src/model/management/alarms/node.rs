@@ -10,7 +10,7 @@ use crate::management::access::Enforcement;
 use crate::management::view::{ClusterState, NodePhase, OwnDataState};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
-    let single = [phase, fallen_back, read_only, memory, access_control, unattended]
+    let single = [phase, fallen_back, read_only, memory, little_memory, access_control, unattended]
         .into_iter()
         .filter_map(|it| it(state));
     single.chain(set_aside(state)).chain(own_data(state)).chain(slowness(state)).collect()
@@ -24,6 +24,18 @@ fn memory(state: &ClusterState) -> Option<NodeAlarm> {
     );
     let remedy = "Delete configuration, or raise memory-mib and restart the agent.";
     Some(Major.alarm("memory-full", &state.node_name, cause, remedy))
+}
+
+fn little_memory(state: &ClusterState) -> Option<NodeAlarm> {
+    let safe_bytes = state.exceeded_safe_memory.filter(|_| state.exceeded_memory.is_none())?;
+    let cause = format!(
+        "The configuration takes more than {} MiB. This node may lack the memory to undo a deletion, \
+         to import its own export, or to switch to new models.",
+        safe_bytes >> 20
+    );
+    let remedy = "Give the agent more memory, or delete configuration. The setting memory-mib keeps \
+                  the configuration within this size.";
+    Some(Minor.alarm("memory-full", &state.node_name, cause, remedy))
 }
 
 /// Explains the phase of this node, if it does not serve all requests.

@@ -210,3 +210,18 @@ fn a_leader_that_found_no_successor_searches_again_when_it_shuts_down() {
     assert!(cluster.nodes[&leader].agent.may_end());
     assert_eq!(cluster.leader(), next);
 }
+
+#[test]
+fn members_whose_threads_are_late_wait_longer_for_a_silent_leader() {
+    for (late_ms, waits) in [(1, false), (90, true)] {
+        let mut cluster = Cluster::new(3);
+        let leader = cluster.leader();
+        (1..=3).for_each(|id| cluster.measure(id, Measured::Lateness(late_ms)));
+        cluster.nodes.remove(&leader);
+
+        cluster.wait(1_000);
+        assert_eq!(cluster.nodes.values().all(|node| !node.agent.is_leader()), waits);
+        cluster.wait(10_000);
+        assert_ne!(cluster.leader(), leader);
+    }
+}

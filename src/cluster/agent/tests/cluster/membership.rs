@@ -297,7 +297,7 @@ fn followers_do_not_log_an_entry_that_cannot_be_decoded() {
             time: LogTime(0),
             origin: "node-1".into(),
             comment: None,
-            diff: b"garbage".to_vec(),
+            diff: b"garbage".to_vec().into(),
         }))
     };
     let term = cluster.nodes[&leader].agent.around.node.term();

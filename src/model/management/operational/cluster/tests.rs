@@ -133,6 +133,7 @@ fn leader() -> ClusterState {
         is_disk_slow: false,
         is_thread_slow: false,
         exceeded_memory: None,
+        exceeded_safe_memory: None,
         attend_trouble: None,
         held_addresses: None,
         address_claim: Default::default(),

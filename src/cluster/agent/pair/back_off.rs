@@ -1,0 +1,71 @@
+//! Delays the vote of a partner that stalls again and again (PROTOCOL P1). Each reset wipes out what
+//! that card has learned about its disk, so only the other card can remember. A card without a vote
+//! delays no write, and is not reset.
+
+use crate::limits::{STALL_COUNTS_MS, VOTE_BACK_OFF_MS};
+use quorate_model::base::time::Timestamp;
+
+/// The stalls of the partner for which this card has fenced it.
+#[derive(Debug, Default)]
+pub(super) struct VoteBackOff {
+    /// The delay after the last stall, if there was one.
+    delay_ms: Option<u64>,
+    /// The end of that delay. It begins when the partner is back, because a boot can take minutes.
+    ends_at: Option<Timestamp>,
+}
+
+impl VoteBackOff {
+    /// Records a fence of a partner that was still connected, and returns the delay.
+    pub(super) fn stalled(&mut self, now: Timestamp) -> u64 {
+        let is_recent = self.ends_at.take().is_some_and(|end| now.ms_since(end) < STALL_COUNTS_MS);
+        let delay_ms = match self.delay_ms {
+            Some(last_ms) if is_recent => {
+                (2 * last_ms).clamp(*VOTE_BACK_OFF_MS.start(), *VOTE_BACK_OFF_MS.end())
+            }
+            Some(_) | None => 0,
+        };
+        *self.delay_ms.insert(delay_ms)
+    }
+
+    pub(super) fn partner_is_back(&mut self, now: Timestamp) {
+        if let Some(delay_ms) = self.delay_ms {
+            self.ends_at.get_or_insert(now.plus_ms(delay_ms));
+        }
+    }
+
+    pub(super) fn lasts(&self, now: Timestamp) -> bool {
+        self.ends_at.is_some_and(|end| now < end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The partner stalls at these seconds, and takes a minute to return.
+    #[track_caller]
+    fn check(stalls_s: &[u64], delay_ms: u64) {
+        let mut back_off = VoteBackOff::default();
+        let mut back = Timestamp(0);
+        for at_s in stalls_s {
+            back_off.stalled(Timestamp(at_s * 1000));
+            back = Timestamp(at_s * 1000 + 60_000);
+            back_off.partner_is_back(back);
+        }
+
+        assert_eq!((0..).find(|ms| !back_off.lasts(back.plus_ms(*ms))), Some(delay_ms));
+    }
+
+    #[test]
+    fn the_delay_begins_with_the_second_stall_and_doubles_up_to_its_limit() {
+        check(&[0], 0);
+        check(&[0, 70], *VOTE_BACK_OFF_MS.start());
+        check(&[0, 70, 140], 2 * VOTE_BACK_OFF_MS.start());
+        check(&[0, 70, 140, 210, 280, 350], *VOTE_BACK_OFF_MS.end());
+    }
+
+    #[test]
+    fn old_stalls_are_forgotten() {
+        check(&[0, 70, 800], 0);
+    }
+}

@@ -1,0 +1,91 @@
+//! Reads stored data under other models without their whole text in memory.
+
+use super::files::length_of;
+use super::{ModelChange, ParsedConfiguration};
+use quorate_cluster::misfits::{PIECE_BYTES, rival_case};
+use quorate_model::base::growth;
+use quorate_model::document::{stream_document, write_document};
+use quorate_model::yang::pieces::each_piece;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{ChildRef, Container, ContainerRef, Tree};
+use std::sync::Arc;
+
+/// One view of the stored configuration, with the models under which it was written.
+#[derive(Clone, Copy)]
+pub(super) struct StoredView<'a> {
+    pub(super) schema: &'a Arc<Schema>,
+    pub(super) tree: &'a Tree,
+}
+
+impl StoredView<'_> {
+    /// Returns the whole text, if there is room for it and for its parsed form.
+    pub(super) fn text(self) -> Result<Vec<u8>, String> {
+        let length = length_of(&|out| stream_document(self.schema, self.tree, out));
+        growth::take(2 * length).map_err(|refusal| refusal.to_string())?;
+        Ok(write_document(self.schema, self.tree))
+    }
+}
+
+impl ModelChange<'_> {
+    /// Parses the stored data. Only if pieces could contradict each other does it need the whole text.
+    pub(super) fn parse_stored(
+        &self,
+        stored: StoredView<'_>,
+    ) -> Result<ParsedConfiguration, String> {
+        let seed = stored.tree.seed;
+        let mut sum = Some(ParsedConfiguration { tree: Tree::empty(seed), misfits: Vec::new() });
+        each_piece(stored.schema, stored.tree, PIECE_BYTES, &mut |piece| {
+            sum = sum.take().and_then(|sum| self.with_piece(sum, stored.schema, &piece));
+        });
+
+        match sum.filter(|sum| rival_case(self.schema, sum.tree.root.as_ref()).is_none()) {
+            Some(sum) => Ok(sum),
+            None => self.parse(stored.text()?, seed),
+        }
+    }
+
+    fn with_piece(
+        &self,
+        mut sum: ParsedConfiguration,
+        from: &Arc<Schema>,
+        piece: &Tree,
+    ) -> Option<ParsedConfiguration> {
+        let parsed = self.parse(write_document(from, piece), piece.seed).ok()?;
+        if !self.keeps_keys(from, piece.root.as_ref(), parsed.tree.root.as_ref()) {
+            return None;
+        }
+
+        sum.tree.root =
+            Container::union(Some(sum.tree.root), Some(parsed.tree.root), &growth::steps())
+                .ok()??;
+        sum.misfits.extend(parsed.misfits);
+        Some(sum)
+    }
+
+    /// Returns whether each node has the same kind, and each entry the same key as before. Then no two
+    /// pieces contain the same value. The recursion is as deep as the schema.
+    fn keeps_keys(&self, from: &Schema, old: ContainerRef<'_>, new: ContainerRef<'_>) -> bool {
+        new.iter().all(|(id, child)| {
+            let earlier = old.iter().find(|(other, _)| {
+                from.node(*other).name == self.schema.node(id).name
+                    && from.module_of(*other).namespace == self.schema.module_of(id).namespace
+            });
+            match (earlier.map(|(_, earlier)| earlier), child) {
+                (Some(ChildRef::Leaf(_)), ChildRef::Leaf(_))
+                | (Some(ChildRef::Any(_)), ChildRef::Any(_)) => true,
+                (Some(ChildRef::Container(old)), ChildRef::Container(new)) => {
+                    self.keeps_keys(from, old, new)
+                }
+                (Some(ChildRef::LeafList(old)), ChildRef::LeafList(new)) => {
+                    new.iter().all(|(key, _)| old.get(key).is_some())
+                }
+                (Some(ChildRef::List(old)), ChildRef::List(new)) => {
+                    new.iter().all(|(key, entry)| {
+                        old.get(key).is_some_and(|earlier| self.keeps_keys(from, earlier, entry))
+                    })
+                }
+                _ => false,
+            }
+        })
+    }
+}

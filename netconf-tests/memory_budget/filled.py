@@ -1,0 +1,142 @@
+"""A node that has filled much of its control group survives restarts, new models and mistakes.
+
+Arguments: PROGRAM [CASE...]
+"""
+
+import signal
+import socket
+import sys
+
+from cards import READ, REMOVAL, chassis, report
+
+NEW_NODE = "container extra { presence 'on'; }"
+NEW_DATA = '<extra xmlns="urn:card"/>'
+OLD_NODE = "leaf old { type string; }"
+
+
+def restart(card):
+    before = card.call(READ)
+    card.restart(signal.SIGKILL)
+    card.wait()
+    assert card.call(READ) == before
+    report([card], "restart")
+
+
+def new_models():
+    for setting in "", "model-switch = 'lossless'":
+        with chassis(1, 128, setting) as [card]:
+            assert card.load(60_000) == 60_000
+            report([card], "60,000 interfaces")
+
+            card.install(NEW_NODE)
+            card.restart()
+            card.until("switched", lambda card=card: card.accepts(NEW_DATA))
+            report([card], "new models")
+            restart(card)
+
+
+def conversion():
+    """The models lose a leaf that has a value, with and without a converter."""
+    for cap_mib, setting in (128, ""), (160, "data-converter = '/bin/cat'"):
+        with chassis(1, cap_mib, f"model-switch = 'lossless'\n{setting}") as [card]:
+            card.install(OLD_NODE)
+            card.restart()
+            card.until("switched", lambda card=card: card.accepts('<old xmlns="urn:card">1</old>'))
+            assert card.load(60_000) == 60_000
+
+            card.install(NEW_NODE)
+            card.restart()
+            card.until("blocked", lambda card=card: "--accept-loss" in card.status())
+            report([card], "dry run")
+
+            card.command("cluster", "switch-models", "--accept-loss")
+            card.until("switched", lambda card=card: card.accepts(NEW_DATA))
+            assert card.call(READ).count(b"<interface>") == 60_000
+            report([card], "conversion")
+            restart(card)
+
+
+def no_room_for_new_models():
+    for setting in "", "model-switch = 'lossless'":
+        with chassis(1, 64, setting) as [card]:
+            report([card], f"{card.load(10**6)} interfaces")
+
+            card.install(NEW_NODE)
+            card.restart()
+            card.until("blocked", lambda card=card: "waits for memory" in card.status())
+            assert card.run("cluster", "switch-models", "--accept-loss").returncode != 0
+            report([card], "dry run")
+            restart(card)
+
+
+def subscription():
+    with (
+        chassis(1, 64, "memory-mib = 64\nyang-push = 'configured'") as [card],
+        socket.socket(type=socket.SOCK_DGRAM) as collector,
+    ):
+        collector.bind(("127.0.0.1", 0))
+        address = f"remote-address 127.0.0.1 remote-port {collector.getsockname()[1]}"
+        card.command(
+            "cli",
+            "configure; edit subscriptions;"
+            f"set receiver-instances receiver-instance lab udp-notif-receiver {address};"
+            "set subscription 1 datastore operational"
+            " datastore-xpath-filter /ietf-interfaces:interfaces;"
+            "set subscription 1 on-change;"
+            "set subscription 1 receivers receiver lab receiver-instance-ref lab; commit",
+        )
+        count = card.load(10**6)
+        report([card], f"{count} interfaces")
+
+        restart(card)
+        state = ["cli", "show state subscriptions"]
+        card.until("streaming", lambda: "sent-event-records 1" in card.run(*state).stdout)
+        report([card], "first update")
+
+
+def undo_and_import():
+    """Both work until the alarm. An undo works far beyond it, and never prevents the next start."""
+    for count in 18_000, 45_000, 55_000, 10**6:
+        with chassis(1, 64) as [card]:
+            report([card], f"{card.load(count)} interfaces")
+            before = card.call(READ)
+            has_alarm = "undo a deletion" in card.status()
+            assert has_alarm == (count > 20_000)
+
+            export = card.directory / "export.xml"
+            card.command("export", export)
+            revision = card.state()["revision"]
+            card.edit(REMOVAL)
+            assert "undo a deletion" not in card.status()
+
+            undo = card.run("cluster", "rollback", str(revision))
+            report([card], undo.stdout.strip() or "no undo")
+            restart(card)
+            assert card.call(READ) == before or count > 45_000 and "memory-full" in undo.stderr
+            restart(card)
+
+            if not has_alarm:
+                card.edit(REMOVAL)
+                card.command("import", export)
+                assert card.call(READ) == before
+
+
+def budget_above_cap():
+    with chassis(1, 64, "memory-mib = 128") as [card]:
+        assert "memory-mib exceeds the limit" in card.log.read_text()
+
+
+CASES = [
+    new_models,
+    conversion,
+    no_room_for_new_models,
+    subscription,
+    undo_and_import,
+    budget_above_cap,
+]
+
+if __name__ == "__main__":
+    for case in CASES:
+        if case.__name__ in (sys.argv[2:] or [case.__name__]):
+            print(case.__name__, flush=True)
+            case()

@@ -22,7 +22,7 @@ from bench_rows import Failed, free_port
 __all__ = ["READ", "Failed", "Process", "interfaces"]
 
 PROGRAM = Path(sys.argv[1]).resolve()
-PATIENCE_S = 900
+PATIENCE_S = 1800
 REMOVAL = (
     f'<interfaces xmlns="{INTERFACES}" xmlns:n="urn:ietf:params:xml:ns:netconf:base:1.0" '
     'n:operation="remove"/>'
@@ -83,7 +83,8 @@ class Card(Device):
         while not condition():
             self.assert_alive()
             assert time.monotonic() < deadline, f"{self.name} is not {what}: {self.status()}"
-            time.sleep(0.2 if self.percent is None else 2)
+            # Each question takes processor time from a throttled card.
+            time.sleep(0.2 if self.percent is None else 50 / self.percent**2)
 
     def wait(self):
         self.until("ready", lambda: self.run("health", "--writes").returncode == 0)

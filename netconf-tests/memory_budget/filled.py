@@ -12,6 +12,10 @@ from cards import READ, REMOVAL, chassis, report
 NEW_NODE = "container extra { presence 'on'; }"
 NEW_DATA = '<extra xmlns="urn:card"/>'
 OLD_NODE = "leaf old { type string; }"
+TABLE = """container table { list row { key k;
+  leaf k { type %s; } leaf a { type string; } leaf b { type string; } %s } }"""
+ROW = "<row><k>{0}</k><a>v{0}</a><b>bv{0}</b><old>cv{0}</old></row>"
+SAVE = "<copy-config><target><startup/></target><source><running/></source></copy-config>"
 
 
 def restart(card):
@@ -67,6 +71,48 @@ def no_room_for_new_models():
             assert card.run("cluster", "switch-models", "--accept-loss").returncode != 0
             report([card], "dry run")
             restart(card)
+
+
+def fill_table(card, count):
+    card.install(TABLE % ("string", OLD_NODE))
+    card.restart()
+    card.until("switched", lambda: card.accepts('<table xmlns="urn:card"/>'))
+
+    for first in range(0, count, 4000):
+        rows = "".join(ROW.format(number) for number in range(first, first + 4000))
+        card.edit(f'<table xmlns="urn:card">{rows}</table>')
+
+
+def change_of_every_entry():
+    """Within its budget, a full node can change the type of a key and drop a leaf."""
+    with chassis(1, 64, "memory-mib = 64\nmodel-switch = 'lossless'") as [card]:
+        fill_table(card, 64_000)
+        card.install(TABLE % ("uint32", "") + NEW_NODE)
+        card.restart()
+        card.until("blocked", lambda: "models-blocked" in card.status())
+
+        card.command("cluster", "switch-models", "--accept-loss")
+        card.until("switched", lambda: card.accepts(NEW_DATA))
+        assert card.call(READ).count(b"<row>") == 64_000
+        report([card], "conversion")
+        restart(card)
+
+
+def startup():
+    for count in 80_000, 120_000, 140_000, 240_000:
+        with chassis(1, 64, "datastores.startup = true") as [card]:
+            fill_table(card, count)
+            card.call(SAVE)
+
+            restart(card)
+            assert "set-aside" not in card.status()
+
+            card.edit('<marks xmlns="urn:card"><mark>1</mark></marks>')
+            card.restart()
+            card.wait()
+            is_loaded = b"<mark>" not in card.call(READ)
+            report([card], f"{count} entries, startup loaded: {is_loaded}")
+            assert is_loaded or count > 80_000 and "memory to load startup" in card.status()
 
 
 def subscription():
@@ -130,6 +176,8 @@ CASES = [
     new_models,
     conversion,
     no_room_for_new_models,
+    change_of_every_entry,
+    startup,
     subscription,
     undo_and_import,
     budget_above_cap,

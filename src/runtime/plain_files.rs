@@ -28,6 +28,7 @@ impl PlainFiles {
                 format!("it has more than {bytes_max} bytes"),
             ));
         }
+        bytes.reserve_exact(usize::try_from(file.metadata()?.len().min(limit)).unwrap_or_default());
         file.take(limit).read_to_end(&mut bytes)?;
         Ok(bytes)
     }

@@ -99,8 +99,11 @@ impl Agent {
     }
 
     /// Requests that running gets the content of startup (RFC 6241, 8.7).
-    fn load_startup(&mut self, startup: &Edit) {
-        match tree_of(&self.around.schema, self.around.state.running.shared.seed, startup) {
+    fn load_startup(&mut self, startup: Edit) {
+        let tree = tree_of(&self.around.schema, self.around.state.running.shared.seed, &startup);
+        drop(startup);
+
+        match tree {
             Ok(tree) => {
                 let content =
                     RequestContent::of(asked::RequestedChange::Replace(tree, Stated::Everything));
@@ -250,7 +253,7 @@ impl Agent {
         }
 
         if let Some(startup) = self.around.parameters.startup.take() {
-            return self.load_startup(&startup);
+            return self.load_startup(startup);
         }
 
         self.around.phase = Phase::Ready;

@@ -19,7 +19,7 @@ const KEPT_MEMORY_MAX: usize = 64 << 20;
 /// The usual memory of a tree for one byte of its encoding.
 const MEMORY_PER_STORED_BYTE: u64 = 3;
 /// A tree of this size always fits.
-const SMALL_TREE_BYTES: u64 = 1 << 20;
+const SMALL_TREE_BYTES: u64 = if cfg!(test) { 0 } else { 1 << 20 };
 
 /// The earlier revisions: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX` bytes of changes and
 /// `KEPT_MEMORY_MAX` bytes of memory together.

@@ -19,20 +19,17 @@ mod access_rules;
 mod files;
 mod pieces;
 pub(in crate::daemon) mod prepared;
+mod saving;
 mod startup;
 mod views;
 
-use self::files::{digest_of, write, write_long};
 use self::pieces::StoredView;
 use self::prepared::{PreparedConversion, StartData, StartTerms};
-use self::views::ConvertedViews;
 use super::converter::{Bounds, TooLong, convert};
 use super::former;
-use super::set_aside::{
-    SET_ASIDE, first_line_for, set_aside, set_aside_file, short, without_values,
-};
+use super::set_aside::{short, without_values};
 use crate::daemon::configuration::Settings;
-use crate::daemon::kept_files::{FileSeries, backup_head, content_of_backup, kept_files};
+use crate::daemon::kept_files::{FileSeries, content_of_backup, kept_files};
 use crate::daemon::readiness::Supervisor;
 use crate::limits::{CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, FREE_GROWTH_BYTES};
 use crate::runtime::memory;
@@ -45,7 +42,7 @@ use quorate_cluster::raft::RecoveredLog;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::replication::models::renumbered;
 use quorate_cluster::replication::state::State;
-use quorate_cluster::storage::{Disk, Reserve, read_file};
+use quorate_cluster::storage::{Disk, read_file};
 use quorate_model::base::growth;
 use quorate_model::base::ids::{Digest, Lineage, Revision};
 use quorate_model::base::models::OnLoss;
@@ -64,7 +61,6 @@ use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Seed, Tree, encode_tree};
 use quorate_model::yang::validate::{Removed, ValidPart, valid_part};
-use std::io::Write;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -238,84 +234,6 @@ impl ModelChange<'_> {
             self.save_startup(state, &converted.running)?;
         }
         Ok(Conversion { of, data: Some((converted.running, comment)) })
-    }
-
-    /// Saves everything that the conversion leaves out. Returns the comment for the history.
-    fn save(&self, state: &State, converted: &ConvertedViews) -> anyhow::Result<String> {
-        let ConvertedViews { running, misfits, method, stored, stored_bytes, bytes, .. } =
-            converted;
-        let (disk, from, (source, _)) =
-            (&**self.disk, state.shared_models(self.schema), data_to_convert(state));
-        anyhow::ensure!(
-            *bytes <= DATA_BYTES_MAX,
-            "the configuration of all members has {bytes} bytes, but the limit for a conversion is {DATA_BYTES_MAX}: \
-             start with the modules that were used last, and delete some data"
-        );
-        let for_log = u64::try_from(*bytes)?.saturating_add(LOG_ROOM_BYTES);
-        let missing = for_log.saturating_sub(disk.free_bytes()?);
-        anyhow::ensure!(
-            Reserve::make_room(disk, for_log)?,
-            "disk full: there is no space for the configuration under these YANG modules. Free {} \
-             KiB and start again, or start with the modules that were used last",
-            (missing >> 10).saturating_add(1)
-        );
-        let revision = state.revision;
-        let left = running.digest(self.schema);
-        let former = format!("{FORMER}{revision}-{}.xml", short(state.schema_id));
-        let next = Revision(revision.0.saturating_add(1));
-        let head =
-            backup_head(&self.first_line(next, left), digest_of(&|out| stored.write_to(out)));
-        let text = |out: &mut dyn Write| stored.write_after(&head, out);
-        // If earlier data are restored, the current data are only a converted form of them, perhaps
-        // without some parts. Do not save the current data: if they were restored later, nobody
-        // would notice that parts are missing.
-        let has_former = matches!(method, Method::Restored(_))
-            || write_long(disk, &former, &text, FORMER_FILES, for_log)?;
-        // Nobody knows what a program leaves out.
-        anyhow::ensure!(
-            has_former || !matches!(method, Method::Program),
-            "disk full: there is no space to save the configuration from before the conversion. \
-             Free {} KiB and start again, or start with the modules that were used last",
-            ((head.len() + stored_bytes) >> 10).saturating_add(1)
-        );
-        let mut comment = format!("models changed: {method}");
-        if matches!(method, Method::ProgramFailed(_)) {
-            comment.push_str(", without the data-converter, which failed");
-        }
-        if state.confirmed.is_some() {
-            comment.push_str(", without the commit that was not confirmed yet");
-        }
-        if let Some(first) = misfits.first() {
-            let (parts, file) = (misfits.len(), set_aside_file(revision.0));
-            let (path, reason) = (&first.path, without_values(&first.reason));
-            let text = [first_line_for(source, &from).as_bytes(), &set_aside(misfits)].concat();
-            // Each may be the only copy of committed data, and has an alarm until it is deleted.
-            let kept = FileSeries { prefix: SET_ASIDE, max: usize::MAX };
-            let is_saved = write(disk, &file, &text, kept, for_log)?;
-            if !is_saved && has_former {
-                // The status names this file, and there is always space for a few bytes.
-                let head = first_line_for(source, &from);
-                let text = format!("{head}<!-- disk full: the parts are only in {former} -->\n");
-                write(disk, &file, text.as_bytes(), kept, 0)?;
-            }
-            let file = if is_saved { file } else { former };
-            anyhow::ensure!(
-                has_former || is_saved,
-                "disk full: {parts} parts of the stored configuration do not fit the YANG modules, \
-                 and there is no space to save them. Free {} KiB and start again, or start with \
-                 the modules that were used last. The first part is {path}: {reason}",
-                (text.len() >> 10).saturating_add(1)
-            );
-            tracing::error!(
-                file,
-                parts,
-                path,
-                reason,
-                "parts of the stored configuration do not fit the models, and were saved to a file"
-            );
-            comment.push_str(&format!("; {parts} parts that do not fit are in {file}"));
-        }
-        Ok(comment)
     }
 
     /// Returns whether the data fit the models without any change.
@@ -513,9 +431,10 @@ impl ModelChange<'_> {
                      configuration: running is empty"
                 );
             }
-            let (path, namespace) = ("/".to_owned(), String::new());
+            let (path, namespace) = ("/".to_owned(), "".into());
             let xml = String::from_utf8_lossy(&text).into_owned();
-            let misfits = vec![Misfit { path, reason, namespace, prefixes: Vec::new(), xml }];
+            let misfits =
+                vec![Misfit { path, reason: reason.into(), namespace, prefixes: Vec::new(), xml }];
             FittedConfiguration { tree: initial.tree.clone(), misfits, has_data: false }
         })
     }
@@ -542,7 +461,7 @@ impl ModelChange<'_> {
                  {DATA_BYTES_MAX}"
             ));
         }
-        let misfit = |path: Option<&InstancePath>, reason, xml| {
+        let misfit = |path: Option<&InstancePath>, reason: String, xml| {
             // A top-level element declares its namespace itself.
             let steps = path.map_or(&[][..], |path| &path.0);
             let nested = steps.get(1..).and_then(<[_]>::last);
@@ -550,8 +469,8 @@ impl ModelChange<'_> {
                 nested.map(|step| self.schema.module_of(step.node).namespace.to_string());
             Misfit {
                 path: path.map_or("/".to_owned(), |path| path_text::print(self.schema, path)),
-                reason,
-                namespace: namespace.unwrap_or_default(),
+                reason: reason.into(),
+                namespace: namespace.unwrap_or_default().into(),
                 prefixes: Vec::new(),
                 xml,
             }

@@ -1,11 +1,13 @@
 //! The files with the parts of a configuration that did not fit new models.
 
 use crate::daemon::kept_files::kept_files;
+use crate::service::write::startup::STARTUP_FILE;
 use quorate_cluster::storage::{Disk, DiskError, read_file};
 use quorate_model::base::ids::Digest;
 use quorate_model::datastore::running::Running;
 use quorate_model::document::Misfit;
 use quorate_model::yang::schema::Schema;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 /// The beginning of their names.
@@ -55,6 +57,10 @@ pub(in crate::daemon) fn forget_set_aside(
 ) -> Result<(), DiskError> {
     let head = first_line_for(data, models);
     for file in set_aside_files(disk) {
+        if file.ends_with(STARTUP_FILE) {
+            continue;
+        }
+
         let length = usize::try_from(disk.size(&file)?).unwrap_or(usize::MAX);
         if read_file(disk, &file, length).is_ok_and(|text| text.starts_with(head.as_bytes())) {
             disk.remove(&file)?;
@@ -88,12 +94,15 @@ pub(super) fn without_values(reason: &str) -> String {
     }
 }
 
-/// Returns the content of a file with the parts that did not fit, and their paths.
-pub(in crate::daemon) fn set_aside(misfits: &[Misfit]) -> Vec<u8> {
-    let mut text = Vec::new();
-    let mut writer = quorate_model::xml::Writer::new(&mut text);
-    writer.start("set-aside");
+/// Writes the content of a file with the parts that did not fit, and their paths.
+pub(in crate::daemon) fn write_parts(misfits: &[Misfit], out: &mut dyn Write) -> io::Result<()> {
+    let mut text = b"<set-aside>".to_vec();
     for Misfit { path, reason, namespace, prefixes, xml } in misfits {
+        if text.len() > 64 << 10 {
+            out.write_all(&std::mem::take(&mut text))?;
+        }
+
+        let mut writer = quorate_model::xml::Writer::new(&mut text);
         writer.text("\n").start("part").attribute("path", path).attribute("reason", reason);
         if !namespace.is_empty() {
             writer.default_namespace(namespace);
@@ -104,7 +113,6 @@ pub(in crate::daemon) fn set_aside(misfits: &[Misfit]) -> Vec<u8> {
         writer.content().extend_from_slice(xml.as_bytes());
         writer.end("part");
     }
-    writer.text("\n").end("set-aside");
-    text.push(b'\n');
-    text
+    text.extend_from_slice(b"\n</set-aside>\n");
+    out.write_all(&text)
 }

@@ -463,16 +463,17 @@ impl Verification<'_> {
         });
         let misfits_of = |view: &Tree| match &state.former {
             None => misfits(&self.schema, view),
-            Some(former) => renumbered(view, former, &self.schema).map_or_else(
-                |reason| {
-                    let all = misfits_of_text(
-                        &self.schema,
-                        &String::from_utf8_lossy(&write_document(former, view)),
-                    );
-                    all.ok().filter(|it| !it.is_empty()).unwrap_or(vec![reason])
-                },
-                |view| misfits(&self.schema, &view),
-            ),
+            Some(former) => {
+                let found = renumbered(view, former, &self.schema)
+                    .map_or_else(|reason| vec![reason], |view| misfits(&self.schema, &view));
+                if found.is_empty() {
+                    return found;
+                }
+
+                // A conversion reads the text, which may fit although a type has changed.
+                let text = write_document(former, view);
+                misfits_of_text(&self.schema, &String::from_utf8_lossy(&text)).unwrap_or(found)
+            }
         };
         let mut misfits: Vec<String> = Vec::new();
         for misfit in state.valid_views(running).iter().flat_map(misfits_of) {
@@ -480,17 +481,18 @@ impl Verification<'_> {
             misfits.extend(Some(misfit).filter(|it| !misfits.contains(it)));
         }
         if state.former.is_some() {
-            let note = |misfit: &String| {
-                let misfit = misfit.trim_end_matches('.');
-                format!(
-                    "{name} does not fit the models: {misfit}. In a cluster, or with model-switch, the \
-                     earlier models stay in force. Otherwise, the next start serves the configuration \
-                     without the parts that do not fit. It saves these parts, and the whole \
-                     configuration for the earlier models, to files"
-                )
-            };
+            let mut notes = Vec::from_iter(misfits.iter().map(|misfit| {
+                format!("{name} does not fit the models: {}", misfit.trim_end_matches('.'))
+            }));
+            if let Some(last) = notes.last_mut() {
+                last.push_str(
+                    ". In a cluster, or with model-switch, the earlier models stay in force. Otherwise, \
+                     the next start serves the configuration without the parts that do not fit. It \
+                     saves these parts, and the whole configuration for the earlier models, to files",
+                );
+            }
             self.report.misfit_reasons.extend(misfits.iter().map(|it| format!("{name}: {it}")));
-            return self.report.notes.extend(misfits.iter().map(note));
+            return self.report.notes.extend(notes);
         }
         let advice = match same_models {
             true => "If the YANG modules have required this since their last change, set what is \

@@ -167,7 +167,10 @@ pub(crate) fn start(
     let member_count = members.members.len().max(state.members.len());
     let startup = match cannot_convert {
         true => None,
-        false => stores::to_load(settings, schema, member_count, initial.as_ref())?,
+        false => {
+            let stored = stores::StoredRunning::new(&state, &raft);
+            stores::to_load(settings, schema, member_count, initial.as_ref(), &stored)?
+        }
     };
     let startup = stores::sealed(settings, schema, seed, startup)?;
     let joining = raft.last().index == LogIndex(0) && identity.incarnation != FOUNDER;

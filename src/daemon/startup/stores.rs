@@ -2,15 +2,22 @@
 
 use crate::credentials::private_keys::KeyLeafs;
 use crate::daemon::configuration::{Settings, StartupChoice};
+use crate::daemon::migration::set_aside::SET_ASIDE;
+use crate::runtime::memory;
 use crate::runtime::plain_files::PlainFiles;
 use crate::service::auth::hashing;
 use crate::service::write::startup::{STARTUP_FILE, STARTUP_NEEDS_SINGLE, Startup, StartupFile};
 use anyhow::{Context, anyhow, ensure};
+use quorate_cluster::agent::replay::replay;
+use quorate_cluster::raft::RecoveredLog;
+use quorate_cluster::replication::state::State;
+use quorate_model::base::growth;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::passwords::PasswordLeafs;
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::Seed;
+use quorate_model::yang::tree::{Seed, Tree};
 use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
 use std::sync::Arc;
 
 /// Returns the startup datastore for the sessions.
@@ -25,12 +32,57 @@ pub(super) fn startup(settings: &Settings) -> Startup {
     }
 }
 
+/// What the node holds while it reads startup.
+pub(super) struct StoredRunning<'a> {
+    /// Running of the snapshot. It is empty if that has other models.
+    tree: Tree,
+    snapshot: &'a State,
+    log: &'a RecoveredLog,
+}
+
+impl<'a> StoredRunning<'a> {
+    pub(super) fn new(snapshot: &'a State, log: &'a RecoveredLog) -> Self {
+        let shared = &snapshot.running.shared;
+        let tree =
+            if snapshot.former.is_none() { shared.clone() } else { Tree::empty(shared.seed) };
+        Self { tree, snapshot, log }
+    }
+
+    /// Returns about how much memory it takes to apply the log, and to build the tree of startup.
+    fn further_bytes(&self, startup: &Edit) -> usize {
+        let logged: usize = self.log.entries.iter().map(|entry| entry.data.len()).sum();
+        2 * logged + startup.bytes()
+    }
+
+    /// Returns whether loading startup would change nothing.
+    fn equals(&self, file: &StartupFile, schema: &Arc<Schema>) -> bool {
+        replay(self.snapshot.clone(), &self.log.entries, schema).is_ok_and(|state| {
+            let running =
+                state.running.view(state.members.first().map_or("", |member| &member.name));
+            state.confirmed.is_none()
+                && file.holds(&state.shared_models(schema), &running).unwrap_or(false)
+        })
+    }
+
+    /// Keeps a startup that does not fit into memory. The new name of its file raises an alarm.
+    fn set_startup_aside(&self, path: &Path) -> anyhow::Result<()> {
+        let file = format!("{SET_ASIDE}{}-{STARTUP_FILE}", self.log.last().index);
+        std::fs::rename(path, path.with_file_name(&file)).context("cannot set startup aside")?;
+        tracing::error!(
+            file,
+            "too little memory to load startup: running stays as it was, and startup is now in this file"
+        );
+        Ok(())
+    }
+}
+
 /// Returns the configuration that running gets at this start, if there is one. An empty startup means the initial one.
 pub(super) fn to_load(
     settings: &Settings,
-    schema: &Schema,
+    schema: &Arc<Schema>,
     members: usize,
     initial: Option<&Edit>,
+    stored: &StoredRunning<'_>,
 ) -> anyhow::Result<Option<Edit>> {
     let path = settings.data_dir.join(STARTUP_FILE);
     let Startup::Distinct(file) = startup(settings) else {
@@ -52,7 +104,24 @@ pub(super) fn to_load(
     let advice = || {
         format!("cannot load {}. {repair}, or delete it to keep running as it was", path.display())
     };
-    let Some(mut edit) = file.read(schema).with_context(advice)? else { return Ok(None) };
+
+    let read = || {
+        let edit = file.read(schema, &stored.tree);
+        growth::take(edit.iter().flatten().map(|edit| stored.further_bytes(edit)).sum())
+            .map(|()| edit)
+    };
+    // A budget reserves the memory for this.
+    let read = if settings.memory_mib.is_some() { read() } else { memory::watched(read) };
+    memory::trim();
+    let Ok(edit) = read else {
+        if path.exists() && !stored.equals(&file, schema) {
+            stored.set_startup_aside(&path)?;
+        }
+        memory::trim();
+        return Ok(None);
+    };
+
+    let Some(mut edit) = edit.with_context(advice)? else { return Ok(None) };
     // Values that an earlier version has saved must stay, or running would differ from startup.
     PasswordLeafs::prefixed(schema).hash_stored(&mut edit, &hashing::new_hash_text);
     Ok(Some(initial.filter(|_| edit.nodes.is_empty()).cloned().unwrap_or(edit)))

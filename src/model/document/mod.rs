@@ -18,7 +18,7 @@ use crate::base::limits::VALIDATION_ERRORS_MAX;
 use crate::base::text::{NotText, decode, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
 pub use crate::document::payload::{Misfit, Operations};
-use crate::document::payload::{read_config, read_fitting_config};
+use crate::document::payload::{read_config, read_config_beside, read_fitting_config};
 use crate::yang::error::DataError;
 use crate::yang::json::parse::SkippedMembers;
 use crate::yang::path_text;
@@ -61,6 +61,21 @@ impl From<NotText> for DocumentError {
 /// Parses a file with a whole configuration. Operation attributes are not allowed.
 pub fn read_document(bytes: &[u8], schema: &Schema) -> Result<Edit, DocumentError> {
     read_text(&decode(bytes)?, schema, Operations::Forbidden)
+}
+
+/// Does the same. Entries in XML that equal those in `running` share their memory.
+pub fn read_document_beside(
+    bytes: &[u8],
+    schema: &Schema,
+    running: &Tree,
+) -> Result<Edit, DocumentError> {
+    let text = decode(bytes)?;
+    if !text.starts_with('<') {
+        return read_text(&text, schema, Operations::Forbidden);
+    }
+    xml::read(&text, schema, |reader, _| {
+        read_config_beside(reader, schema, Operations::Forbidden, Some(running))
+    })
 }
 
 /// Parses the decoded text of a file.

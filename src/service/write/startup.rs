@@ -2,14 +2,15 @@
 //! and not in the log.
 
 use crate::policy::startup::StartupKind;
-use crate::runtime::lock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
+use crate::runtime::{lock, memory};
 use crate::service::write::files::{FileAction, write_config};
 use crate::service::{ClientSession, SessionService};
+use quorate_model::base::growth;
 use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::document::read_document;
+use quorate_model::document::read_document_beside;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::request::Datastore;
 use quorate_model::management::view::View;
@@ -17,7 +18,8 @@ use quorate_model::yang::print::Printer;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
-use std::io;
+use std::fs::File;
+use std::io::{self, Cursor, Read, Write};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -55,6 +57,21 @@ pub(crate) struct StartupFile {
     pub(super) saves_confirmation: Arc<AtomicBool>,
 }
 
+/// A writer that fails at the first difference from a text.
+struct ExpectedText(Box<dyn Read>);
+
+impl Write for ExpectedText {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut expected = vec![0; bytes.len()];
+        self.0.read_exact(&mut expected)?;
+        if expected == bytes { Ok(bytes.len()) } else { Err(io::ErrorKind::InvalidData.into()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 impl Startup {
     /// Returns its kind.
     pub(crate) fn kind(&self) -> StartupKind {
@@ -79,8 +96,13 @@ impl StartupFile {
         }
     }
 
-    /// Reads the file, if it exists. This blocks.
-    pub(crate) fn read(&self, schema: &Schema) -> io::Result<Option<Edit>> {
+    /// Reads the file, if it exists. The result shares memory with `running`. This blocks.
+    pub(crate) fn read(&self, schema: &Schema, running: &Tree) -> io::Result<Option<Edit>> {
+        let length = self.directory.0.join(STARTUP_FILE).metadata().map_or(0, |file| file.len());
+        let copies = 1 + u64::from(self.keys.encrypts());
+        growth::take(usize::try_from(copies * length).unwrap_or(usize::MAX))
+            .map_err(io::Error::other)?;
+
         let stored = match self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX) {
             Ok(stored) => stored,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -88,8 +110,26 @@ impl StartupFile {
         };
 
         let text = self.keys.decrypted(stored)?;
-        let edit = read_document(&text, schema).map_err(io::Error::other)?;
+        let edit = read_document_beside(&text, schema, running).map_err(io::Error::other)?;
         Ok(Some(edit))
+    }
+
+    /// Returns whether the file is what `write` makes of this tree. That needs little memory. This blocks.
+    pub(crate) fn holds(&self, schema: &Arc<Schema>, tree: &Tree) -> io::Result<bool> {
+        let file = File::open(self.directory.0.join(STARTUP_FILE))?;
+        let text: Box<dyn Read> = if !self.keys.encrypts() {
+            Box::new(file)
+        } else if memory::has_room_for(2 * file.metadata()?.len()) {
+            Box::new(Cursor::new(
+                self.keys.decrypted(self.directory.read(STARTUP_FILE, MESSAGE_BYTES_MAX)?)?,
+            ))
+        } else {
+            return Ok(false);
+        };
+
+        let mut expected = ExpectedText(text);
+        let printer = Printer::new(Arc::clone(schema), tree);
+        Ok(write_config(printer, &mut expected).is_ok() && expected.0.read(&mut [0])? == 0)
     }
 
     /// Replaces the content, durably. This blocks.
@@ -110,7 +150,11 @@ impl StartupFile {
             return Ok(known);
         }
 
-        let Some(edit) = self.read(schema)? else {
+        if self.holds(schema, &running).unwrap_or(false) {
+            return Ok(lock(&self.content).insert(running).clone());
+        }
+
+        let Some(edit) = self.read(schema, &running)? else {
             self.write(schema, running.clone())?;
             return Ok(running);
         };
@@ -188,7 +232,7 @@ impl ClientSession {
         let load = move || {
             // Loading may write the file, so keep the turn even if the client leaves.
             let _turn = turn;
-            file.load(&schema, running)
+            memory::watched(|| file.load(&schema, running))
         };
 
         let loaded = self.work(load).await;

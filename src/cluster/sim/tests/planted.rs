@@ -287,6 +287,13 @@ fn the_planted_bug_of_events_is_detected() {
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn planted_bugs_of_queues_are_detected() {
-    notices("queues-follow-budget", 3, 22, &["S50"]);
-    notices("copies-are-dropped", 3, 0, &["S50"]);
+    let model = Model::new();
+    for rule in ["queues-follow-budget", "copies-are-dropped"] {
+        let planted = Options::new(3).planted(rule).unwrap();
+        let mut with_small_members = (22..).step_by(47).take(200);
+        let seed = with_small_members
+            .find(|seed| simulate(*seed, planted, &model, None).violation.is_some());
+
+        notices(rule, 3, seed.expect(rule), &["S50"]);
+    }
 }

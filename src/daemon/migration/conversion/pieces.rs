@@ -8,6 +8,7 @@ use quorate_model::document::{stream_document, write_document};
 use quorate_model::yang::pieces::each_piece;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef, Tree};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// One view of the stored configuration, with the models under which it was written.
@@ -58,11 +59,12 @@ impl ModelChange<'_> {
         sum.tree.root =
             Container::union(Some(sum.tree.root), Some(parsed.tree.root), &growth::steps())
                 .ok()??;
+        growth::take(size_of_val(parsed.misfits.as_slice())).ok()?;
         sum.misfits.extend(parsed.misfits);
         Some(sum)
     }
 
-    /// Returns whether each node has the same kind, and each entry the same key as before. Then no two
+    /// Returns whether each node has the same kind, and each entry the same key values as before. Then no two
     /// pieces contain the same value. The recursion is as deep as the schema.
     fn keeps_keys(&self, from: &Schema, old: ContainerRef<'_>, new: ContainerRef<'_>) -> bool {
         new.iter().all(|(id, child)| {
@@ -77,15 +79,33 @@ impl ModelChange<'_> {
                     self.keeps_keys(from, old, new)
                 }
                 (Some(ChildRef::LeafList(old)), ChildRef::LeafList(new)) => {
-                    new.iter().all(|(key, _)| old.get(key).is_some())
+                    let values = BTreeSet::from_iter(old.iter().map(|(_, value)| value));
+                    new.iter().all(|(_, value)| values.contains(value))
                 }
                 (Some(ChildRef::List(old)), ChildRef::List(new)) => {
-                    new.iter().all(|(key, entry)| {
-                        old.get(key).is_some_and(|earlier| self.keeps_keys(from, earlier, entry))
+                    let entries = BTreeMap::from_iter(
+                        old.iter().map(|(_, entry)| (key_values(from, entry), entry)),
+                    );
+                    new.iter().all(|(_, entry)| {
+                        let earlier = entries.get(&key_values(self.schema, entry));
+                        earlier.is_some_and(|earlier| self.keeps_keys(from, *earlier, entry))
                     })
                 }
                 _ => false,
             }
         })
     }
+}
+
+/// Returns the names and values of an entry's keys. Unlike their stored form, they do not depend on the types.
+fn key_values<'a>(schema: &'a Schema, entry: ContainerRef<'a>) -> Vec<(&'a str, &'a str)> {
+    let mut values = Vec::new();
+    for (id, child) in entry.iter() {
+        if let ChildRef::Leaf(value) = child
+            && schema.node(id).is_key()
+        {
+            values.push((&*schema.node(id).name, value));
+        }
+    }
+    values
 }

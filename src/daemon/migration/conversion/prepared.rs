@@ -1,8 +1,9 @@
 //! A conversion that is computed, but not saved yet. A dry run makes it, and the switch uses it (PROTOCOL K5).
 
+use super::files::length_of;
 use super::views::ConvertedViews;
 use super::{DATA_BYTES_MAX, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert};
-use crate::daemon::migration::set_aside::{set_aside, without_values};
+use crate::daemon::migration::set_aside::{without_values, write_parts};
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::replication::state::State;
@@ -12,6 +13,7 @@ use quorate_model::base::models::{DryRunResult, OnLoss};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::document::{Misfit, write_document};
 use quorate_model::yang::schema::Schema;
+use smol_str::SmolStr;
 use std::sync::Arc;
 
 /// The configuration in the form for other models.
@@ -122,7 +124,8 @@ impl PreparedConversion {
     pub(in crate::daemon) fn result(&self) -> DryRunResult {
         // A change is stored twice, in the log and in the next snapshot. The files are stored once.
         let bytes = self.converted.as_ref().map_or(0, |converted| {
-            converted.bytes + (converted.stored_bytes + set_aside(&converted.misfits).len()) / 2
+            let parts_bytes = length_of(&|out| write_parts(&converted.misfits, out));
+            converted.bytes + (converted.stored_bytes + parts_bytes) / 2
         });
         let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_ROOM_BYTES);
         DryRunResult { loss: self.loss(), change_bytes }
@@ -138,8 +141,8 @@ impl PreparedConversion {
         let document = write_document(from, &state.running.view(name));
         converted.misfits.push(Misfit {
             path: "/".to_owned(),
-            reason: "this content of running was not saved to startup".to_owned(),
-            namespace: String::new(),
+            reason: "this content of running was not saved to startup".into(),
+            namespace: SmolStr::default(),
             prefixes: Vec::new(),
             xml: String::from_utf8_lossy(&document).into_owned(),
         });

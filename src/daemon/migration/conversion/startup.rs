@@ -14,8 +14,12 @@ impl ModelChange<'_> {
         let (from, [member]) = (state.models(self.schema), &*state.members) else { return None };
         let file = (self.settings.datastores.startup == StartupChoice::Distinct)
             .then(|| StartupFile::new(&self.settings.data_dir, &self.settings.storage_keys))?;
-        let edit = file.read(from).ok()?.filter(|edit| !edit.nodes.is_empty())?;
+        let running = state.running.view(&member.name);
+        let edit = file.read(from, &running).ok()?.filter(|edit| !edit.nodes.is_empty())?;
         let tree = tree_of(from, state.running.shared.seed, &edit).ok()?;
+
+        // Equal trees should share their memory.
+        let tree = if tree == running { running } else { tree };
         Some(State {
             running: state.running.with_view(&member.name, tree, LocalOwner::Member),
             confirmed: None,

@@ -1,10 +1,13 @@
+use super::files::{digest_of, write};
 use super::{
-    DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, SET_ASIDE, Settings, StoredView, Tree,
-    backup_head, digest_of, first_line_for, read_fitting, short, tree_of, write,
+    DATA_BYTES_MAX, Disk, FORMER, Initial, ModelChange, Settings, StoredView, Tree, read_fitting,
+    short, tree_of,
 };
 use crate::daemon::configuration::Overrides;
-use crate::daemon::kept_files::FileSeries;
-use crate::daemon::migration::set_aside::{forget_set_aside, set_aside_files};
+use crate::daemon::kept_files::{FileSeries, backup_head};
+use crate::daemon::migration::set_aside::{
+    SET_ASIDE, first_line_for, forget_set_aside, set_aside_files,
+};
 use quorate_cluster::storage::Reserve;
 use quorate_cluster::storage::simulated_disk::SimulatedDisk;
 use quorate_model::base::ids::{Digest, Lineage, Revision};

@@ -13,6 +13,7 @@ use quorate_model::document::payload::Misfit;
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
+use std::collections::BTreeSet;
 
 /// The configuration of all members in the form for the models of this node.
 pub(super) struct ConvertedViews {
@@ -59,7 +60,8 @@ impl ModelChange<'_> {
         let (from, (source, _)) = (state.shared_models(self.schema), data_to_convert(state));
         let initial = self.valid_initial(initial, &source.shared);
         let (mut views, mut method) = (Vec::<(SmolStr, Tree)>::new(), Method::Fitted);
-        let (mut stored, mut all_misfits, mut common) = (Vec::new(), Vec::new(), Vec::new());
+        let mut stored = Vec::new();
+        let mut misfits_by_view: Vec<Vec<Misfit>> = Vec::new();
         for name in source.view_names(&state.member_names()) {
             let view = source.view(&name);
             let document = StoredView { schema: &from, tree: &view };
@@ -73,21 +75,17 @@ impl ModelChange<'_> {
             if views.is_empty() {
                 stored.push((heading, view));
                 method = used;
-                common.clone_from(&misfits);
             } else {
                 stored.push((heading, source.local(&name)));
                 if matches!(used, Method::ProgramFailed(_)) {
                     method = used;
                 }
                 // A part that is in every view is saved once.
+                let common = BTreeSet::from_iter(misfits_by_view.iter().take(1).flatten());
                 misfits.retain(|misfit| !common.contains(misfit));
+                misfits.shrink_to_fit();
             }
-            if !name.is_empty() {
-                misfits
-                    .iter_mut()
-                    .for_each(|it| it.reason += &format!(" (in the view of member {name})"));
-            }
-            all_misfits.extend(misfits);
+            misfits_by_view.push(misfits);
             views.push((name, tree));
         }
         let first = views.first().map_or(&initial.tree, |(_, view)| view);
@@ -108,7 +106,7 @@ impl ModelChange<'_> {
         let stored = FormerData { schema: from, parts: stored };
         Ok(ConvertedViews {
             running,
-            misfits: all_misfits,
+            misfits: joined(misfits_by_view, &views)?,
             method,
             stored_bytes: length_of(&|out| stored.write_to(out)),
             stored,
@@ -117,4 +115,26 @@ impl ModelChange<'_> {
             locks_out,
         })
     }
+}
+
+/// Joins the misfits of all views, and adds the member to each reason.
+fn joined(
+    misfits_by_view: Vec<Vec<Misfit>>,
+    views: &[(SmolStr, Tree)],
+) -> Result<Vec<Misfit>, NoMemory> {
+    let mut all = Vec::new();
+    for (mut misfits, (name, _)) in misfits_by_view.into_iter().zip(views) {
+        for misfit in misfits.iter_mut().filter(|_| !name.is_empty()) {
+            misfit.reason = format!("{} (in the view of member {name})", misfit.reason).into();
+            growth::take(misfit.reason.len())?;
+        }
+
+        if all.is_empty() {
+            all = misfits;
+        } else {
+            growth::take(size_of_val(misfits.as_slice()))?;
+            all.extend(misfits);
+        }
+    }
+    Ok(all)
 }

@@ -35,6 +35,7 @@ use crate::yang::schema::{List, NodeId, NodeKind, Schema};
 use crate::yang::tree::{Key, Text, Tree};
 use crate::yang::types::ValueError;
 use attributes::EditAttributes;
+use smol_str::SmolStr;
 use std::ops::Range;
 
 /// The rule for the attributes `operation` and `insert` in a payload.
@@ -118,13 +119,13 @@ pub fn read_config_beside(
 }
 
 /// A part of a configuration that does not fit the YANG modules.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Misfit {
     /// The path of the part. If the YANG modules do not define the part, its name has no prefix.
     pub path: String,
-    pub reason: String,
+    pub reason: SmolStr,
     /// The default namespace around the part. Empty at the top level.
-    pub namespace: String,
+    pub namespace: SmolStr,
     /// The prefixes and namespaces that are declared around the part, and that its text may use.
     pub prefixes: Vec<(String, String)>,
     /// The original text of the part.
@@ -214,7 +215,7 @@ impl Payload<'_, '_> {
             growth::take(MEMORY_OF_NODE)?;
             if matches!(event, Event::End | Event::Eof) {
                 from = self.top.began;
-                self.leave_out_conflicts();
+                self.leave_out_conflicts()?;
             }
             let done = match event {
                 Event::Start => self.start(from),
@@ -243,10 +244,13 @@ impl Payload<'_, '_> {
 
     /// Leaves out the children of the innermost node that repeat an earlier one, or belong to
     /// another case of a choice.
-    fn leave_out_conflicts(&mut self) {
+    fn leave_out_conflicts(&mut self) -> Result<(), growth::NoMemory> {
         if self.aside.is_none() {
-            return;
+            return Ok(());
         }
+        // The children are moved to a new vector, and their keys are collected.
+        growth::take(3 * size_of_val(self.top.children.as_slice()))?;
+
         let children = std::mem::take(&mut self.top.children);
         let places = std::mem::take(&mut self.top.places);
         let mut siblings = checks::KnownSiblings::default();
@@ -262,6 +266,7 @@ impl Payload<'_, '_> {
                 Err(fault) => self.set_aside(place, *fault, None),
             }
         }
+        Ok(())
     }
 
     /// Skips the node with the error, and adds it to the misfits.
@@ -306,15 +311,25 @@ impl Payload<'_, '_> {
             path.push('/');
             path.push_str(name);
         }
-        let namespace = around.map(|id| schema.module_of(id).namespace.to_string());
+        path.shrink_to_fit();
+
+        let namespace = around.map_or("", |id| &schema.module_of(id).namespace);
         if let Some(aside) = &mut self.aside {
             let xml = String::from_utf8_lossy(aside.text.get(place).unwrap_or_default());
             let prefixes = self.reader.scope().prefixes();
             let used = prefixes.filter(|(prefix, _)| xml.contains(&format!("{prefix}:")));
+
+            // Each entry of a long list may lose the same leafs.
+            let shared = |text: &str| {
+                let recent = aside.misfits.iter().rev().take(WIDTH_MAX);
+                let mut texts = recent.flat_map(|misfit| [&misfit.reason, &misfit.namespace]);
+                texts.find(|known| *known == text).cloned().unwrap_or_else(|| text.into())
+            };
+            let [reason, namespace] = [&fault.message, namespace].map(shared);
             aside.misfits.push(Misfit {
                 path,
-                reason: fault.message,
-                namespace: namespace.unwrap_or_default(),
+                reason,
+                namespace,
                 prefixes: used.map(|(a, b)| (a.to_owned(), b.to_owned())).collect(),
                 xml: xml.trim().to_owned(),
             });

@@ -62,7 +62,8 @@ pub(super) fn blocked(state: &ClusterState) -> Option<NodeAlarm> {
     let members = members_where(SwitchProspect::lacks_memory);
     if !members.is_empty() {
         let cause = format!("The switch to new YANG modules waits for memory on {members}.");
-        let remedy = "Delete configuration, or restart the agent there with more memory.";
+        let remedy =
+            "Delete configuration, or restart the agent there with more memory (memory-mib).";
         return Some(Major.alarm("models-blocked", CLUSTER, cause, remedy));
     }
 

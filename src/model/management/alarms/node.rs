@@ -142,6 +142,16 @@ fn outdated(state: &ClusterState) -> NodeAlarm {
 /// Reports files with parts of the configuration that did not fit the models.
 fn set_aside(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
     state.set_aside.iter().map(|file| {
+        if file.ends_with("-startup.xml") {
+            let cause = format!(
+                "This node had too little memory to load startup, so running has stayed as it was. \
+                 Startup is in the file {file} in its data directory."
+            );
+            let remedy = "Give the agent more memory. To load the file, stop the agent and rename \
+                          the file to startup.xml. Otherwise, delete it.";
+            return Major.alarm("set-aside", file, cause, remedy);
+        }
+
         let cause = format!(
             "Parts of the configuration did not fit the YANG models with which this node was \
              started. They are in the file {file} in its data directory."

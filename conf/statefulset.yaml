@@ -40,8 +40,12 @@ spec:
     spec:
       # Otherwise, services would set variables that begin with QUORATE_.
       enableServiceLinks: false
-      # With the default policy, each start would open the files of the agent to the group.
-      securityContext: {runAsNonRoot: true, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+        fsGroup: 65532
+        # With the default policy, each start would open the files of the agent to the group.
+        fsGroupChangePolicy: OnRootMismatch
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -50,6 +54,8 @@ spec:
       containers:
         - name: quorate
           image: quorate:x86_64
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          resources: {requests: {cpu: 100m}, limits: {memory: 512Mi}}
           env:
             - {name: QUORATE_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NODE_NAME).quorate:8830"}
@@ -72,6 +78,7 @@ data:
   quorate.toml: |
     yang-dirs = ["/usr/share/quorate/yang"]
     modules = ["ietf-interfaces", "iana-if-type"]
+    memory-mib = 512
     # If the pods have no IPv4, listen on [::] here and for SSH.
     monitor.listen = "0.0.0.0:8831"
     datastores.candidate-scope = "cluster"

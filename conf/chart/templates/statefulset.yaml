@@ -1,0 +1,71 @@
+{{- if lt (int .Values.replicas) 3 }}
+{{- fail "replicas must be at least 3, because the first three pods vote" }}
+{{- end }}
+{{- $restricted := dict "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: {{ .Release.Name }}}
+spec:
+  serviceName: {{ .Release.Name }}
+  replicas: {{ .Values.replicas }}
+  podManagementPolicy: Parallel
+  selector: {matchLabels: {app: {{ .Release.Name }}}}
+  template:
+    metadata:
+      labels: {app: {{ .Release.Name }}}
+      annotations:
+        # A change restarts the pods.
+        checksum/settings: {{ print (include "quorate.settings" .) (toJson .Values.models) | sha256sum | quote }}
+    spec:
+      # Otherwise, services would set variables that begin with QUORATE_.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        # The agent trusts an application under its own account.
+        runAsUser: 65532
+        runAsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+        fsGroup: 65532
+        # With the default policy, each start would open the files of the agent to the group.
+        fsGroupChangePolicy: OnRootMismatch
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app: {{ .Release.Name }}}}
+      containers:
+        - name: quorate
+          image: {{ quote .Values.image }}
+          securityContext: {{ toJson $restricted }}
+          resources: {{ toJson .Values.resources }}
+          env:
+            - {name: QUORATE_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NODE_NAME).{{ .Release.Name }}:8830"}
+          livenessProbe: {httpGet: {path: /livez, port: 8831}, timeoutSeconds: 5}
+          readinessProbe: {httpGet: {path: /readyz, port: 8831}, timeoutSeconds: 5}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: settings, mountPath: /etc/quorate}
+            - {name: models, mountPath: /etc/quorate-models}
+            - {name: sockets, mountPath: /run}
+        {{- if .Values.application.image }}
+        {{- $application := merge (deepCopy .Values.application) (dict "name" "application" "securityContext" $restricted) }}
+        {{- $socket := dict "name" "QUORATE_SOCKET" "value" "/agent/quorate/applications.sock" }}
+        {{- $mount := dict "name" "sockets" "mountPath" "/agent" }}
+        {{- $_ := set $application "env" (prepend ($application.env | default list) $socket) }}
+        {{- $_ := set $application "volumeMounts" (append ($application.volumeMounts | default list) $mount) }}
+        - {{ toJson $application }}
+        {{- end }}
+      volumes:
+        - name: settings
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: {{ .Release.Name }}-settings}
+              - secret: {name: {{ .Values.existingSecret | default .Release.Name }}}
+        - {name: models, configMap: {name: {{ .Release.Name }}-models}}
+        - {name: sockets, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: {{ .Values.storage }}}}}

@@ -1,0 +1,238 @@
+"""Installs and upgrades the Helm chart with a real API server, and runs its pods as processes.
+
+Run it as root in namespaces of its own for the network and for mounts. There is no kubelet: this
+script mounts the volumes, sets the variables and calls the probes, as the StatefulSet says.
+
+Arguments: PROGRAM
+"""
+
+import base64
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = Path(sys.argv[1]).resolve()
+PATH = "/usr/sbin:/usr/bin"
+MODEL = 'module unit { namespace "urn:unit"; prefix u; container unit { %s } }'
+LEAFS = ["leaf label { type string; }", "leaf place { type string; }"]
+SIDECAR = """import quorate
+app = quorate.Application("sidecar")
+app.validate("/unit:unit")(lambda *_: None)
+app.run()"""
+
+stack = contextlib.ExitStack()
+
+
+def run(*command, text=None):
+    return subprocess.check_output(command, input=text, text=True)
+
+
+def succeeds(*command):
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+def spawn(*command, **options):
+    with open("log", "a") as log:
+        process = subprocess.Popen(command, stdout=log, stderr=log, **options)
+    stack.callback(process.wait)
+    stack.callback(process.kill)
+    return process
+
+
+def until(what, condition):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, f"{what}: {Path('log').read_text()[-3000:]}"
+        time.sleep(0.5)
+
+
+def get(kind, name):
+    return json.loads(run("kubectl", "get", kind, name, "--output=json"))
+
+
+def start_api_server():
+    run("openssl", "genrsa", "-out", "accounts.key")
+    Path("tokens").write_text("token,admin,1,system:masters\n")
+    spawn("etcd", "--unsafe-no-fsync")
+    flags = """--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --token-auth-file=tokens
+        --advertise-address=192.0.2.254 --service-cluster-ip-range=198.51.100.0/24
+        --service-account-issuer=test --service-account-key-file=accounts.key
+        --service-account-signing-key-file=accounts.key --disable-admission-plugins=ServiceAccount"""
+    spawn("kube-apiserver", *flags.split())
+
+    for words in (
+        "set-cluster test --server=https://192.0.2.254:6443 --insecure-skip-tls-verify",
+        "set-credentials admin --token=token",
+        "set-context test --cluster=test --user=admin",
+        "use-context test",
+    ):
+        run("kubectl", "config", *words.split())
+    level = "pod-security.kubernetes.io/enforce=restricted"
+    until("API server", lambda: succeeds("kubectl", "label", "namespace", "default", level))
+
+
+def is_admitted(spec):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "trial"}, "spec": spec}
+    Path("pod.json").write_text(json.dumps(pod))
+    return succeeds("kubectl", "create", "--dry-run=server", "--filename=pod.json")
+
+
+def template_of(name):
+    template = get("statefulset", name)["spec"]["template"]
+    spec = template["spec"]
+    spec["volumes"].append({"name": "data", "persistentVolumeClaim": {"claimName": "data"}})
+
+    assert is_admitted(spec) and not is_admitted({**spec, "securityContext": {}})
+    assert all("memory" in container["resources"]["limits"] for container in spec["containers"])
+    return template
+
+
+def files_of(volume):
+    for source in volume.get("projected", {}).get("sources", [volume]):
+        if "configMap" in source:
+            yield from get("configmap", source["configMap"]["name"])["data"].items()
+        if "secret" in source:
+            for name, content in get("secret", source["secret"]["name"])["data"].items():
+                yield name, base64.b64decode(content).decode()
+
+
+class Pod:
+    def __init__(self, number):
+        self.name = f"unit-{number}"
+        self.address = f"192.0.2.{number + 1}"
+        self.processes = []
+
+        run("ip", "netns", "add", self.name)
+        link = f"link add {self.name} up master pods type veth peer name eth0 netns {self.name}"
+        run("ip", *link.split())
+        inside = f"link set lo up\nlink set eth0 up\naddress add {self.address}/24 dev eth0\n"
+        run("ip", "-netns", self.name, "-batch", "-", text=inside)
+        with open("image/etc/hosts", "a") as hosts:
+            hosts.write(f"{self.address} {self.name}.unit\n")
+
+    def start(self, spec):
+        for process in self.processes:
+            process.terminate()
+            process.wait()
+
+        for volume in spec["volumes"]:
+            folder = Path(self.name, volume["name"])
+            folder.mkdir(parents=True, exist_ok=True)
+            os.chown(folder, 0, spec["securityContext"]["fsGroup"])
+            folder.chmod(0o2777)
+            for name, content in files_of(volume):
+                (folder / name).write_text(content)
+                (folder / name).chmod(0o440)
+        self.processes = [self.start_container(spec, container) for container in spec["containers"]]
+
+    def start_container(self, spec, container):
+        lines = (ROOT / "conf/Containerfile").read_text().splitlines()
+        variables = dict(line[4:].split("=") for line in lines if line.startswith("ENV "))
+        for variable in container["env"]:
+            value = variable.get("value", self.name)
+            variables[variable["name"]] = value.replace("$(QUORATE_NODE_NAME)", self.name)
+
+        mounts = {f"/{name}": f"/{name}" for name in ("usr", "dev", "proc")}
+        for mount in container["volumeMounts"]:
+            mounts[f"{self.name}/{mount['name']}"] = mount["mountPath"]
+        script = [
+            f"mount --mkdir --rbind {source} image{place}" for source, place in mounts.items()
+        ]
+        account = "{runAsUser}:{runAsGroup}".format(**spec["securityContext"])
+        script.append(f'exec chroot --userspec={account} image "$@"')
+
+        command = container.get("command", ["/opt/bin/quorate", "run"])
+        shell = ["ip", "netns", "exec", self.name, "sh", "-ec", "\n".join(script), "-"]
+        return spawn(*shell, *command, env={"PATH": PATH, **variables})
+
+    def await_probes(self, spec):
+        for probe in "livenessProbe", "readinessProbe":
+            url = "http://{}:{port}{path}".format(
+                self.address, **spec["containers"][0][probe]["httpGet"]
+            )
+            until(url, lambda url=url: succeeds("curl", "--fail", url))
+
+    def prompt(self, line):
+        options = "-F none -i ann -p 8300 -o BatchMode=yes -o UserKnownHostsFile=known"
+        command = [
+            "ssh",
+            *options.split(),
+            "-oStrictHostKeyChecking=no",
+            f"ann@{self.address}",
+            line,
+        ]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+
+def prepare_machine():
+    assert not run("ip", "link", "show", "up"), __doc__
+    bridge = "link set lo up\nlink add pods up type bridge\naddress add 192.0.2.254/24 dev pods\n"
+    run("ip", "-batch", "-", text=bridge)
+    run("mount", "--mkdir", "--types", "tmpfs", "pods", "/run/netns")
+
+    run("install", "-D", PROGRAM, "image/opt/bin/quorate")
+    shutil.copytree(ROOT / "yang/standard", "image/opt/share/quorate/yang")
+    shutil.copytree(ROOT / "tools/clients/python", "image/opt/python")
+    Path("image/etc").mkdir()
+    for name in "lib", "lib64":
+        Path("image", name).symlink_to(f"usr/{name}")
+
+
+def install():
+    run("ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", "ann")
+    values = {
+        "models": {"modules": ["unit"], "files": {"unit": MODEL % LEAFS[0]}},
+        "users": [{"name": "ann", "admin": True, "authorized-keys": [Path("ann.pub").read_text()]}],
+        "application": {
+            "image": "python",
+            "command": ["python3", "-c", SIDECAR],
+            "env": [{"name": "PYTHONPATH", "value": "/opt/python"}],
+        },
+    }
+    run("helm", "install", "unit", ROOT / "conf/chart", "--values=-", text=json.dumps(values))
+
+
+def check():
+    run("kubectl", "apply", "--filename", ROOT / "conf/statefulset.yaml")
+    template_of("quorate")
+
+    install()
+    first, secret = template_of("unit"), get("secret", "unit")["data"]
+    pods = [Pod(number) for number in range(4)]
+    for pod in pods[:3]:
+        pod.start(first["spec"])
+    for pod in pods[:3]:
+        pod.await_probes(first["spec"])
+    until("sidecar", lambda: "sidecar" in pods[0].prompt("show state cluster-state application"))
+    assert "Committed" in pods[0].prompt("configure; set unit label kept; commit")
+
+    Path("unit.yang").write_text(MODEL % "".join(LEAFS))
+    changes = ["--reuse-values", "--set=replicas=4", "--set-file=models.files.unit=unit.yang"]
+    run("helm", "upgrade", "unit", ROOT / "conf/chart", *changes)
+    second = template_of("unit")
+    assert get("secret", "unit")["data"] == secret and second["metadata"] != first["metadata"]
+
+    for pod in reversed(pods):
+        pod.start(second["spec"])
+        pod.await_probes(second["spec"])
+    until(
+        "new models", lambda: "Committed" in pods[3].prompt("configure; set unit place a; commit")
+    )
+    assert "label kept" in pods[3].prompt("show configuration")
+
+
+with stack:
+    os.chdir(stack.enter_context(tempfile.TemporaryDirectory()))
+    os.environ.update(KUBECONFIG=os.path.abspath("kubeconfig"), HOME=os.getcwd())
+    os.environ.update(NO_PROXY="*", no_proxy="*")
+    prepare_machine()
+    start_api_server()
+    check()
+    print("installed and upgraded")

@@ -12,7 +12,7 @@ const BEGIN: &str = "<!-- generated: QUORATE_TEST_UPDATE=1 tools/test the_refere
 const END: &str = "\n<!-- end of the generated part -->";
 
 /// The labels of metrics that always have the same values.
-const FIXED_LABELS: [&str; 4] = ["cause", "outcome", "role", "transport"];
+const FIXED_LABELS: [&str; 5] = ["cause", "outcome", "reason", "role", "transport"];
 
 pub(crate) fn check(page: &str, generated: &str) {
     let path = root().join("src/docs").join(page);
@@ -80,17 +80,57 @@ fn setting(paragraph: &str, prefix: &mut String) -> String {
     let explanation = Vec::from_iter(paragraph.lines().take_while(is_explanation));
     let code = Vec::from_iter(paragraph.lines().skip(explanation.len()));
 
-    let lines = explanation.iter().map(|line| line.trim_start_matches(['#', ' ']));
-    let prose = escaped(&Vec::from_iter(lines).join("\n")).replace("\nFlag ", "\n\nFlag ");
+    let prose = prose(&explanation);
     let Some(first) = code.first() else { return format!("\n{prose}\n") };
 
-    let heading = if first.starts_with("#[[") {
-        format!("## `{}`", first.trim_start_matches('#'))
+    let (heading, key) = if first.starts_with("#[") {
+        (
+            format!("## `{}`", first.trim_start_matches('#')),
+            first.trim_matches(['#', '[', ']']).to_owned(),
+        )
     } else {
         let names = code.iter().filter_map(|line| line.trim_start_matches('#').split(' ').next());
-        format!("### {prefix}{}", Vec::from_iter(names).join(", "))
+        let names = Vec::from_iter(names);
+        (format!("### {prefix}{}", names.join(", ")), format!("{prefix}{}", names[0]))
     };
-    format!("\n{heading}\n\n{prose}\n\n```toml\n{}\n```\n", code.join("\n"))
+    format!(
+        "\n{heading}\n\n{prose}\n\n```toml\n{}\n```\n\nIn a cluster: {}.\n",
+        code.join("\n"),
+        class(&key)
+    )
+}
+
+fn class(key: &str) -> &'static str {
+    let classes: BTreeMap<String, Vec<String>> =
+        toml::from_str(include_str!("../src/daemon/configuration/classes.toml")).unwrap();
+    let (class, _) =
+        classes.iter().find(|(_, keys)| keys.iter().any(|name| name == key)).expect(key);
+    match &**class {
+        "equal" | "equal-in-all-versions" => "must be equal",
+        "models" => "must result in equal models",
+        "noted" => "should be equal",
+        "noted-if-off" => "local, but should be used on all members or none",
+        "local" => "local",
+        other => panic!("unknown class {other}"),
+    }
+}
+
+/// Returns comment lines as Markdown. The explanations of single values become a list.
+fn prose(comments: &[&str]) -> String {
+    let value = Regex::new(r#"^#(?:   ("[^"]+") +| ("[^"]+"): )"#).unwrap();
+    let mut text = String::new();
+    let mut was_indented = false;
+    for line in comments {
+        let is_indented = line.starts_with("#  ");
+        if line.starts_with("# Flag ") || was_indented && !is_indented {
+            text.push('\n');
+        }
+        was_indented = is_indented;
+
+        text += value.replace(line, "- `$1$2`: ").trim_start_matches(['#', ' ']);
+        text.push('\n');
+    }
+    escaped(text.trim_end())
 }
 
 /// Returns a plain text as Markdown, in which only its backticks have a meaning.

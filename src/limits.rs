@@ -161,6 +161,12 @@ pub(crate) const READ_WAITS_FOR_LEADER: u32 = 20;
 pub(crate) const HANG_MS: u64 = 3_000;
 /// Milliseconds between two looks at the causes of alarms.
 pub(crate) const ALARM_LOOK_MS: u64 = 1_000;
+
+/// Seconds that a flip waits for the votes of a site, and then for its leader.
+pub(crate) const FLIP_STEP_S: u64 = 10;
+
+/// Milliseconds that the status of the cluster waits for the alarms of all devices.
+pub(crate) const STATUS_ALARMS_MS: u64 = 2_000;
 /// The average duration of a flush in microseconds below which a disk counts as fast.
 pub(crate) const FAST_FLUSH_US: u64 = 1_000;
 /// Milliseconds that a leader whose process ends tries to transfer leadership: two election

@@ -217,6 +217,38 @@ impl Site {
 }
 
 #[test]
+fn a_member_with_the_address_leads_and_the_others_take_it_from_the_cluster() {
+    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+    let (first, _) = site.holder(None);
+    let [second, third] = [1, 2].map(|step| (first + step) % 3);
+    let start = |site: &Site, node, more: &[&str]| {
+        attend(
+            site.bridge.command(node, program().to_str().unwrap()),
+            &site.cluster.nodes[node].agent,
+            more,
+        )
+    };
+
+    site.attends.clear();
+    site.attends = vec![start(&site, first, &[]), start(&site, third, &[]), site.attend(second)];
+    assert_eq!(site.holder(Some(first)).0, second);
+
+    site.attends.remove(0);
+    let taking = start(&site, first, &["--interface", "eth0"]);
+    taking.await_output("took the virtual addresses");
+    eventually("the file", || {
+        site.cluster.nodes[first].agent.path("data/virtual-addresses").exists().then_some(())
+    });
+
+    // Nobody else knows the address after this.
+    drop(taking);
+    site.cluster.nodes[second].agent.kill();
+    site.cluster.nodes[first].agent.crash();
+    site.attends.push(start(&site, first, &["--interface", "eth0"]));
+    assert_eq!(site.holder(Some(second)).0, first);
+}
+
+#[test]
 fn the_address_follows_the_leader() {
     let Some(mut site) = Site::start("10.77.0.100/24") else { return };
     site.change(Loss::Handover);

@@ -72,6 +72,44 @@ fn the_takeover_that_status_advises_works_beside_two_members_from_old_images() {
     assert_eq!(read_ids(&mut cluster.session(2)), [1].into());
 }
 
+#[test]
+fn a_flip_moves_the_votes_to_a_site_that_is_ready() {
+    let mut cluster = Cluster::start_with(3, "cluster.site = 'east'\n");
+    cluster.file = "cluster.site = 'west'\n".to_owned();
+    for _ in 0..3 {
+        cluster.join(0);
+    }
+    let flip = |cluster: &Cluster, site| {
+        eventually("the flip", || {
+            let output = cluster.nodes[1].try_cluster_command(&["flip", "--to", site]);
+            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+        })
+    };
+
+    assert_eq!(flip(&cluster, "east"), "The site east leads. Voters: node-0, node-1, node-2.\n");
+    eventually("the sites", || {
+        cluster.nodes[1]
+            .status_text()
+            .1
+            .contains("Site       west: node-3, node-4, node-5")
+            .then_some(())
+    });
+    assert!(cluster.nodes[1].refused_command(&["flip", "--to", "north"]).contains("east or west"));
+
+    cluster.nodes[2].agent.kill();
+    cluster.session(1).edit("running", &routes([1])).ok();
+    for _ in 0..2 {
+        assert_eq!(
+            flip(&cluster, "west"),
+            "The site west leads. Voters: node-3, node-4, node-5.\n"
+        );
+    }
+    assert_eq!(read_ids(&mut cluster.session(5)), [1].into());
+
+    let refusal = cluster.nodes[1].refused_command(&["flip", "--to", "east"]);
+    assert!(refusal.contains("no vote was moved, because node-2 is not reachable"), "{refusal}");
+}
+
 mod long {
     use super::*;
 

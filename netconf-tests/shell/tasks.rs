@@ -6,6 +6,7 @@ use crate::support::access::{People, settings};
 use crate::support::agent::{Agent, PASSWORD, Settings, root};
 use crate::support::alarms::await_alarm;
 use crate::support::cluster::Cluster;
+use crate::support::eventually;
 use crate::support::socket::Socket;
 use crate::web_page::{Device, MODULES, model_arguments};
 use serde_json::json;
@@ -144,6 +145,32 @@ fn a_session_shows_and_changes_another_member_under_its_own_rules() {
     assert_eq!(shown, "label one;\n");
     let unchecked = script(agent, "configure on node-1; set device label away; commit");
     assert!(unchecked.errors.contains("node-1 does not answer"), "{unchecked:?}");
+}
+
+#[test]
+fn the_alarms_of_the_device_are_in_the_status_and_never_silently_missing() {
+    let mut cluster = Cluster::start_like(2, &with_models(Settings::default()));
+    let silent =
+        json!({ "providers": [{ "path": "/ietf-alarms:alarms/alarm-list", "deadline-ms": 100 }] });
+    let provider = Socket::attach(&cluster.nodes[1].agent, "fans", silent);
+    for node in &cluster.nodes {
+        let Outcome { output, errors, .. } = script(&node.agent, "show alarms");
+        assert!(errors.contains("alarms of the device on node-1 are missing"), "{errors}");
+        assert!(!output.contains("No alarms"), "{output}");
+    }
+    drop(provider);
+
+    let _device = Device::start(&cluster.nodes[0].agent);
+    let line = "- Device alarm at left fan: The left fan has stopped. [fan-failure, major, device on node-0]";
+    eventually("the alarm of the other member", || {
+        let (status, text) = cluster.nodes[1].status_text();
+        (status == 0 && text.contains(line)).then_some(())
+    });
+
+    cluster.nodes[1].agent.kill();
+    eventually("no majority", || (cluster.nodes[0].status_text().0 == 5).then_some(()));
+    assert!(cluster.nodes[0].status_text().1.contains(line));
+    assert!(script(&cluster.nodes[0].agent, "show alarms").output.contains("left fan"));
 }
 
 #[test]

@@ -178,6 +178,7 @@ fn await_stop(
 fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
     let reloaded = settings.read_again().map_err(anyhow::Error::from).and_then(|settings| {
         node.replace_users(&settings.users)?;
+        node.restate_users(&settings);
         crate::runtime::audit::trace_users(&settings.audit.trace_users);
         log.set_level(settings.log.level)
     });

@@ -24,6 +24,8 @@ use crate::service::NodeParts;
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use anyhow::Context;
+use quorate_cluster::agent::event::SessionEvent;
+use quorate_cluster::replication::statements::noted;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::server::{Features, Server};
 use std::net::SocketAddr;
@@ -451,6 +453,13 @@ impl RunningNode {
             accounts.replace(users::accounts(users)?);
         }
         Ok(())
+    }
+
+    /// Lets the members compare the users of these settings from now on.
+    pub(super) fn restate_users(&self, settings: &Settings) {
+        let Some((name, value)) = settings.common().remove_entry(&noted("users")) else { return };
+        let agent = self.agent.clone();
+        self.runtime.spawn(async move { agent.ask(SessionEvent::Setting { name, value }).await });
     }
 
     /// Waits until `interrupt` is ready, or until the agent fails.

@@ -1,5 +1,8 @@
 //! The agent's side of the connection to `quorate attend`.
 
+mod addresses;
+
+use self::addresses::TakenAddresses;
 use crate::limits::{
     ADDRESS_LAST_CALL_MS, ATTEND_FOLLOWER_REST_MS, ATTEND_FRESH_PERMIT_MS, ATTEND_HOLDER_REST_MS,
     ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS,
@@ -13,6 +16,7 @@ use quorate_model::attend::fence::{FenceOrder, FenceResult, failure_line};
 use quorate_model::attend::{AttendAnswer, AttendReport, AttendTrouble};
 use std::io;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -27,13 +31,13 @@ pub(crate) struct AttendService {
     sessions: SessionService,
     shutdown: Shutdown,
     /// Locked while a process is connected. The reports of two processes would contradict each other.
-    turn: Arc<Mutex<()>>,
+    turn: Arc<Mutex<TakenAddresses>>,
 }
 
 impl AttendService {
     /// Creates the service. After the shutdown signal, it lets the addresses be removed, and ends.
-    pub(crate) fn new(sessions: SessionService, shutdown: Shutdown) -> Self {
-        Self { sessions, shutdown, turn: Arc::default() }
+    pub(crate) fn new(sessions: SessionService, shutdown: Shutdown, data_dir: PathBuf) -> Self {
+        Self { sessions, shutdown, turn: Arc::new(Mutex::new(TakenAddresses::read(data_dir))) }
     }
 
     /// `held` are the addresses of the last report.
@@ -41,6 +45,7 @@ impl AttendService {
         &self,
         Connection { reader, mut writer, .. }: Connection,
         held: &mut Vec<IpAddr>,
+        taken: &mut TakenAddresses,
     ) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
         let mut last: Option<(AttendReport, u64)> = None;
@@ -70,6 +75,7 @@ impl AttendService {
             let Some((permit_ms, fence)) = self.sessions.attend(Some(report.clone())).await else {
                 return Ok(());
             };
+            let addresses = report.takes_addresses.then(|| taken.update(&self.sessions.cluster()));
             last = Some((report, permit_ms));
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;
@@ -77,7 +83,8 @@ impl AttendService {
                 // Once the permit has run out, the gate drops the packets that tell the clients.
                 self.sessions.addresses.abandon(held);
             }
-            let line = serde_json::to_string(&self.answer(permit_ms, fence))? + "\n";
+            let line =
+                serde_json::to_string(&self.answer(permit_ms, fence, addresses.flatten()))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
             if is_last {
                 return Ok(());
@@ -103,20 +110,35 @@ impl AttendService {
         }
     }
 
-    fn answer(&self, permit_ms: u64, fence: Option<FenceOrder>) -> AttendAnswer {
+    fn answer(
+        &self,
+        permit_ms: u64,
+        fence: Option<FenceOrder>,
+        addresses: Option<String>,
+    ) -> AttendAnswer {
         let (serves, cluster) = (self.sessions.has_data(), self.sessions.cluster());
         let (node, leader) = (cluster.node_name.clone(), cluster.leader.clone());
         let (term, revision) = (cluster.term, cluster.revision);
         let members = cluster.members.iter().filter(|member| member.connected).count();
         let connected = members.saturating_add(cluster.foreign_members.len());
-        AttendAnswer { permit_ms, serves, node, leader, term, revision, fence, connected }
+        AttendAnswer {
+            permit_ms,
+            serves,
+            node,
+            leader,
+            term,
+            revision,
+            fence,
+            connected,
+            addresses,
+        }
     }
 }
 
 impl Service for AttendService {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
         let turn = connection.peer.identity.recovery.then(|| self.turn.try_lock().ok()).flatten();
-        let Some(_turn) = turn else {
+        let Some(mut taken) = turn else {
             return Err(SessionRefusal("only one process of root may attend".to_owned()));
         };
         let stopped = async {
@@ -125,7 +147,7 @@ impl Service for AttendService {
         };
         let mut held = Vec::new();
         tokio::select! {
-            ended = self.converse(connection, &mut held) => tracing::debug!(?ended, "`quorate attend` has gone"),
+            ended = self.converse(connection, &mut held, &mut taken) => tracing::debug!(?ended, "`quorate attend` has gone"),
             () = stopped => {}
         }
         self.sessions.addresses.abandon(&held);

@@ -12,7 +12,7 @@ use quorate_model::datastore::layout::DataClass;
 use quorate_model::management::audit::trace::TraceText;
 use quorate_model::management::audit::{AUDIT, MASK, TRACE, beginning, masked_path};
 use quorate_model::management::call::Call;
-use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::read::Read;
 use quorate_model::management::request::{
     ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
@@ -22,6 +22,21 @@ use std::sync::atomic::Ordering;
 
 /// The result of a request that may or may not take effect.
 const UNKNOWN: &str = "unknown";
+
+/// The operations of all front ends that change a configuration.
+const CHANGES: [&str; 11] = [
+    "edit-config",
+    "edit-data",
+    "copy-config",
+    "commit",
+    "rollback-to-revision",
+    "edit",
+    "set",
+    "POST",
+    "PUT",
+    "PATCH",
+    "DELETE",
+];
 
 /// A request that is under way. Its lines are written when this is dropped, so a request whose
 /// client leaves has them too.
@@ -34,6 +49,8 @@ pub(crate) struct RequestRecord<'a> {
     auditing: Auditing,
     confirm_timeout_s: Option<u32>,
     confirms: bool,
+    /// The member and the application that have refused the change.
+    veto: Option<Box<(String, String)>>,
     /// The value of `failure_mark` before this request.
     mark: u32,
     /// `None` unless the user is traced.
@@ -68,6 +85,7 @@ impl ClientSession {
             auditing: Auditing::Never,
             confirm_timeout_s: None,
             confirms: false,
+            veto: None,
             mark: self.failure_mark(),
             trace: is_traced(&self.user).then(Box::default),
         }
@@ -150,7 +168,10 @@ impl ClientSession {
     /// Logs an operation that fails before it becomes a request. A denial has its own line.
     pub(crate) fn note_refusal(&self, operation: &'static str, tag: ErrorTag) {
         if tag != ErrorTag::AccessDenied {
-            self.record(operation).audited().end(tag.as_str());
+            let error = RequestError::new(ErrorType::Protocol, tag, "");
+            let record = self.record(operation).audited();
+            record.count_failure(Some(&error));
+            record.end(tag.as_str());
         }
     }
 
@@ -305,8 +326,17 @@ impl RequestRecord<'_> {
         record.end(if accepted.is_provisional { "provisional" } else { "ok" });
     }
 
+    fn count_failure(&self, error: Option<&RequestError>) {
+        if CHANGES.contains(&self.operation) {
+            self.session.service.server.statistics.failed_changes.count(error);
+        }
+    }
+
     fn fail(mut self, errors: &[RequestError]) {
+        self.count_failure(errors.first());
         let Some(first) = errors.first() else { return self.end("failed") };
+        self.veto =
+            first.vetoed_by().map(|(member, name)| Box::new((member.to_owned(), name.to_owned())));
 
         // A denial by the rules has its line already. One by an application has none.
         if first.tag == ErrorTag::AccessDenied && self.session.failure_mark() != self.mark {
@@ -352,6 +382,8 @@ impl Drop for RequestRecord<'_> {
                 from,
                 confirm_timeout_s = self.confirm_timeout_s,
                 confirms = self.confirms.then_some(true),
+                refused_on = self.veto.as_deref().map(|(member, _)| &**member),
+                refused_by = self.veto.as_deref().map(|(_, application)| &**application),
                 "operation finished"
             );
         }
@@ -397,6 +429,7 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         ClusterRequest::Remove { member: name }
         | ClusterRequest::TransferLeadership { to: name } => name.clone(),
         ClusterRequest::Init { name, .. }
+        | ClusterRequest::Flip { site: name }
         | ClusterRequest::Forget { member: name }
         | ClusterRequest::EndLogins { user: name } => Some(name.clone()),
         ClusterRequest::Rollback { revision } | ClusterRequest::FallBack { revision } => {

@@ -11,6 +11,8 @@ use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::passwords::WrittenPassword;
 use quorate_model::management::request::{Datastore, Request};
 use quorate_model::management::view::View;
+use quorate_model::yang::hashes::is_hash;
+use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,6 +58,10 @@ impl ClientSession {
         let may_have_clear_text = self.service.passwords.may_be_in(&mut request);
         let Some(edit) = request.edit_mut() else { return Ok(request) };
 
+        if let Some(leaf) = self.schema().foreign_password() {
+            let whole = std::mem::take(edit);
+            *edit = Box::pin(self.work(move || without_clear_text(whole, leaf))).await?;
+        }
         if self.service.key_leafs.may_be_in(edit) {
             *edit = Box::pin(self.with_sealed_keys(std::mem::take(edit))).await?;
         }
@@ -184,6 +190,18 @@ impl SessionService {
             leafs: &self.passwords,
         }
     }
+}
+
+/// Refuses a password that only other members can hash.
+fn without_clear_text(edit: Edit, leaf: NodeId) -> Result<Edit, RequestError> {
+    let is_clear = |node, text: &str| node == leaf && !is_hash(text);
+    if let Some(password) =
+        WrittenPassword::all_in(&edit, is_clear).find(|password| password.is_set)
+    {
+        let why = "this member lacks the setting [logins.users] of the others. Use another member";
+        return Err(not_stored(why.to_owned()).at(password.path));
+    }
+    Ok(edit)
 }
 
 /// Returns running as each member has it, beginning with this one.

@@ -34,7 +34,7 @@ pub(super) struct AttendArguments {
     )]
     address: Vec<VirtualAddress>,
     /// The interface for the addresses. The default is the one that has another address with the same
-    /// prefix.
+    /// prefix. Without --address, this member takes the addresses from the cluster.
     #[arg(long, value_name = "NAME", env = "QUORATE_INTERFACE", hide_env_values = true)]
     interface: Option<String>,
     /// A program that checks the service every 2 seconds. After 3 failures in a row, this member avoids

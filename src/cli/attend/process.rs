@@ -62,11 +62,18 @@ struct Attending {
 pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::Result<()> {
     settings.check.iter().try_for_each(|check| programs::check_owner(check))?;
     let fence = FenceRunner::new(settings.fence.clone())?;
-    let network = AddressedNetwork::open(settings).await?;
+    let network = AddressedNetwork::open(&settings.addresses, settings.interface.clone()).await?;
     let shared = Attending::default();
     let gates = KernelGates::new(&settings.addresses);
-    let mut link =
-        AgentLink { shared: &shared, network, gates, holder: AddressHolder::default(), fence };
+    let mut link = AgentLink {
+        shared: &shared,
+        network,
+        gates,
+        holder: AddressHolder::default(),
+        fence,
+        settings,
+        offered: None,
+    };
 
     // The kernel may have to load modules for the rules, which should not delay a failover.
     if link.network.is_usable() {
@@ -75,7 +82,7 @@ pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::
 
     let follow = async {
         {
-            let mut following = pin!(link.follow(settings));
+            let mut following = pin!(link.follow());
             tokio::select! {
                 () = &mut following => {}
                 () = programs::check_health(settings.check.as_deref(), &shared) => {}
@@ -98,14 +105,17 @@ struct AgentLink<'a> {
     gates: KernelGates,
     holder: AddressHolder,
     fence: FenceRunner,
+    settings: &'a AttendSettings,
+    /// The addresses of the cluster that this process has tried last.
+    offered: Option<String>,
 }
 
 impl AgentLink<'_> {
     /// Connects to the agent again and again, until the process ends.
-    async fn follow(&mut self, settings: &AttendSettings) {
+    async fn follow(&mut self) {
         let mut is_reported = false;
         while !self.shared.ends.get() {
-            let ended = match UnixStream::connect(&settings.socket).await {
+            let ended = match UnixStream::connect(&self.settings.socket).await {
                 Ok(stream) => self.converse(stream, &mut is_reported).await,
                 Err(error) => Err(error),
             };
@@ -113,7 +123,7 @@ impl AgentLink<'_> {
             let Err(error) = ended else { return };
             if !std::mem::replace(&mut is_reported, true) {
                 tracing::warn!(
-                    socket = %settings.socket.display(),
+                    socket = %self.settings.socket.display(),
                     %error,
                     "no contact with the agent, trying again. If it runs, it needs `attended = true` \
                      under [cluster], and must have no other `quorate attend`"
@@ -148,6 +158,14 @@ impl AgentLink<'_> {
                 }
             };
             let answer: AttendAnswer = serde_json::from_str(&line)?;
+            if let Some(addresses) = &answer.addresses
+                && answer.addresses != self.offered
+            {
+                // The permit was for the earlier addresses.
+                self.take_addresses(addresses, last_answer.as_ref()).await;
+                continue;
+            }
+
             self.holder.permit(sent, answer.permit_ms, report.has_gate);
             self.holder.count_members(answer.connected);
             self.fence.follow(&answer, sent);
@@ -167,6 +185,25 @@ impl AgentLink<'_> {
         }
     }
 
+    /// Replaces the addresses by those of the cluster. After an error, hooks and the fence go on.
+    async fn take_addresses(&mut self, list: &str, last_answer: Option<&AttendAnswer>) {
+        self.offered = Some(list.to_owned());
+        self.holder.revoke();
+        self.act(last_answer);
+
+        let addresses = Vec::from_iter(list.split(", ").flat_map(str::parse::<VirtualAddress>));
+        match self.network.replace(&addresses).await {
+            Ok(()) => {
+                tracing::info!(addresses = list, "took the virtual addresses from the cluster");
+                self.gates = KernelGates::new(&addresses);
+                self.open_gates(clock::now());
+            }
+            Err(error) => {
+                tracing::error!(%error, "cannot take the virtual addresses from the cluster")
+            }
+        }
+    }
+
     fn report(&mut self) -> AttendReport {
         let troubles = [
             (self.shared.ends.get(), AttendTrouble::Absent),
@@ -181,6 +218,8 @@ impl AgentLink<'_> {
             configured: Some(self.network.configured()),
             fence: self.fence.report(),
             has_gate: self.holder.has_gate(),
+            takes_addresses: self.settings.addresses.is_empty()
+                && self.settings.interface.is_some(),
         }
     }
 

@@ -9,6 +9,7 @@ use super::state::{
     MemberStatus, WaitStatus,
 };
 use quorate_model::base::advice::LISTEN_LINE;
+use quorate_protocols::shell::reports::settings_note;
 use std::fmt;
 
 /// The effect of a problem on clients of this node. The worst severity determines the exit status
@@ -74,6 +75,7 @@ const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
     super::local::advice,
     locks,
     confirmed_commit,
+    different_settings,
     learners,
     late_acknowledgements,
     first_steps,
@@ -123,9 +125,11 @@ fn locks(state: &ClusterStatus) -> Vec<Line> {
 fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
     let line = |commit: &ConfirmedCommitStatus| {
         let owner = &commit.owner;
+        let left = commit.remaining_time.map(|seconds| format!(" {seconds} s are left."));
         let text = format!(
-            "{owner} has a confirmed commit pending{}. Until it ends, others cannot change running.",
-            since(owner)
+            "{owner} has a confirmed commit pending{}. Until it ends, others cannot change running.{}",
+            since(owner),
+            left.unwrap_or_default()
         );
         let remedy = if commit.persistent {
             "To undo it: <cancel-commit> with its persist-id. Root on the local socket learns it from \
@@ -136,6 +140,13 @@ fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
         Line::new(Severity::Hint, text).remedy(remedy)
     };
     state.confirmed_commit.iter().map(line).collect()
+}
+
+fn different_settings(state: &ClusterStatus) -> Vec<Line> {
+    let line = |MemberStatus { name, different_settings, .. }: &MemberStatus| {
+        Some(Line::new(Severity::Hint, settings_note(name, different_settings.as_ref()?)))
+    };
+    state.members.iter().filter_map(line).collect()
 }
 
 fn learners(state: &ClusterStatus) -> Vec<Line> {

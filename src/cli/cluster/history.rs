@@ -3,6 +3,7 @@
 use super::state;
 use crate::cli::client::{NetconfClient, XmlElement};
 use quorate_model::base::table::Table;
+use quorate_protocols::shell::reports::marked_comment;
 use serde::Serialize;
 
 /// An entry of `commit-history`.
@@ -17,6 +18,7 @@ struct HistoryEntry {
     time: String,
     origin: Option<String>,
     comment: Option<String>,
+    confirmed_commit: Option<String>,
 }
 
 /// Returns the newest `limit` commits, as a table or as JSON.
@@ -48,7 +50,8 @@ fn table(commits: &[HistoryEntry]) -> String {
         let session = commit.session_id.map_or_else(String::new, |id| id.to_string());
         let (revision, time) = (commit.revision.to_string(), commit.time.clone());
         let (user, origin) = (text(&commit.user), text(&commit.origin));
-        let (transaction, comment) = (text(&commit.transaction_id), text(&commit.comment));
+        let transaction = text(&commit.transaction_id);
+        let comment = marked_comment(&text(&commit.comment), commit.confirmed_commit.as_deref());
         table.line([revision, time, user, session, origin, transaction, comment]);
     }
     table.to_string()
@@ -66,6 +69,7 @@ impl HistoryEntry {
             time: text("time").unwrap_or_default(),
             origin: text("origin"),
             comment: text("comment"),
+            confirmed_commit: text("confirmed-commit"),
         }
     }
 }

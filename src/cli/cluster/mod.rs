@@ -11,6 +11,7 @@ mod local;
 mod pair;
 mod planned_stop;
 mod recovery;
+mod roles;
 mod rollback;
 pub(super) mod state;
 mod status;
@@ -177,6 +178,15 @@ enum ClusterCommand {
         #[arg(long, value_parser = ["voter", "learner"])]
         role: String,
     },
+    /// Move the votes and the leadership to a site, while clients keep writing.
+    ///
+    /// Its members must be reachable and caught up. The other members become learners. Repeat the
+    /// command if it is interrupted. If the voters are lost, use `takeover` instead.
+    Flip {
+        /// The site, as in the setting cluster.site of its members.
+        #[arg(long, value_name = "SITE")]
+        to: String,
+    },
     /// Refuse changes of the configuration on all members, or accept them again.
     ///
     /// Reads, locks, the candidate, `rollback` and the commands for members still work.
@@ -295,7 +305,7 @@ fn carry_out(
 ) -> anyhow::Result<CommandOutput> {
     let line = match command {
         ClusterCommand::Status { json } => {
-            let (result, status) = status::text(client, json)?;
+            let (result, status) = status::text(client, socket, json)?;
             return Ok(CommandOutput { result, status, ..CommandOutput::default() });
         }
         ClusterCommand::History { limit, json } => {
@@ -345,7 +355,8 @@ fn carry_out(
             call(client, "replace-cookie-key", Vec::new())?;
             "Replaced the key for cookies. All users of the web page must sign in again.".to_owned()
         }
-        ClusterCommand::Set { members, role } => set_roles(client, &members, &role)?,
+        ClusterCommand::Set { members, role } => roles::set_roles(client, &members, &role)?,
+        ClusterCommand::Flip { to } => roles::flip(client, &to)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
         ClusterCommand::Rejoin(arguments) => return arguments.run(client, socket),
@@ -391,36 +402,6 @@ fn outcome(outcome: &str, revision: Option<u64>) -> String {
         }
         (other, _) => other.to_owned(),
     }
-}
-
-/// Sets one role after the other. A wrong name changes nothing.
-fn set_roles(client: &mut NetconfClient, names: &[String], role: &str) -> anyhow::Result<String> {
-    let members = state::status(client)?.members;
-    // The agent has the error for a wrong name.
-    let (known, wrong): (Vec<_>, Vec<_>) =
-        names.iter().partition(|name| members.iter().any(|it| it.name == **name));
-    let mut done = Vec::new();
-    for name in wrong.into_iter().chain(known) {
-        match set_role(client, name, role) {
-            Ok(line) => done.push(line),
-            Err(error) if done.is_empty() => return Err(error),
-            Err(error) => {
-                return Err(
-                    error.context(format!("{} But {name} has not got the role", done.join(" ")))
-                );
-            }
-        }
-    }
-    Ok(done.join("\n"))
-}
-
-fn set_role(client: &mut NetconfClient, name: &str, role: &str) -> anyhow::Result<String> {
-    call(client, "set-role", vec![("name", name), ("role", role)])?;
-    let votes = state::status(client)?.members.iter().any(|it| it.name == name && it.voting);
-    Ok(match role {
-        "voter" if !votes => format!("{name} gets its vote as soon as it has caught up."),
-        _ => format!("{name} is a {role}."),
-    })
 }
 
 fn set_read_only(client: &mut NetconfClient, is_on: bool) -> anyhow::Result<String> {

@@ -7,8 +7,10 @@ use super::pair::PairStatus;
 use crate::cli::client::{NetconfClient, XmlElement};
 use anyhow::Context;
 use quorate_cluster::level::PAIRS;
+use quorate_model::management::failures::REASONS;
 use quorate_model::management::operational::cluster::NAMESPACE;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The state of the cluster. Commands show it, and print it as JSON.
@@ -46,6 +48,8 @@ pub(in crate::cli) struct ClusterStatus {
     pub(super) set_aside: Vec<String>,
     pub(super) node_local: NodeLocalStatus,
     pub(super) transactions: TransactionCounts,
+    pub(super) reads: u64,
+    pub(super) failed_changes: BTreeMap<&'static str, u64>,
     pub(super) ack_degraded: AckDegradedStatus,
     #[serde(rename = "lock")]
     pub(super) locks: Vec<LockStatus>,
@@ -135,6 +139,9 @@ pub(in crate::cli) struct ConfirmedCommitStatus {
     #[serde(flatten)]
     pub(super) owner: BlockerStatus,
     pub(super) persistent: bool,
+    /// In seconds.
+    #[serde(rename = "remaining-time")]
+    pub(super) remaining_time: Option<u64>,
 }
 
 /// A session that keeps others from changing the configuration.
@@ -153,6 +160,8 @@ pub(in crate::cli) struct MemberStatus {
     pub(super) name: String,
     pub(super) incarnation: Option<u64>,
     pub(super) address: Option<String>,
+    pub(super) site: Option<String>,
+    pub(super) different_settings: Option<String>,
     pub(super) voting: bool,
     pub(super) stays_learner: bool,
     pub(super) witness: bool,
@@ -301,6 +310,11 @@ impl ClusterStatus {
                 .child("transactions")
                 .map(TransactionCounts::of)
                 .unwrap_or_default(),
+            reads: counted("reads"),
+            failed_changes: state
+                .all("failed-changes")
+                .flat_map(|counts| REASONS.map(|reason| (reason, number(counts, reason))))
+                .collect(),
             ack_degraded: state
                 .child("ack-degraded")
                 .map(AckDegradedStatus::of)
@@ -398,7 +412,11 @@ impl LockStatus {
 impl ConfirmedCommitStatus {
     fn of(commit: &XmlElement) -> Self {
         let persistent = commit.get("persistent").unwrap_or(false);
-        Self { owner: BlockerStatus::of(commit), persistent }
+        Self {
+            owner: BlockerStatus::of(commit),
+            persistent,
+            remaining_time: commit.get("remaining-time"),
+        }
     }
 }
 
@@ -428,6 +446,8 @@ impl MemberStatus {
             name: member.value("name").unwrap_or_default().to_owned(),
             incarnation: member.get("incarnation"),
             address: member.value("address").map(str::to_owned),
+            site: member.get("site"),
+            different_settings: member.get("different-settings"),
             voting: member.get("voting").unwrap_or(false),
             stays_learner: member.get("stays-learner").unwrap_or(false),
             witness: member.get("witness").unwrap_or(false),

@@ -5,20 +5,45 @@ use super::alarms::AlarmStatus;
 use super::pair::PairStatus;
 use super::state::{self, ClusterStatus, MemberStatus};
 use crate::cli::client::NetconfClient;
+use crate::cli::shell::run_script;
 use quorate_model::base::table::Table;
 use quorate_model::management::alarms::clocks::offset_text;
 use quorate_model::management::alarms::{
     FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration,
 };
+use quorate_protocols::shell::alarms::DEVICE_LINE;
+use quorate_protocols::shell::reports::site_lines;
+use std::path::Path;
+
+const MONITORING: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-monitoring";
 
 /// Returns the state as a page of text or as JSON, and the exit status.
-pub(super) fn text(client: &mut NetconfClient, json: bool) -> anyhow::Result<(String, u8)> {
+pub(super) fn text(
+    client: &mut NetconfClient,
+    socket: &Path,
+    json: bool,
+) -> anyhow::Result<(String, u8)> {
     let state = state::status(client)?;
     let status = exit_status(&state);
     if json {
         return Ok((serde_json::to_string_pretty(&state)? + "\n", status));
     }
-    Ok((page(&state), status))
+    Ok((page(&state) + &device_alarms(client, socket).unwrap_or_default(), status))
+}
+
+/// Returns the lines that `show cluster` has about the alarms of the device.
+fn device_alarms(client: &mut NetconfClient, socket: &Path) -> Option<String> {
+    let reply = client.request(|writer| {
+        writer.start("get").start("filter").start("netconf-state").default_namespace(MONITORING);
+        writer.start("schemas").start("schema").leaf("identifier", "ietf-alarms");
+        writer.end("schema").end("schemas").end("netconf-state").end("filter").end("get");
+    });
+    reply.ok()?.child("data")?.child("netconf-state")?.child("schemas")?.child("schema")?;
+
+    let mut output = Vec::new();
+    run_script(socket, "show cluster".to_owned(), "", &mut output).ok()?;
+    let text = String::from_utf8(output).ok()?;
+    Some(text.split_inclusive('\n').filter(|line| line.starts_with(DEVICE_LINE)).collect())
 }
 
 /// Returns the exit status. The values 1 to 3 are used for failures of the command itself.
@@ -47,6 +72,9 @@ fn page(state: &ClusterStatus) -> String {
     let mut text = heading(state);
     text.extend(state.pair.iter().map(PairStatus::lines));
     text.extend(state.virtual_addresses.iter().map(|it| format!("Address    {it}\n")));
+    let sites =
+        state.members.iter().filter_map(|member| Some((member.site.as_deref()?, &*member.name)));
+    text.extend(site_lines(sites).into_iter().map(|line| line + "\n"));
     if !state.members.is_empty() {
         text.push('\n');
         text.push_str(&members(state).to_string());

@@ -64,6 +64,10 @@ impl Agent {
                 reply,
                 report,
             ),
+            SessionEvent::Setting { name, value } => {
+                self.around.parameters.common.insert(name, value);
+                self.around.answer(reply, Answer::Ok);
+            }
             SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
             SessionEvent::Logins(change) => {
                 self.session.change_logins(&mut self.around, reply, change)
@@ -88,6 +92,7 @@ impl Agent {
                 self.session.forget_session(&mut self.around, session.id);
                 Answer::Ok
             }
+            SessionEvent::Setting { .. } => Answer::Ok,
             SessionEvent::Attend(report) => {
                 return self.around.peers.attend(
                     &mut self.around.context,

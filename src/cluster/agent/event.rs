@@ -213,6 +213,11 @@ pub enum SessionEvent {
     Share(ShareRequest),
     /// A sign-out, or the offer of a key for cookies. It needs no session. The answer is `Ok` or `Errors`.
     Logins(WebLoginChange),
+    /// A setting that members compare was read again.
+    Setting {
+        name: String,
+        value: String,
+    },
 }
 
 /// A session that the agent ends. Its connection must be closed without another reply.

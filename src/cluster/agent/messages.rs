@@ -152,7 +152,10 @@ impl Agent {
             PeerMessage::ExpiryIs { term, within_ms } => {
                 around.peers.heard_expiry(&around.context, from, term, within_ms)
             }
-            PeerMessage::Settings(settings) => around.peers.settings.heard(from, settings),
+            PeerMessage::Settings(settings) => {
+                around.peers.settings.note_facts(&mut around.context, from, &settings);
+                around.peers.settings.heard(from, settings);
+            }
             PeerMessage::Offer { boot, offer } => {
                 around.view_is_stale |= around.switchover.hear(from, boot, offer)
             }

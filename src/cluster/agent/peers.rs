@@ -11,7 +11,7 @@ mod links;
 mod preference;
 mod receipts;
 mod refusals;
-mod settings;
+pub(in crate::agent) mod settings;
 
 use crate::agent::access::UnloggedChanges;
 use crate::agent::context::{Context, Phase};
@@ -265,6 +265,7 @@ impl Peers {
         pair.meet_partner(context);
         if context.rules.hold(Rule::SettingsAgain) {
             self.settings.tell_again(peer);
+            self.settings.tell_of_passwords(peer, &mut context.effects.sends);
         }
         context.facts.refused.remove(&peer);
         self.strangers = false;

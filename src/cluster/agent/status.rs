@@ -7,12 +7,14 @@ use crate::agent::context::Context;
 use crate::agent::context::Phase;
 use crate::agent::member::overload::Slowness;
 use crate::agent::peers::Peers;
+use crate::agent::peers::settings::SettingDifferences;
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::sharing::KnownReports;
 use crate::agent::split::ForeignMembers;
 use crate::agent::surroundings::Surroundings;
 use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
 use crate::raft::{PeerState, RaftStatus, Role};
+use crate::replication::history_marks;
 use crate::replication::state::{Committed, Lock, LockTarget, Member, State};
 use quorate_model::attend::AttendTrouble;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
@@ -23,6 +25,7 @@ use quorate_model::datastore::ages::{Etag, Versions};
 use quorate_model::datastore::partial_locks::LockGrant;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::copies::{CopySummary, StateCopies};
+use quorate_model::management::member_facts::MemberFacts;
 use quorate_model::management::pair::PairState;
 use quorate_model::management::request::family_of;
 use quorate_model::management::split::AddressClaim;
@@ -173,6 +176,8 @@ impl Agent {
             broken_links: self.around.peers.links.broken().to_vec(),
             disks_full: self.around.peers.disks_full(&self.around.context),
             differences: self.around.peers.settings.differences(),
+            member_facts: Arc::clone(self.around.peers.settings.facts()),
+            confirm_within_s: self.around.confirm_within_s(),
             served_models: self.around.switchover.served(&self.around.state, self.around.applied),
             learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
             excused_applications: self.member.excused_applications(&self.around, &reports),
@@ -217,6 +222,20 @@ impl Context {
     pub(super) fn set_aside(&mut self, files: Vec<String>) {
         self.facts.set_aside = files;
         self.view_is_stale = true;
+    }
+
+    /// Returns the seconds until the pending confirmed commit is rolled back.
+    fn confirm_within_s(&self) -> Option<u64> {
+        let pending = self.state.confirmed.as_ref()?;
+        let (_, mut age_ms) = self.confirmed_age(self.now)?;
+
+        // A member that has started in the meantime has only the wall clock.
+        let boot = (self.parameters.incarnation, self.parameters.boot.counter);
+        if !pending.alive.contains(&boot) {
+            let (_, since) = pending.holder.as_ref()?;
+            age_ms = age_ms.max(self.now.wall.0.saturating_sub(since.0));
+        }
+        Some(u64::from(pending.timeout_s).saturating_sub(age_ms / 1000))
     }
 
     pub(super) fn versions_of(&self, state: &State) -> Versions {
@@ -286,7 +305,9 @@ struct Snapshot {
     connected: BTreeSet<Incarnation>,
     broken_links: Vec<[Incarnation; 2]>,
     disks_full: BTreeSet<Incarnation>,
-    differences: Arc<BTreeMap<Incarnation, String>>,
+    differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
+    member_facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
+    confirm_within_s: Option<u64>,
     served_models: ServedModels,
     learner_timeout_ms: Option<u64>,
     excused_applications: Vec<String>,
@@ -370,7 +391,8 @@ impl Snapshot {
             failed: facts.failed,
             ack_degraded: facts.ack_degraded.clone(),
             locks: self.locks.clone(),
-            confirmed: pending_commit(state),
+            confirmed: pending_commit(state)
+                .map(|pending| PendingCommit { remaining_s: self.confirm_within_s, ..pending }),
             queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
             leadership_changes: facts.leadership_changes,
             last_leadership_change: facts.last_leadership_change,
@@ -435,6 +457,7 @@ impl Snapshot {
         } else {
             self.facts.versions.get(&member.incarnation).cloned()
         };
+        let differences = self.differences.get(&member.incarnation).cloned().unwrap_or_default();
 
         MemberState {
             version,
@@ -449,7 +472,9 @@ impl Snapshot {
             newest_feature_level: member.newest_level.0,
             active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
             last_contact_ms: heard,
-            other_settings: self.differences.get(&member.incarnation).cloned(),
+            other_settings: differences.alarming,
+            noted_settings: differences.noted,
+            facts: self.member_facts.get(&member.incarnation).cloned(),
             offer: self.offers.get(&member.incarnation).cloned(),
             disk_full: self.disks_full.contains(&member.incarnation),
             is_empty: !connected
@@ -500,7 +525,12 @@ pub(super) fn pending_commit(state: &State) -> Option<PendingCommit> {
     let (user, since) = pending.holder.clone().unzip();
     let owner = blocker(state, pending.owner, &user.unwrap_or_default(), since);
     let family = pending.persist_id.as_deref().and_then(family_of).map(str::to_owned);
-    Some(PendingCommit { owner, is_persistent: pending.persist_id.is_some(), family })
+    Some(PendingCommit {
+        owner,
+        is_persistent: pending.persist_id.is_some(),
+        family,
+        remaining_s: None,
+    })
 }
 
 /// Returns the time of the last commit. The log has it, so it is the same after a restart. Later lines
@@ -520,6 +550,7 @@ fn history(state: &State) -> Vec<HistoryLine> {
 }
 
 fn history_line(line: &Committed) -> HistoryLine {
+    let (comment, confirmed) = history_marks::split(line.comment.as_deref());
     HistoryLine {
         number: line.number,
         revision: line.revision.0,
@@ -528,6 +559,7 @@ fn history_line(line: &Committed) -> HistoryLine {
         session: line.session,
         at: line.at,
         origin: line.origin.to_string(),
-        comment: line.comment.clone(),
+        comment: comment.map(str::to_owned),
+        confirmed,
     }
 }

@@ -8,6 +8,7 @@ use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
 use super::candidate::edit_candidate;
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
+use super::history_marks::marked;
 use super::models::change_models;
 use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
 use super::web_logins::change_logins;
@@ -438,7 +439,7 @@ fn decide(
         user: request.user.clone(),
         at: request.at,
         origin: decision.origin.clone(),
-        comment: decision.comment.clone(),
+        comment: marked(decision.comment.as_deref(), decision.confirmed.as_ref()),
         message_id: request.message_id.clone(),
     });
     Applied::Done(Effect { revision: Some((revision, before)), has_new_models: false })

@@ -159,6 +159,7 @@ impl World {
                 configured: None,
                 fence: self.fence_report(n),
                 has_gate,
+                takes_addresses: false,
             };
             let reply = self.send_report(n, Some(report));
             self.attendants[n].asked = Some((reply, self.nodes[n].clock.now(self.time).monotonic));

@@ -1,10 +1,37 @@
 //! The settings that all members of a cluster should have in common.
 
+use super::classes::on_or_off;
 use super::{CommonSettings, Settings, fingerprint};
+use quorate_cluster::replication::statements::{NOTED, noted, statements_of};
+use quorate_model::management::member_facts::MemberFacts;
 
 impl Settings {
-    /// Returns the settings that members compare. A witness never calls home.
+    /// Returns what this member tells the others about its settings.
     pub(crate) fn common(&self) -> CommonSettings {
+        let mut all = self.compared.clone();
+
+        // These also depend on flags, or on other settings.
+        let has_tls = self.tls.as_ref().is_some_and(|tls| !tls.listen.is_empty());
+        let minority_reads = format!("{:?}", self.cluster.minority_reads).to_lowercase();
+        all.insert(noted("ssh.listen"), on_or_off(!self.ssh.listen.is_empty()));
+        all.insert(noted("tls.listen"), on_or_off(has_tls));
+        all.insert(noted("cluster.minority-reads"), minority_reads);
+
+        // No failover leads a client to a witness.
+        all.retain(|name, _| self.cluster.leads || !name.starts_with(NOTED));
+
+        let facts = MemberFacts {
+            site: self.cluster.site.clone(),
+            password_leaf: self.logins.users.as_ref().map(|users| users.password_path()),
+            ..MemberFacts::default()
+        };
+        all.extend(statements_of(facts));
+        all.extend(self.compared_by_all_versions());
+        all
+    }
+
+    /// A witness never calls home.
+    fn compared_by_all_versions(&self) -> CommonSettings {
         let call_home = self.cluster.leads.then(|| {
             (
                 "call-home",
@@ -16,7 +43,6 @@ impl Settings {
         // The alarm shows the value, so it must be too short to confirm a guess.
         let secret = secret
             .map(|it| ("secret-file", format!("checksum {:.4}", fingerprint(&it.0.0).to_string())));
-        // A member without `logins.users` would store these passwords in clear text.
         let password = self.logins.users.as_ref().map(|users| users.password_path());
         let paths =
             std::collections::BTreeSet::from_iter(self.secret_paths.iter().chain(&password));

@@ -228,6 +228,7 @@ pub(super) struct SessionsTable {
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct ClusterTable {
     pub(super) node_name: Option<NodeName>,
+    pub(super) site: Option<NodeName>,
     pub(super) listen: Option<PeerListen>,
     pub(super) advertise: Option<HostPort>,
     #[serde(default)]

@@ -3,6 +3,7 @@
 
 mod applications;
 pub(crate) mod audit;
+mod classes;
 mod common;
 mod datastores;
 mod file;
@@ -110,6 +111,8 @@ pub(crate) struct Settings {
     pub(crate) audit: audit::AuditSettings,
     /// The flags and variables, to read the file again.
     overrides: Overrides,
+    /// The values in the file that members compare.
+    compared: CommonSettings,
 }
 
 /// The settings for NETCONF over SSH.
@@ -168,6 +171,7 @@ pub(crate) struct ClusterSettings {
     pub(crate) host_name: Option<String>,
     /// `None` means the host name.
     pub(crate) node_name: Option<String>,
+    pub(crate) site: Option<String>,
     /// The address where this node listens for other members. `None` means the default address,
     /// once the node is a member.
     pub(crate) listen: Option<SocketAddr>,
@@ -278,16 +282,17 @@ impl Settings {
     /// If a file is given but cannot be read, or if it contains an unknown or wrong setting.
     pub(crate) fn load(overrides: Overrides) -> Result<Self, SettingsError> {
         let path = overrides.file.clone().unwrap_or_else(|| PathBuf::from(DEFAULT_FILE));
-        let file = match read(&path) {
-            Ok(text) => file::parse(&path, &text).map_err(SettingsError::Invalid)?,
+        let text = match read(&path) {
+            Ok(text) => text,
             Err(error) if overrides.file.is_none() && error.kind() == io::ErrorKind::NotFound => {
-                file::ConfigurationFile::default()
+                String::new()
             }
             Err(source) => return Err(SettingsError::Unreadable { path, source }),
         };
-        let name = path.display().to_string();
-        Self::merge(overrides, file)
-            .map_err(|reason| SettingsError::Invalid(format!("{name}: {reason}")))
+        let file = file::parse(&path, &text).map_err(SettingsError::Invalid)?;
+        let settings = Self::merge(overrides, file)
+            .map_err(|reason| SettingsError::Invalid(format!("{}: {reason}", path.display())))?;
+        Ok(Self { compared: classes::compared(&path, &text), ..settings })
     }
 
     /// Reads the configuration file again.
@@ -366,6 +371,7 @@ impl Settings {
             log: LogSettings::merge(flags.log, flags.log_format, &file.log),
             data_dir,
             overrides,
+            compared: CommonSettings::new(),
         })
     }
 }
@@ -455,6 +461,7 @@ impl ClusterSettings {
         let advertise = flags.advertise.as_ref().or(file.advertise.as_ref());
         Ok(Self {
             host_name: None,
+            site: file.site.as_ref().map(|site| text(site)),
             node_name: node_name.map(|name| text(name)),
             listen: flags
                 .peer

@@ -108,6 +108,15 @@ fn all_keys() -> BTreeSet<String> {
         .collect()
 }
 
+#[test]
+fn each_setting_has_one_class() {
+    let classified = Vec::from_iter(super::classes::classes().into_values().flatten());
+    for key in all_keys() {
+        let covers = |name: &&String| key == **name || key.starts_with(&format!("{name}."));
+        assert_eq!(classified.iter().filter(covers).count(), 1, "{key} in classes.toml");
+    }
+}
+
 fn ssh_keys(ssh: &file::SshTable) -> [&'static str; 5] {
     let file::SshTable {
         listen: _,
@@ -170,9 +179,10 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 16] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 17] {
     let file::ClusterTable {
         node_name: _,
+        site: _,
         listen: _,
         advertise: _,
         contacts: _,
@@ -191,6 +201,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 16] {
     } = cluster;
     [
         "cluster.node-name",
+        "cluster.site",
         "cluster.listen",
         "cluster.advertise",
         "cluster.contacts",
@@ -310,6 +321,7 @@ fn every_setting_is_read_from_the_file() {
     assert_eq!(all.storage.log_segment_bytes, Some(64 << 10));
     assert_eq!(all.storage.reserve_bytes, Some(7 << 20));
     let expected = ClusterSettings {
+        site: None,
         host_name: None,
         seeds: None,
         node_name: Some("n1".to_owned()),

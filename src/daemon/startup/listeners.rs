@@ -378,7 +378,8 @@ pub(crate) async fn open_attend(
     let (UnixListen::At(path), true) = (&settings.unix.path, settings.cluster.is_attended) else {
         return Ok(None);
     };
-    let (path, service) = (socket_beside(path, "attend"), AttendService::new(sessions, shutdown));
+    let path = socket_beside(path, "attend");
+    let service = AttendService::new(sessions, shutdown, settings.data_dir.clone());
     Ok(Some(UnixServer::open(&path, 0o660, service, admission).await?))
 }
 

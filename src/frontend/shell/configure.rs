@@ -296,13 +296,14 @@ impl<'a> ShellSession<'a> {
     }
 }
 
-fn pending_text(PendingCommit { owner, family, .. }: &PendingCommit) -> String {
+fn pending_text(PendingCommit { owner, family, remaining_s, .. }: &PendingCommit) -> String {
     let way = if family.as_deref() == Some(FAMILY) {
         "This user, or an administrator without changes, ends it with `commit` or `commit cancel`"
     } else {
         "Its client must end it, or it is rolled back at its timeout"
     };
-    format!("a commit of {owner} waits for confirmation. {way}")
+    let left = remaining_s.map(|seconds| format!(". {seconds} s are left")).unwrap_or_default();
+    format!("a commit of {owner} waits for confirmation. {way}{left}")
 }
 
 fn new_persist_id() -> std::io::Result<String> {

@@ -1,5 +1,6 @@
 //! A session of the command line: reads commands, and carries them out as the user of the session.
 
+mod alarms;
 mod configure;
 mod console;
 mod load;

@@ -1,10 +1,8 @@
 //! The commands that print something. They read under the same access rules as NETCONF.
 
 use super::{ShellResult, ShellSession};
-use crate::limits::MEMBER_ANSWER_S;
 use crate::policy::startup::Save;
 use crate::service::read::reads::ReadOptions;
-use crate::service::relay::RelayKind;
 use crate::service::write::candidate::Extent;
 use crate::service::write::requests::{Accepted, RequestOptions};
 use quorate_model::base::steps::Steps;
@@ -12,7 +10,6 @@ use quorate_model::management::export_mark::{ExportMarks, PARTIAL};
 use quorate_model::management::filter::Filter;
 use quorate_model::management::filter::xpath::by_module_names;
 use quorate_model::management::input::decoded::Invocation;
-use quorate_model::management::operational::ietf_alarms;
 use quorate_model::management::read::{DataSource, Read, ReadOutput};
 use quorate_model::management::request::{Datastore, ViewScope};
 use quorate_model::yang::path::InstancePath;
@@ -20,7 +17,6 @@ use quorate_model::yang::path_text;
 use quorate_model::yang::tree::{Container, Tree};
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use quorate_protocols::shell::ShellFault;
-use quorate_protocols::shell::alarms::{AlarmTable, DEVICE_ALARMS, SHOW_DEVICE_ALARMS};
 use quorate_protocols::shell::changes::change_lines;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::{DataFormat, Pipes};
@@ -29,21 +25,19 @@ use quorate_protocols::shell::request::{call_of, output_lines};
 use quorate_protocols::shell::show::{Lines, data_lines, with_export_marks};
 use quorate_protocols::shell::table::table_lines;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::timeout;
 
 fn whole_running() -> Read {
     Read::GetConfig { source: Datastore::Running, filter: None, mode: RetrievalMode::Explicit }
 }
 
-fn tree_of(output: ReadOutput) -> Tree {
+pub(super) fn tree_of(output: ReadOutput) -> Tree {
     match output {
         ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => tree,
         ReadOutput::Schema(_) => Tree::default(),
     }
 }
 
-const STALE_WARNING: &str = "warning: stale data: this node may lack the newest changes";
+pub(super) const STALE_WARNING: &str = "warning: stale data: this node may lack the newest changes";
 
 impl ShellSession<'_> {
     /// Returns the lines of an output, before they are filtered.
@@ -89,6 +83,7 @@ impl ShellSession<'_> {
             }
             OutputSource::OnMember(command) => Box::pin(self.lines_of_member(*command)).await?,
             OutputSource::Schema(node) => schema_lines(schema, node),
+            OutputSource::Report(StateReport::Cluster) => Box::pin(self.cluster_report()).await?,
             OutputSource::Report(report) => Box::new(
                 report.lines(schema, self.state(report.path()).await?.as_ref()).into_iter(),
             ),
@@ -153,43 +148,6 @@ impl ShellSession<'_> {
             .await?)
     }
 
-    async fn alarms(&mut self) -> ShellResult<Lines> {
-        let mut table = AlarmTable::default();
-        table.add_of_agents(self.schema, &self.state(StateReport::Cluster.path()).await?);
-
-        let has_device = ietf_alarms::node(self.schema).is_some();
-        let members = if has_device { self.session.member_names() } else { Vec::new() };
-        for member in &members {
-            let source =
-                if members.len() > 1 { format!("device on {member}") } else { "device".to_owned() };
-
-            // The other alarms are needed most when these cannot be read.
-            if let Err(stop) = self.add_device_alarms(&mut table, member, &source).await {
-                table.add_gap(&format!("the {source}"), &self.fault_of(stop)?.messages.join("; "));
-            }
-        }
-
-        table.gaps().iter().for_each(|gap| self.complain(gap.clone()));
-        Ok(Box::new(table.lines().into_iter()))
-    }
-
-    async fn add_device_alarms(
-        &mut self,
-        table: &mut AlarmTable,
-        member: &str,
-        source: &str,
-    ) -> ShellResult {
-        if self.session.is_on_member(member) {
-            table.add_of_device(self.schema, source, &self.state(DEVICE_ALARMS).await?);
-            return Ok(());
-        }
-
-        let asked = self.relay(member, SHOW_DEVICE_ALARMS.to_owned(), RelayKind::Read);
-        let lines = timeout(Duration::from_secs(MEMBER_ANSWER_S), asked).await;
-        table.add_printed(source, lines.map_err(|_late| ShellFault::new("it does not answer"))??);
-        Ok(())
-    }
-
     async fn revision_lines(&mut self, revision: u64, format: DataFormat) -> ShellResult<Lines> {
         let changes = Box::pin(self.session.changes_of(revision));
         let (parts, is_stale) = self.session.watch_staleness(changes).await;
@@ -231,13 +189,13 @@ impl ShellSession<'_> {
     }
 
     /// Returns the filter for a path. An empty one means everything.
-    fn filter(&self, path: &str) -> ShellResult<Option<Filter>> {
+    pub(super) fn filter(&self, path: &str) -> ShellResult<Option<Filter>> {
         let filter = (!path.is_empty()).then(|| by_module_names(self.schema, path));
         Ok(filter.transpose().map_err(ShellFault::new)?)
     }
 
     /// Returns the configuration and the state at a path.
-    async fn state(&mut self, path: &str) -> ShellResult<Container> {
+    pub(super) async fn state(&mut self, path: &str) -> ShellResult<Container> {
         let read = Read::Get { filter: self.filter(path)?, mode: RetrievalMode::Explicit };
         self.read(read, ViewScope::default()).await
     }

@@ -138,6 +138,18 @@ impl ShellSession<'_> {
         line: String,
         kind: RelayKind,
     ) -> ShellResult<Lines> {
+        let (lines, warnings) = self.relay_with_warnings(member, line, kind).await?;
+        warnings.into_iter().for_each(|warning| self.complain(warning));
+        Ok(lines)
+    }
+
+    /// Does the same, and leaves the warnings of a successful command to the caller.
+    pub(super) async fn relay_with_warnings(
+        &mut self,
+        member: &str,
+        line: String,
+        kind: RelayKind,
+    ) -> ShellResult<(Lines, Vec<String>)> {
         let columns = u16::try_from(self.console.columns()).unwrap_or(u16::MAX);
         let request = encode(&RelayedCommand { line, columns, revision: None });
         self.console.flush().await?;
@@ -148,11 +160,11 @@ impl ShellSession<'_> {
             let message = format!("the program of {member} is too old for this: log in there");
             return Err(ShellFault::new(message).into());
         };
-        warnings.into_iter().for_each(|warning| self.complain(warning));
         if !errors.is_empty() {
+            warnings.into_iter().for_each(|warning| self.complain(warning));
             return Err(ShellFault { at: None, messages: errors }.into());
         }
-        Ok(Box::new(lines.into_iter()))
+        Ok((Box::new(lines.into_iter()), warnings))
     }
 
     /// Carries out the command of another member's client, and returns its filtered lines.

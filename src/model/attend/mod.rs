@@ -28,6 +28,9 @@ pub struct AttendReport {
     /// True promises that the answer is used only behind a working gate (VA8).
     #[serde(default)]
     pub has_gate: bool,
+    /// True if the process has only an interface, and wants the addresses of the cluster.
+    #[serde(default)]
+    pub takes_addresses: bool,
 }
 
 impl AttendReport {
@@ -63,6 +66,8 @@ pub struct AttendAnswer {
     /// The number of connected members, with those of a second cluster.
     #[serde(default)]
     pub connected: usize,
+    /// The addresses of the cluster, in the form of `AttendReport::configured`, if they are wanted.
+    pub addresses: Option<String>,
 }
 
 /// The time for the last report, when one of the two processes ends.

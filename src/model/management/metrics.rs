@@ -353,6 +353,19 @@ fn add_requests(page: &mut MetricsPage, server: &Server, web: &WebRequests) {
     }
 
     let statistics = &server.statistics;
+    page.add(
+        MetricKind::Counter,
+        "quorate_reads_total",
+        "Reads that this node has answered, through all front ends.",
+        statistics.reads.load(Ordering::Relaxed),
+    );
+    page.add_family(
+        MetricKind::Counter,
+        "quorate_failed_changes_total",
+        "Edits and commits of this node's clients that failed.",
+        statistics.failed_changes.counts().map(|(reason, count)| ([("reason", reason)], count)),
+    );
+
     let counters = &statistics.counters;
     for (name, help, netconf, [restconf, gnmi]) in [
         (

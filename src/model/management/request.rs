@@ -350,6 +350,8 @@ pub enum ClusterRequest {
     TestFence,
     /// Ends the remote sessions and the cookies of a user, on all members.
     EndLogins { user: String },
+    /// `flip`. The session carries it out as a series of `SetRole`.
+    Flip { site: String },
 }
 
 impl ClusterRequest {
@@ -379,6 +381,7 @@ impl ClusterRequest {
             Self::Rollback { .. } => "rollback-to-revision",
             Self::SetLayout { .. } => "set-layout",
             Self::Forget { .. } => "forget-member",
+            Self::Flip { .. } => "flip",
             Self::SetRole { .. } => "set-role",
             Self::SetReadOnly { .. } => "set-read-only",
             Self::SetHostKeys { .. } => "set-host-keys",

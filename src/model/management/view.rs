@@ -2,6 +2,8 @@
 
 use super::access::Enforcement;
 use super::copies::{CopySummary, StateCopies};
+use super::failures::FailedChanges;
+use super::member_facts::MemberFacts;
 use super::pair::PairState;
 use super::split::AddressClaim;
 use crate::attend::AttendTrouble;
@@ -351,6 +353,10 @@ pub struct MemberState {
     pub refused: String,
     /// The settings in which the member differs from this node, with both values.
     pub other_settings: Option<String>,
+    /// The differences that raise no alarm.
+    pub noted_settings: Option<String>,
+    /// `None` if this node has not heard from the member since its own start.
+    pub facts: Option<MemberFacts>,
     /// The models in its files, if it serves others and is connected.
     pub offer: Option<ModelOffer>,
     /// `None` if this node is not the leader.
@@ -415,6 +421,8 @@ pub struct HistoryLine {
     pub at: WallTime,
     pub origin: String,
     pub comment: Option<String>,
+    /// What this commit did to a confirmed commit.
+    pub confirmed: Option<&'static str>,
 }
 
 /// An open session (RFC 6022, 2.1.4).
@@ -520,6 +528,18 @@ pub struct PendingCommit {
     pub is_persistent: bool,
     /// The family of its persist-id, which tells a front end whether it has made the commit.
     pub family: Option<String>,
+    /// The seconds until the rollback, if they are known.
+    pub remaining_s: Option<u64>,
+}
+
+impl PendingCommit {
+    /// Adds the remaining time to an error that names this commit.
+    pub fn add_remaining_time(&self, error: &mut RequestError) {
+        let Some(seconds) = self.remaining_s else { return };
+        let sentence = format!("{} is pending.", self.owner);
+        error.message =
+            error.message.replace(&sentence, &format!("{sentence} {seconds} s are left."));
+    }
 }
 
 /// The statistics of all sessions of this node since its start (RFC 6022, 2.1.5).
@@ -535,6 +555,9 @@ pub struct Statistics {
     pub denied_notifications: std::sync::atomic::AtomicU32,
     /// The sums over all sessions, including those that have ended.
     pub counters: Counters,
+    /// The answered reads of all front ends.
+    pub reads: portable_atomic::AtomicU64,
+    pub failed_changes: FailedChanges,
 }
 
 impl Statistics {

@@ -24,6 +24,7 @@ const BYTES_PER_RULE: usize = 400;
 pub struct Rights {
     pub(super) schema: Arc<Schema>,
     source: Option<Container>,
+    foreign_password: Option<NodeId>,
     /// The result for every request, if it is always the same. Then the fields below are empty.
     pub(super) always: Option<bool>,
     /// For each of `Access::ALL`, the rights on each schema node.
@@ -111,6 +112,7 @@ impl Rights {
     ) -> Result<Self, Stopped> {
         let mut rights = Self {
             schema: Arc::clone(schema),
+            foreign_password: schema.foreign_password(),
             source: nacm.content.map(ContainerRef::to_owned),
             always: None,
             nodes: Default::default(),
@@ -218,6 +220,7 @@ impl Rights {
     /// Returns whether a quick check shows that these rights were compiled from this `/nacm`.
     pub fn follow_from(&self, nacm: Nacm<'_>) -> bool {
         nacm.is_same(self.source.as_ref().map(Container::as_ref))
+            && self.foreign_password == self.schema.foreign_password()
     }
 
     /// Returns whether everything is permitted.

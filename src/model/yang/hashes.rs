@@ -10,7 +10,7 @@ const HASH_METHODS: [&str; 15] = [
 const DIGEST_CHARS_MIN: usize = 22;
 
 /// Returns whether a text has the form `$METHOD$...$DIGEST`.
-pub(crate) fn is_hash(text: &str) -> bool {
+pub fn is_hash(text: &str) -> bool {
     let text = in_usual_spelling(text);
     let Some((method, fields)) = text.strip_prefix('$').and_then(|rest| rest.split_once('$'))
     else {

@@ -1,6 +1,7 @@
 //! Finds the nodes whose values are secrets. A user needs a rule to read them.
 
 use crate::base::steps::{Steps, Stopped};
+use std::sync::atomic::{AtomicU32, Ordering};
 mod suspects;
 
 use super::hashes::{is_hash, respelled};
@@ -51,6 +52,8 @@ pub struct SecretNodes {
     crypt_hashes: Vec<NodeId>,
     /// All secret nodes, with their descendants.
     all: BTreeSet<NodeId>,
+    /// The number of `Schema::foreign_password` plus one, or 0.
+    foreign_password: AtomicU32,
 }
 
 impl SecretNodes {
@@ -117,10 +120,27 @@ impl SecretNodes {
 }
 
 impl Schema {
+    /// Returns the leaf that only other members have as the password of `logins.users`. It is the one
+    /// thing in a schema that changes, because their settings can change while this member runs.
+    pub fn foreign_password(&self) -> Option<NodeId> {
+        self.secrets.foreign_password.load(Ordering::Relaxed).checked_sub(1).map(NodeId)
+    }
+
+    /// Takes the paths that all members have for the password of `logins.users`.
+    pub fn set_passwords_of_members<'a>(&self, paths: impl Iterator<Item = &'a str>) {
+        let is_plain = |leaf: &NodeId| {
+            !self.secrets.hashed.contains(leaf)
+                && self.type_of(*leaf).is_some_and(|id| !self.may_hold_passwords(id))
+        };
+        let leaf = paths.filter_map(|path| parse_schema_path(self, path)?.pop()).find(is_plain);
+        self.secrets.foreign_password.store(leaf.map_or(0, |leaf| leaf.0 + 1), Ordering::Relaxed);
+    }
+
     /// Returns whether a node is a password, a secret of OpenConfig or ConfD, or at or below a path of
     /// the setting `secret-paths`. The extensions of RFC 8341 do not count.
     pub(crate) fn is_secret(&self, node: NodeId) -> bool {
         self.secrets.all.contains(&node)
+            || self.foreign_password() == Some(node)
             || self.type_of(node).is_some_and(|id| self.may_hold_passwords(id))
     }
 
@@ -129,7 +149,8 @@ impl Schema {
     /// # Errors
     /// `steps` are used up.
     pub fn has_passwords(&self, tree: &Tree, steps: &Steps<'_>) -> Result<bool, Stopped> {
-        for leaf in self.secrets.crypt_hashes.iter().chain(&self.secrets.hashed) {
+        let foreign = self.foreign_password();
+        for leaf in self.secrets.crypt_hashes.iter().chain(&self.secrets.hashed).chain(&foreign) {
             let upwards = std::iter::successors(Some(*leaf), |id| self.node(*id).parent);
             if has_instance(tree.root.as_ref(), &Vec::from_iter(upwards), steps)? {
                 return Ok(true);

@@ -18,6 +18,15 @@ pub const DEVICE_ALARMS: &str = "/ietf-alarms:alarms/alarm-list";
 /// The command with which another member prints them for `add_printed`.
 pub const SHOW_DEVICE_ALARMS: &str = "show state ietf-alarms:alarms alarm-list | display json";
 
+/// The beginning of the lines of `AlarmTable::major_lines`.
+pub const DEVICE_LINE: &str = "- Device alarm";
+
+/// The reason for a gap if a provider of state fails.
+pub const NO_PROVIDER: &str = "an application has not provided them";
+
+/// The alarms that the status of the cluster lists.
+const MAJOR_LINES_MAX: usize = 10;
+
 const WORST_FIRST: [&str; 6] = ["critical", "major", "minor", "warning", "indeterminate", "info"];
 
 /// The alarms of the agents, and those of the device that are not cleared.
@@ -40,6 +49,11 @@ struct ShownAlarm {
 }
 
 impl AlarmTable {
+    /// Returns a table that has one row for an alarm that several members report.
+    pub fn merging() -> Self {
+        Self { has_replicated_state: true, ..Self::default() }
+    }
+
     /// Adds the alarms of all members, from the state of the cluster.
     pub fn add_of_agents(&mut self, schema: &Schema, root: &Container) {
         let Some(state) = NamedData::root(schema, root.as_ref()).container("cluster-state") else {
@@ -82,7 +96,10 @@ impl AlarmTable {
             let mut earlier =
                 self.rows.iter_mut().take(if self.has_replicated_state { own_rows } else { 0 });
             match earlier.find(|(_, other)| *other == alarm) {
-                Some((sources, _)) => sources.push(source.to_owned()),
+                Some((sources, _)) => {
+                    sources.push(source.to_owned());
+                    sources.sort();
+                }
                 None => self.rows.push((vec![source.to_owned()], alarm)),
             }
         }
@@ -96,6 +113,27 @@ impl AlarmTable {
     /// Returns the warnings about missing alarms.
     pub fn gaps(&self) -> &[String] {
         &self.gaps
+    }
+
+    /// Returns the major and critical alarms for the status of the cluster.
+    pub fn major_lines(mut self) -> Vec<String> {
+        self.rows.retain(|(_, alarm)| matches!(&*alarm.severity, "critical" | "major"));
+        self.rows.sort_by_key(|(_, alarm)| alarm.severity != "critical");
+
+        let mut lines = Vec::new();
+        for (sources, alarm) in self.rows.iter().take(MAJOR_LINES_MAX) {
+            let ShownAlarm { severity, name, resource, text, .. } = alarm;
+            let sources = sources.join(", ");
+            let line =
+                format!("{DEVICE_LINE} at {resource}: {text} [{name}, {severity}, {sources}]");
+            lines.push(printable(&line).replace('\n', " "));
+        }
+        if self.rows.len() > MAJOR_LINES_MAX || !self.gaps.is_empty() {
+            lines.push(format!(
+                "{DEVICE_LINE}s may be missing here: see `show alarms` at the prompt."
+            ));
+        }
+        lines
     }
 
     /// Returns the table, with the worst alarm first.

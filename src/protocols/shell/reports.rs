@@ -9,6 +9,7 @@ use quorate_model::management::pair::{failover_line, role_line};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::tree::ContainerRef;
 use quorate_model::yang::types::words::type_text;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A table from the operational state of the agent.
@@ -111,10 +112,27 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
     if let Some(pending) = state.container("confirmed-commit") {
         let [user, since] =
             ["user", "since"].map(|leaf| printable(pending.leaf(leaf).unwrap_or("?")));
-        lines.push(format!("Pending    a commit of {user} waits for confirmation since {since}"));
+        let left = pending
+            .leaf("remaining-time")
+            .map(|seconds| format!(", {seconds} s are left"))
+            .unwrap_or_default();
+        lines.push(format!(
+            "Pending    a commit of {user} waits for confirmation since {since}{left}"
+        ));
     }
+
+    let all = state.entries("member");
+    lines.extend(site_lines(
+        all.iter().filter_map(|member| member.leaf("site").zip(member.leaf("name"))),
+    ));
     lines.push(String::new());
     lines.extend(members(state));
+
+    for member in all {
+        if let Some((name, settings)) = member.leaf("name").zip(member.leaf("different-settings")) {
+            lines.extend([String::new(), format!("- {}", settings_note(name, settings))]);
+        }
+    }
     for alarm in [state.entries("alarm"), state.entries("member-alarm")].concat() {
         let member = alarm.leaf("member").map(|name| format!("{name}: ")).unwrap_or_default();
         let detail =
@@ -126,6 +144,33 @@ fn cluster(state: NamedData<'_>) -> Vec<String> {
         );
     }
     lines
+}
+
+/// Returns a line for each site, from pairs of a site and a member.
+pub fn site_lines<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+    let mut sites = BTreeMap::<&str, Vec<&str>>::new();
+    for (site, member) in members {
+        sites.entry(site).or_default().push(member);
+    }
+    sites.iter().map(|(site, names)| format!("Site       {site}: {}", names.join(", "))).collect()
+}
+
+/// Describes the differences of a member that raise no alarm.
+pub fn settings_note(member: &str, settings: &str) -> String {
+    format!(
+        "Clients could notice a failover to {member}, whose settings differ: {}.",
+        printable(settings)
+    )
+}
+
+/// Adds to a comment in the history what the commit did to a confirmed commit.
+pub fn marked_comment(comment: &str, mark: Option<&str>) -> String {
+    let mark = match mark {
+        None => return comment.to_owned(),
+        Some("confirmed") => "(confirmation)".to_owned(),
+        Some(step) => format!("(confirmed commit {step})"),
+    };
+    format!("{comment} {mark}").trim_start().to_owned()
 }
 
 fn members(state: NamedData<'_>) -> Vec<String> {
@@ -176,7 +221,8 @@ fn table(entries: &[NamedData<'_>], leafs: &[&str]) -> Vec<String> {
     let mut table = Table::new(&heading.iter().map(String::as_str).collect::<Vec<_>>());
     for entry in entries {
         let cell = |leaf: &&str| {
-            let value = entry.leaf(leaf).unwrap_or_default();
+            let mark = entry.leaf("confirmed-commit").filter(|_| *leaf == "comment");
+            let value = &*marked_comment(entry.leaf(leaf).unwrap_or_default(), mark);
             let identity = value.split_once(':').filter(|_| *leaf == "transport");
             printable(identity.map_or(value, |(_, name)| name)).into_owned()
         };

@@ -23,6 +23,7 @@ use quorate_model::yang::print::LateDefaults;
 use quorate_model::yang::tree::{KeyPath, Tree};
 use quorate_model::yang::xpath::Origins;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The optional properties of a read.
 #[derive(Default)]
@@ -38,6 +39,8 @@ pub(crate) struct ReadOptions {
     pub(crate) web_origin: Option<String>,
     /// The configuration whose version the answer must have.
     pub(crate) resource: Option<KeyPath>,
+    /// True for alarms, which are needed most when there is no majority.
+    pub(crate) needs_no_majority: bool,
 }
 
 /// The answer to a read.
@@ -68,6 +71,7 @@ impl ClientSession {
     ) -> Result<Answered, RequestError> {
         let record = self.record_read(&read);
         let result = self.read_newest(read, options).await;
+        self.service.server.statistics.reads.fetch_add(result.is_ok().into(), Ordering::Relaxed);
 
         record.finish_with(&result, |text, answered| match &answered.output {
             ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => text.data(tree.root.as_ref()),
@@ -81,9 +85,16 @@ impl ClientSession {
         read: Read,
         options: ReadOptions,
     ) -> Result<Answered, RequestError> {
-        let ReadOptions { consistency: stated, scope, private, etags, web_origin, resource } =
-            options;
-        let consistency = self.consistency_for(&read, stated);
+        let ReadOptions {
+            consistency: stated,
+            scope,
+            private,
+            etags,
+            web_origin,
+            resource,
+            needs_no_majority,
+        } = options;
+        let consistency = self.consistency_for(&read, stated).filter(|_| !needs_no_majority);
 
         // An operator who repairs a member that is cut off must see the data that it uses.
         let is_repair =

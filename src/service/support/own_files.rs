@@ -10,7 +10,7 @@ use quorate_model::management::read::{Read, ReadOutput};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::tree::Container;
 use quorate_model::yang::xpath::RetrievalMode;
-use quorate_protocols::shell::alarms::{AlarmTable, DEVICE_ALARMS};
+use quorate_protocols::shell::alarms::{AlarmTable, DEVICE_ALARMS, NO_PROVIDER};
 use quorate_protocols::shell::pipes::DataFormat;
 use quorate_protocols::shell::reports::StateReport;
 use quorate_protocols::shell::show::data_lines;
@@ -71,8 +71,13 @@ async fn alarms(session: &ClientSession, cluster: Result<Container, String>) -> 
     }
 
     if ietf_alarms::node(schema).is_some() {
-        match state(session, DEVICE_ALARMS).await {
-            Ok(root) => table.add_of_device(schema, "device", &root),
+        match state_and_gaps(session, DEVICE_ALARMS).await {
+            Ok((root, gaps)) => {
+                table.add_of_device(schema, "device", &root);
+                if !gaps.is_empty() {
+                    table.add_gap("the device", NO_PROVIDER);
+                }
+            }
             Err(reason) => table.add_gap("the device", &reason),
         }
     }
@@ -80,14 +85,25 @@ async fn alarms(session: &ClientSession, cluster: Result<Container, String>) -> 
 }
 
 async fn state(session: &ClientSession, path: &str) -> Result<Container, String> {
+    state_and_gaps(session, path).await.map(|(root, _)| root)
+}
+
+/// Also returns the paths whose providers have not answered.
+async fn state_and_gaps(
+    session: &ClientSession,
+    path: &str,
+) -> Result<(Container, Vec<String>), String> {
+    let options = ReadOptions { needs_no_majority: true, ..ReadOptions::default() };
     let filter = Some(by_module_names(session.schema(), path)?);
-    let read =
-        session.read(Read::Get { filter, mode: RetrievalMode::Explicit }, ReadOptions::default());
+    let read = session.read(Read::Get { filter, mode: RetrievalMode::Explicit }, options);
 
     let answered =
         timeout(2 * PATIENCE, Box::pin(read)).await.map_err(|_late| "it takes too long")?;
-    match answered.map_err(|error| error.message)?.output {
-        ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => Ok(tree.root),
-        ReadOutput::Schema(_) => Ok(Container::default()),
+    let answered = answered.map_err(|error| error.message)?;
+    match answered.output {
+        ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) => {
+            Ok((tree.root, answered.incomplete))
+        }
+        ReadOutput::Schema(_) => Ok(Default::default()),
     }
 }

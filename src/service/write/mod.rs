@@ -4,6 +4,7 @@ pub(crate) mod attempts;
 pub(crate) mod candidate;
 pub(crate) mod commit;
 mod files;
+mod flip;
 mod partial_lock;
 pub(crate) mod requests;
 pub(crate) mod resources;

@@ -191,7 +191,7 @@ impl ClientSession {
         request: ClusterRequest,
         options: RequestOptions,
     ) -> Result<Accepted, NotAccepted> {
-        let session = self.open().await?;
+        self.open().await?;
         let access = self.authorize_cluster(&request).await?;
 
         // A token would let a second member join.
@@ -201,14 +201,28 @@ impl ClientSession {
             return Err(RequestError::not_supported(STARTUP_NEEDS_SINGLE).into());
         }
 
-        let fresh = fresh_for(&request).map_err(|error| {
-            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error.to_string())
-        })?;
-
         // Log the request and not its answer, because the operation may take effect without one.
         if !matches!(request, ClusterRequest::Outcome { .. }) {
             self.note_cluster_operation(&access);
         }
+
+        if let ClusterRequest::Flip { site } = &request {
+            return Box::pin(self.flip(access, site)).await;
+        }
+        self.submit_to_cluster(access, request, options).await
+    }
+
+    /// Passes an authorized operation of the cluster to the agent.
+    pub(super) async fn submit_to_cluster(
+        &self,
+        access: Authorized,
+        request: ClusterRequest,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let session = self.open().await?;
+        let fresh = fresh_for(&request).map_err(|error| {
+            RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, error.to_string())
+        })?;
 
         let RequestOptions { save, message_id, transaction, scope, memory, .. } = options;
         let event =
@@ -248,6 +262,12 @@ impl ClientSession {
             Some(Answer::Errors(mut errors)) => {
                 self.name_operation(&access, &mut errors);
                 self.note(&access, &errors);
+                if let [error] = &mut *errors
+                    && matches!(error.tag, ErrorTag::InUse | ErrorTag::LockDenied)
+                    && let Some(pending) = &self.service.cluster().confirmed
+                {
+                    pending.add_remaining_time(error);
+                }
                 if let Some(rights) = access.rights() {
                     errors = concealed(errors, rights);
                 }

@@ -216,7 +216,11 @@ impl ClientSession {
                 Err(_) if attempts.is_first() && may_repeat => continue,
                 Err(refusal) if options.transaction.is_none() => {
                     if let Some(error) = refusal.errors.first() {
-                        self.note_refusal("edit-config", error.tag);
+                        self.note_failure(
+                            Some(self.failure_mark()),
+                            "edit-config",
+                            std::slice::from_ref(error),
+                        );
                     }
                     return Err(refusal);
                 }

@@ -1,6 +1,5 @@
 //! Sets, announces and removes addresses on the interfaces of this machine.
 
-use super::AttendSettings;
 use crate::runtime::clock;
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::InterfaceFlags;
@@ -47,7 +46,10 @@ struct AddressPlace {
 
 impl AddressedNetwork {
     /// Opens the sockets, and waits until the addresses of an earlier process are gone.
-    pub(super) async fn open(settings: &AttendSettings) -> io::Result<Self> {
+    pub(super) async fn open(
+        addresses: &[VirtualAddress],
+        interface: Option<String>,
+    ) -> io::Result<Self> {
         let place = |address: &_| AddressPlace {
             address: *address,
             found: None,
@@ -55,12 +57,12 @@ impl AddressedNetwork {
             is_reported_missing: false,
             is_foreign: false,
         };
-        let sockets = settings.addresses.first().map(|first| open_sockets(*first)).transpose();
+        let sockets = addresses.first().map(|first| open_sockets(*first)).transpose();
         let sockets = sockets.map_err(|error| {
             let needs = "setting addresses needs the capabilities CAP_NET_ADMIN and CAP_NET_RAW";
             io::Error::new(error.kind(), format!("{needs}: {error}"))
         })?;
-        let is_virtual = |ip: &IpAddr| settings.addresses.iter().any(|it| it.ip == *ip);
+        let is_virtual = |ip: &IpAddr| addresses.iter().any(|it| it.ip == *ip);
         let began = clock::now();
         while let Some(ip) = getifaddrs()?.filter_map(|it| ip_of(&it)).find(is_virtual) {
             if clock::now().ms_since(began) > ADDRESS_GONE_MS {
@@ -72,9 +74,16 @@ impl AddressedNetwork {
             tokio::time::sleep(Duration::from_millis(ADDRESS_RENEWAL_MS)).await;
         }
         let (surveyed, refusal, leftovers_until) = Default::default();
-        let (places, interface) =
-            (settings.addresses.iter().map(place).collect(), settings.interface.clone());
+        let places = addresses.iter().map(place).collect();
         Ok(Self { places, interface, sockets, surveyed, refusal, leftovers_until })
+    }
+
+    /// Goes on with other addresses, after the earlier ones were removed.
+    pub(super) async fn replace(&mut self, addresses: &[VirtualAddress]) -> io::Result<()> {
+        self.places.clear();
+        let opened = Self::open(addresses, self.interface.clone()).await?;
+        *self = Self { leftovers_until: self.leftovers_until, ..opened };
+        Ok(())
     }
 
     /// Returns whether all addresses can be set.

@@ -178,6 +178,8 @@ impl MemberRole {
             Some("a witness")
         } else if around.peers.attend_trouble(around).is_some() {
             Some("not able to serve at the virtual addresses")
+        } else if around.peers.lacks_addresses(around) {
+            Some("without the virtual addresses")
         } else if around.room.is_full() {
             Some("out of disk space")
         } else if around.pair.yield_reason(around, &around.peers).is_some() {
@@ -197,8 +199,9 @@ impl MemberRole {
     pub(in crate::agent) fn hand_over_if_overloaded(&mut self, around: &mut Surroundings) -> bool {
         let led_ms = around.now.monotonic.ms_since(around.head.since());
         // A new leader takes all members for fit, until their keepalives have come or are overdue.
-        let least_ms =
-            around.peers.attend_trouble(around).map_or(LEAD_AT_LEAST_MS, |_| 3 * KEEPALIVE_MS);
+        let misses_addresses =
+            around.peers.attend_trouble(around).is_some() || around.peers.lacks_addresses(around);
+        let least_ms = if misses_addresses { 3 * KEEPALIVE_MS } else { LEAD_AT_LEAST_MS };
         let partner = around.pair.successor(around, &around.peers);
         let is_urgent = self.overload.ends || partner.is_some();
         let is_new = led_ms < least_ms && !is_urgent && around.parameters.leads;

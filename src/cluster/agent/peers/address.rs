@@ -67,6 +67,12 @@ impl AddressState {
         self.vacated.max(self.cleared.filter(|_| !self.may_hold))
     }
 
+    /// Returns the addresses in the arguments of `quorate attend`.
+    pub(super) fn given(&self) -> Option<String> {
+        let report = self.report.as_ref().filter(|report| !report.takes_addresses)?;
+        report.configured.clone().filter(|list| !list.is_empty())
+    }
+
     /// Returns the addresses that this member would hold as the leader, if they are known.
     pub(super) fn configured(&self, is_attended: bool) -> Option<String> {
         let list = if is_attended { self.report.as_ref()?.configured.as_deref()? } else { "" };
@@ -142,6 +148,13 @@ impl Peers {
         let report = self.address.report.as_ref();
         let trouble = report.map_or(Some(AttendTrouble::Absent), |report| report.trouble);
         trouble.filter(|_| context.parameters.is_attended)
+    }
+
+    /// Returns whether this member has no virtual addresses, while another voter could hold them.
+    pub(in crate::agent) fn lacks_addresses(&self, context: &Context) -> bool {
+        let mut members = self.settings.facts().iter();
+        members.any(|(member, facts)| facts.can_hold_addresses && self.connected.contains(member))
+            && self.address.configured(context.parameters.is_attended).as_deref() == Some("[]")
     }
 
     /// Returns the next voter in a circle, once, if this leader cannot hold the addresses. That voter

@@ -2,7 +2,7 @@
 //! refuse all requests for as long as the link is broken, and a new node would never get its data. So
 //! the members tell each other whom they reach, and the best connected voter leads.
 
-use crate::agent::context::Context;
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
@@ -12,12 +12,14 @@ use crate::limits::{
     LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
 };
 use crate::logging;
-use crate::replication::message::PeerMessage;
+use crate::replication::message::{CommonSettings, PeerMessage};
 use crate::replication::state::State;
+use crate::replication::statements::{ADDRESSES, facts_in, statements_of};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::memory::MemoryShares;
 use quorate_model::base::time::{Now, Timestamp};
+use quorate_model::management::member_facts::MemberFacts;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The connections between the members, as far as this node knows them.
@@ -193,11 +195,8 @@ impl Peers {
                 self.links.settings_repeated_at = context.now.monotonic;
                 self.settings.repeat();
             }
-            let mut common = context.parameters.common.clone();
-            let may_lead = context.parameters.leads && !context.state.role_of(own).stays_learner;
-            let addresses =
-                self.address.configured(context.parameters.is_attended).filter(|_| may_lead);
-            common.extend(addresses.map(|it| ("virtual addresses".to_owned(), it)));
+            let mut common = self.own_statements(context, condition);
+            self.settings.note_facts(context, own, &common);
             common.extend(self.capacities(context, &members));
             context.view_is_stale |=
                 self.settings.update(common, &self.connected, &mut context.effects.sends);
@@ -212,6 +211,29 @@ impl Peers {
             hand_over_if_outdone(context, self);
         }
         Some(silent)
+    }
+
+    /// Returns the settings of this member, with the facts that change while it runs.
+    fn own_statements(&self, context: &Context, condition: MemberCondition) -> CommonSettings {
+        let parameters = &context.parameters;
+        let mut all = parameters.common.clone();
+
+        let may_lead =
+            parameters.leads && !context.state.role_of(parameters.incarnation).stays_learner;
+        let addresses = self.address.configured(parameters.is_attended).filter(|_| may_lead);
+        all.extend(addresses.map(|list| (ADDRESSES.to_owned(), list)));
+
+        let known = facts_in(&all);
+        let is_ready =
+            context.phase == Phase::Ready && !context.is_diverged && !Self::falls_behind(context);
+        let is_fit = is_ready && context.node.is_voter() && !condition.is_overloaded;
+        all.extend(statements_of(MemberFacts {
+            is_caught_up: is_ready && known.site.is_some(),
+            given_addresses: self.address.given(),
+            can_hold_addresses: is_fit && known.addresses.is_some(),
+            ..known
+        }));
+        all
     }
 
     /// Returns the statements about memory that go with the settings (PROTOCOL M10).

@@ -1,8 +1,11 @@
 //! Compares the settings of this member with those of the others (PROTOCOL G5).
 
+use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
 use crate::replication::message::{CommonSettings, PeerMessage};
+use crate::replication::statements::{FACT, NOTED, facts_in};
 use quorate_model::base::ids::Incarnation;
+use quorate_model::management::member_facts::MemberFacts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -21,12 +24,57 @@ pub(in crate::agent) struct SettingsExchange {
     /// The member that `repeat` has chosen last.
     repeated: Option<Incarnation>,
     others: BTreeMap<Incarnation, CommonSettings>,
-    differences: Arc<BTreeMap<Incarnation, String>>,
+    differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
+    /// Those of this member, too. They are kept while a member is away.
+    facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
     /// They are kept while a member is away, because it must hold running when it returns.
     capacities: BTreeMap<Incarnation, usize>,
 }
 
+/// The settings in which a member differs from this one, each with both values.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub(in crate::agent) struct SettingDifferences {
+    pub(in crate::agent) alarming: Option<String>,
+    pub(in crate::agent) noted: Option<String>,
+}
+
 impl SettingsExchange {
+    /// Records the facts among the settings of a member, and forgets those of removed members.
+    pub(in crate::agent) fn note_facts(
+        &mut self,
+        context: &mut Context,
+        of: Incarnation,
+        settings: &CommonSettings,
+    ) {
+        let state = &context.state;
+        let stays = |member: &Incarnation| {
+            state.member(*member).is_some() || member.0 >= state.next_incarnation
+        };
+        let facts = facts_in(settings);
+        if self.facts.get(&of) == Some(&facts) && self.facts.keys().all(stays) {
+            return;
+        }
+
+        let all = Arc::make_mut(&mut self.facts);
+        all.insert(of, facts);
+        all.retain(|member, _| stays(member));
+        context.schema.set_passwords_of_members(
+            all.values().filter_map(|facts| facts.password_leaf.as_deref()),
+        );
+        context.view_is_stale = true;
+    }
+
+    pub(in crate::agent) fn facts(&self) -> &Arc<BTreeMap<Incarnation, MemberFacts>> {
+        &self.facts
+    }
+
+    /// Tells a member at once where the passwords are, because it is about to serve clients.
+    pub(super) fn tell_of_passwords(&self, to: Incarnation, sends: &mut Vec<ToPeer>) {
+        if facts_in(&self.own).password_leaf.is_some() {
+            sends.push(ToPeer { to, message: PeerMessage::Settings(self.own.clone()) });
+        }
+    }
+
     pub(in crate::agent) fn heard(&mut self, from: Incarnation, mut settings: CommonSettings) {
         match settings.remove(CAPACITY).and_then(|text| text.parse().ok()) {
             Some(bytes) => self.capacities.insert(from, bytes),
@@ -68,7 +116,7 @@ impl SettingsExchange {
     }
 
     /// Returns the members that differ, with the settings and both values.
-    pub(in crate::agent) fn differences(&self) -> Arc<BTreeMap<Incarnation, String>> {
+    pub(in crate::agent) fn differences(&self) -> Arc<BTreeMap<Incarnation, SettingDifferences>> {
         Arc::clone(&self.differences)
     }
 
@@ -100,14 +148,21 @@ fn parse_absent(text: &str) -> Option<(Incarnation, usize)> {
 }
 
 /// Compares the settings that both have. A member leaves out those that mean nothing in its role.
-fn difference(own: &CommonSettings, other: &CommonSettings) -> Option<String> {
-    let differs = |(name, here): (&String, &String)| {
-        other
-            .get(name)
-            .filter(|it| *it != here)
-            .map(|there| format!("{name} ({there} there, {here} here)"))
-    };
-    own.iter().filter_map(differs).reduce(|all, next| format!("{all}; {next}"))
+fn difference(own: &CommonSettings, other: &CommonSettings) -> Option<SettingDifferences> {
+    let mut alarming = Vec::new();
+    let mut noted = Vec::new();
+    for (name, here) in own.iter().filter(|(name, _)| !name.starts_with(FACT)) {
+        let Some(there) = other.get(name).filter(|there| *there != here) else { continue };
+        let text = format!("{name} ({there} there, {here} here)");
+        match text.strip_prefix(NOTED) {
+            Some(text) => noted.push(text.to_owned()),
+            None => alarming.push(text),
+        }
+    }
+
+    let [alarming, noted] =
+        [alarming, noted].map(|texts| (!texts.is_empty()).then(|| texts.join("; ")));
+    (alarming.is_some() || noted.is_some()).then_some(SettingDifferences { alarming, noted })
 }
 
 #[cfg(test)]
@@ -127,7 +182,10 @@ mod tests {
         {
             exchange.update(of(&[("a", value), ("c", "1")]), &[other].into(), &mut sends);
             assert_eq!(
-                (sends.len(), exchange.differences().get(&other).map(String::as_str)),
+                (
+                    sends.len(),
+                    exchange.differences().get(&other).and_then(|found| found.alarming.as_deref())
+                ),
                 (sent, expected)
             );
         }

@@ -7,6 +7,7 @@ use crate::agent::surroundings::Surroundings;
 use crate::limits::{PASSWORD_SEARCH_STEPS, UNLOGGED_CHANGES_MAX};
 use crate::logging;
 use crate::replication::entry::Body;
+use crate::replication::history_marks;
 use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::steps::Steps;
@@ -117,7 +118,7 @@ impl SessionRole {
 
         let line = around.state.history.iter().rev().find(|line| line.revision == revision);
         let source = txid.and_then(|txid| self.source_of(txid));
-        let comment = line.and_then(|line| line.comment.as_deref());
+        let (comment, _) = history_marks::split(line.and_then(|line| line.comment.as_deref()));
         tracing::info!(
             target: AUDIT,
             user = line.map(|line| line.user.as_str()).filter(|user| !user.is_empty()),

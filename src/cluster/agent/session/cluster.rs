@@ -102,6 +102,9 @@ impl SessionRole {
             ClusterRequest::SetRole { member, stays_learner } => {
                 Control::Role { member: known_member(around, &member)?, stays_learner }
             }
+            ClusterRequest::Flip { .. } => {
+                return Err(fault::operation_failed("a flip reaches the agent in steps"));
+            }
             ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
             ClusterRequest::SetHostKeys { .. } if around.state.cluster_identity.is_none() => {
                 return Err(fault::not_founded());
@@ -216,7 +219,9 @@ impl SessionRole {
                 (LOCAL_DATA, "node-local data")
             }
             ClusterRequest::FallBack { .. } => (LOCAL_DATA, "fall-back"),
-            ClusterRequest::SetRole { .. } => (ROLES, "choice of roles"),
+            ClusterRequest::SetRole { .. } | ClusterRequest::Flip { .. } => {
+                (ROLES, "choice of roles")
+            }
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
             ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
             ClusterRequest::TestFence => (PAIRS, "pair"),

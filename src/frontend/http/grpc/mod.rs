@@ -17,7 +17,7 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use quorate_model::base::steps::{Steps, Stopped};
-use quorate_model::management::error::RequestError;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
 use quorate_protocols::gnmi::DESCRIPTORS;
 use quorate_protocols::gnmi::status::{shortened, status_of, too_wide};
@@ -154,6 +154,17 @@ struct GnmiCall {
     is_stale: AtomicBool,
 }
 
+/// Returns the error behind a Set that has failed before it became a request, as far as its code tells.
+fn cause_of(status: &Status) -> Option<RequestError> {
+    let error = |tag| RequestError::new(ErrorType::Application, tag, "");
+    match status.code() {
+        Code::InvalidArgument => Some(error(ErrorTag::InvalidValue)),
+        Code::NotFound => Some(error(ErrorTag::UnknownElement)),
+        Code::Unavailable => Some(error(ErrorTag::ResourceDenied).tagged("quorate:no-quorum")),
+        _ => None,
+    }
+}
+
 impl GnmiCall {
     /// Runs the call, records a failure, and sends the status.
     async fn serve(self, method: Method, input: CallInput) {
@@ -163,7 +174,7 @@ impl GnmiCall {
             Err(status) => {
                 self.session.service().web_requests.gnmi.add_error();
                 if method == Method::Set {
-                    self.session.note_failure(Some(mark), "set", &[]);
+                    self.session.note_failure(Some(mark), "set", cause_of(&status).as_slice());
                 }
                 self.session.record("grpc").end(status.code().description());
                 shortened(&status)

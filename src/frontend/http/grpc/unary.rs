@@ -124,9 +124,11 @@ impl GnmiCall {
         let names_pending = plan.commit.persist_id.is_some();
         if is_pending && !names_pending {
             session.note_refusal("commit", ErrorTag::InUse);
-            return Err(Status::failed_precondition(
-                "a confirmed commit is pending: confirm it, cancel it, or wait for its rollback",
-            ));
+            let seconds = cluster.confirmed.as_ref().and_then(|pending| pending.remaining_s);
+            let time = seconds.map(|seconds| format!(" in {seconds} s")).unwrap_or_default();
+            return Err(Status::failed_precondition(format!(
+                "a confirmed commit is pending: confirm it, cancel it, or wait for its rollback{time}"
+            )));
         }
         if names_pending && !is_pending {
             session.note_refusal("commit", ErrorTag::InvalidValue);

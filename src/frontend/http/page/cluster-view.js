@@ -84,6 +84,7 @@ function memberRow(state, member) {
     lag ? `${lag} ${lag === "1" ? "entry" : "entries"}` : "Unknown",
     clockText(member),
     div("code", member.address),
+    member.site && div("muted small", `Site ${member.site}`),
     leadButton(state, member),
   ];
 }

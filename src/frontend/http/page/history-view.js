@@ -9,7 +9,11 @@ import { toast } from "./overlays.js";
 import { stageLoad } from "./staged.js";
 import { badge, button, deferred, emptyState, errorNotice, heading, localTime } from "./widgets.js";
 
-/** @typedef {{number: string, revision: string, user?: string, time?: string, origin?: string, comment?: string}} Commit */
+/**
+ * @typedef {{
+ *   number: string, revision: string, user?: string, time?: string, origin?: string, comment?: string, "confirmed-commit"?: string,
+ * }} Commit
+ */
 
 /** @param {string} revision */
 async function rollBack(revision) {
@@ -28,9 +32,10 @@ async function changesOf(revision) {
 }
 
 /** @type {(commit: Commit, previous?: Commit) => HTMLElement} */
-function commitRow({ revision, user, time, origin, comment }, previous) {
+function commitRow({ revision, user, time, origin, comment, "confirmed-commit": step }, previous) {
+  const mark = step && (step === "confirmed" ? ", confirmation" : `, confirmed commit ${step}`);
   const facts = [
-    div("grow", html("strong", {}, comment ?? "Commit"), div("muted small", user ?? "system", origin && ` on ${origin}`)),
+    div("grow", html("strong", {}, comment ?? "Commit"), div("muted small", user ?? "system", origin && ` on ${origin}`, mark)),
     div("muted small time", localTime(time)),
   ];
   // A change of members or policy repeats the current revision.

@@ -5,7 +5,7 @@ import { Cell } from "./cell.js";
 
 /**
  * @typedef {{
- *   name: string, address?: string, voting?: boolean, active?: boolean, witness?: boolean, "broken-link"?: string[],
+ *   name: string, address?: string, site?: string, voting?: boolean, active?: boolean, witness?: boolean, "broken-link"?: string[],
  *   progress?: {lag?: string}, "clock-offset"?: string
  * }} Member
  * @typedef {{

@@ -45,6 +45,7 @@ pub trait ClusterInput: OperationInput {
             "switch-models" => self.switch_models()?,
             "take-snapshot" => self.without_parameters(ClusterRequest::TakeSnapshot)?,
             "factory-reset" => self.without_parameters(ClusterRequest::FactoryReset)?,
+            "flip" => ClusterRequest::Flip { site: required(self.only_member(name, "to")?, "to")? },
             "set-role" => self.set_role()?,
             "set-read-only" => self.set_read_only()?,
             "set-host-keys" => self.set_host_keys()?,

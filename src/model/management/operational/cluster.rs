@@ -17,6 +17,7 @@ use crate::management::view::{
 };
 use crate::yang::schema::{Lookup, NodeId, Schema};
 use crate::yang::tree::Container;
+use std::sync::atomic::Ordering;
 
 /// The name of the module.
 pub const MODULE: &str = "quorate-cluster";
@@ -52,6 +53,12 @@ pub(crate) fn add_current(
     };
     if let Some(mut top) = grow(STATE) {
         state(&mut top, cluster);
+        top.leaf("reads", server.statistics.reads.load(Ordering::Relaxed).to_string());
+        top.container("failed-changes", |entry| {
+            for (reason, count) in server.statistics.failed_changes.counts() {
+                entry.leaf(reason, count.to_string());
+            }
+        });
         top.list("member", &cluster.members, |entry, it| {
             member(entry, it);
             let offset = supplied.clocks.of(cluster, it.incarnation);
@@ -131,10 +138,11 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf("datastore", if is_candidate { "candidate" } else { "running" });
         blocker(entry, &lock.holder);
     });
-    if let Some(PendingCommit { owner, is_persistent, .. }) = &cluster.confirmed {
+    if let Some(PendingCommit { owner, is_persistent, remaining_s, .. }) = &cluster.confirmed {
         top.container("confirmed-commit", |entry| {
             blocker(entry, owner);
             entry.leaf("persistent", truth(*is_persistent));
+            entry.leaf_if("remaining-time", remaining_s.map(|seconds| seconds.to_string()));
         });
     }
     top.leaf_list("outgoing-voter", cluster.outgoing_voters.iter().map(String::as_str));
@@ -213,6 +221,8 @@ fn member(entry: &mut Grow<'_>, member: &MemberState) {
     entry.leaf("name", &member.name);
     entry.leaf_if("incarnation", number(member.incarnation));
     entry.leaf_if("address", stated(&member.address));
+    entry.leaf_if("site", member.site());
+    entry.leaf_if("different-settings", member.noted_settings.as_deref());
     entry.leaf("voting", truth(member.voter)).leaf("active", truth(member.active));
     entry.leaf_if("stays-learner", member.stays_learner.then_some(truth(true)));
     entry.leaf_if("witness", member.is_witness.then_some(truth(true)));
@@ -242,6 +252,7 @@ fn commit(entry: &mut Grow<'_>, line: &HistoryLine) {
     entry.leaf("time", line.at.date_and_time());
     entry.leaf_if("origin", stated(&line.origin));
     entry.leaf_if("comment", line.comment.as_deref());
+    entry.leaf_if("confirmed-commit", line.confirmed);
 }
 
 fn phase(phase: NodePhase) -> &'static str {

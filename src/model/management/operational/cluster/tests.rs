@@ -3,6 +3,7 @@ use crate::base::ids::SessionId;
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::management::alarms::samples;
+use crate::management::member_facts::MemberFacts;
 use crate::management::test_server::{NO_FEATURES, schema, server};
 use crate::management::view::{JoinProgress, LockState, MemberProgress};
 use crate::yang::tree::{Seed, Tree};
@@ -17,6 +18,8 @@ fn xml(cluster: &ClusterState) -> String {
 fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> MemberState {
     MemberState {
         other_settings: None,
+        noted_settings: Some("users".to_owned()),
+        facts: Some(MemberFacts { site: Some("east".to_owned()), ..MemberFacts::default() }),
         offer: None,
         version: None,
         connected: true,
@@ -44,6 +47,7 @@ fn progress(matched: u64, lag: u64, state: &'static str) -> Option<MemberProgres
 /// Returns an entry of the history. Entries 9 and 10 have the same revision.
 fn line(number: u64) -> HistoryLine {
     HistoryLine {
+        confirmed: Some("started"),
         number,
         revision: number.min(9),
         transaction: format!("1.2.{number}"),
@@ -148,7 +152,12 @@ fn leader() -> ClusterState {
         leadership_changes: 1,
         last_leadership_change: Some(WallTime(0)),
         locks: vec![LockState { datastore: Datastore::Running, holder: blocker() }],
-        confirmed: Some(PendingCommit { owner: blocker(), is_persistent: true, family: None }),
+        confirmed: Some(PendingCommit {
+            owner: blocker(),
+            is_persistent: true,
+            family: None,
+            remaining_s: Some(9),
+        }),
         last_commit: Some(WallTime(951_782_400_000)),
         join_progress: None,
         history: vec![line(8), line(10), line(9)],

@@ -1,0 +1,47 @@
+//! `quorate cluster set` and `flip`, which give and take votes.
+
+use super::{call, state};
+use crate::cli::client::NetconfClient;
+
+pub(super) fn flip(client: &mut NetconfClient, site: &str) -> anyhow::Result<String> {
+    call(client, "flip", vec![("to", site)])?;
+
+    let state = state::status(client)?;
+    let voters = state.members.iter().filter(|member| member.voting);
+    let names = Vec::from_iter(voters.map(|member| &*member.name)).join(", ");
+    Ok(format!("The site {site} leads. Voters: {names}."))
+}
+
+/// Sets one role after the other. A wrong name changes nothing.
+pub(super) fn set_roles(
+    client: &mut NetconfClient,
+    names: &[String],
+    role: &str,
+) -> anyhow::Result<String> {
+    let members = state::status(client)?.members;
+    // The agent has the error for a wrong name.
+    let (known, wrong): (Vec<_>, Vec<_>) =
+        names.iter().partition(|name| members.iter().any(|it| it.name == **name));
+    let mut done = Vec::new();
+    for name in wrong.into_iter().chain(known) {
+        match set_role(client, name, role) {
+            Ok(line) => done.push(line),
+            Err(error) if done.is_empty() => return Err(error),
+            Err(error) => {
+                return Err(
+                    error.context(format!("{} But {name} has not got the role", done.join(" ")))
+                );
+            }
+        }
+    }
+    Ok(done.join("\n"))
+}
+
+fn set_role(client: &mut NetconfClient, name: &str, role: &str) -> anyhow::Result<String> {
+    call(client, "set-role", vec![("name", name), ("role", role)])?;
+    let votes = state::status(client)?.members.iter().any(|it| it.name == name && it.voting);
+    Ok(match role {
+        "voter" if !votes => format!("{name} gets its vote as soon as it has caught up."),
+        _ => format!("{name} is a {role}."),
+    })
+}

@@ -1,0 +1,143 @@
+//! Plans the move of all votes to one site.
+
+use super::view::{ClusterState, MemberState};
+use std::collections::BTreeSet;
+
+/// The entries that a member may lack under load, and still count as caught up.
+const LAG_MAX: u64 = 1024;
+
+/// The members of a flip. A step that was done by an earlier attempt changes nothing.
+#[derive(Debug, PartialEq, Eq)]
+pub struct FlipPlan {
+    pub voters: Vec<String>,
+    /// Those that are away come first, because the majority does not need them. The leader comes
+    /// last, so that it can hand over only to the new site.
+    pub learners: Vec<String>,
+}
+
+impl FlipPlan {
+    /// # Errors
+    /// Returns the reason why the site cannot take the votes now.
+    pub fn new(cluster: &ClusterState, site: &str) -> Result<Self, String> {
+        if cluster.pair_in_force().is_some() {
+            return Err("both cards of a pair need their votes: use transfer-leadership".to_owned());
+        }
+
+        let leading = cluster.members.iter().filter(|member| !member.is_witness);
+        let sites = BTreeSet::from_iter(leading.filter_map(MemberState::site));
+        let (voters, mut learners): (Vec<_>, Vec<_>) =
+            cluster.members.iter().partition(|member| member.site() == Some(site));
+        if let Some(member) = learners.iter().find(|member| member.facts.is_none() && !member.voter)
+        {
+            return Err(format!(
+                "this node has not heard the site of {}: start that member, or remove it",
+                member.name
+            ));
+        }
+        if sites.is_empty() {
+            return Err("no member has the setting cluster.site".to_owned());
+        }
+        if !sites.contains(site) {
+            return Err(format!(
+                "no member at {site} can lead: choose {}",
+                Vec::from_iter(sites).join(" or ")
+            ));
+        }
+
+        // A repeated flip must be able to finish without a member that has its vote already.
+        let ready = voters.iter().filter(|member| obstacle(member).is_none()).count();
+        for member in voters.iter().filter(|member| !member.voter || 2 * ready <= voters.len()) {
+            if let Some(obstacle) = obstacle(member) {
+                return Err(format!("{} {obstacle}", member.name));
+            }
+        }
+
+        // A witness at a third place serves both sites.
+        learners.retain(|member| {
+            !member.is_witness || member.site().is_some_and(|site| sites.contains(site))
+        });
+        learners
+            .sort_by_key(|member| (cluster.leader.as_ref() == Some(&member.name), member.active));
+
+        let names =
+            |members: Vec<&MemberState>| members.iter().map(|member| member.name.clone()).collect();
+        Ok(Self { voters: names(voters), learners: names(learners) })
+    }
+
+    /// Returns whether all members of the site have their votes.
+    pub fn has_voters(&self, cluster: &ClusterState) -> bool {
+        cluster.outgoing_voters.is_empty() && self.voters.iter().all(|name| votes(cluster, name))
+    }
+
+    pub fn is_done(&self, cluster: &ClusterState) -> bool {
+        self.has_voters(cluster)
+            && !self.learners.iter().any(|name| votes(cluster, name))
+            && cluster.leader.as_ref().is_some_and(|leader| self.voters.contains(leader))
+    }
+}
+
+fn votes(cluster: &ClusterState, name: &str) -> bool {
+    cluster.members.iter().any(|member| member.name == name && member.voter)
+}
+
+fn obstacle(member: &MemberState) -> Option<&'static str> {
+    // Only the leader knows the progress. It gives no vote to a member that is behind.
+    let lags = member.progress.as_ref().is_some_and(|progress| progress.lag > LAG_MAX);
+    if !member.active {
+        Some("is not reachable")
+    } else if member.disk_full {
+        Some("has a full disk")
+    } else if lags || member.facts.as_ref().is_none_or(|facts| !facts.is_caught_up) {
+        Some("has not caught up")
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::management::member_facts::MemberFacts;
+
+    /// The first letter of a name is the site.
+    fn plan(change: impl Fn(&mut [MemberState])) -> Result<String, String> {
+        let mut members = ["a1", "a2", "a3", "b1", "b2", "b3", "w"].map(|name| MemberState {
+            name: name.to_owned(),
+            voter: !name.starts_with('b'),
+            is_witness: name == "w",
+            active: true,
+            facts: Some(MemberFacts {
+                site: name.get(..1).map(str::to_owned),
+                is_caught_up: true,
+                ..MemberFacts::default()
+            }),
+            ..MemberState::default()
+        });
+        change(&mut members);
+
+        let cluster = ClusterState {
+            members: members.into(),
+            leader: Some("a1".to_owned()),
+            ..ClusterState::default()
+        };
+        FlipPlan::new(&cluster, "b").map(|plan| plan.learners.join(" "))
+    }
+
+    #[test]
+    fn absent_voters_go_first_and_the_leader_last() {
+        assert_eq!(plan(|all| all[2].active = false).unwrap(), "a3 a2 a1");
+    }
+
+    #[test]
+    fn a_member_of_the_site_may_be_absent_only_with_its_vote() {
+        let lose = |member: &mut MemberState| (member.active, member.voter) = (false, true);
+
+        assert_eq!(plan(|all| all[3].active = false).unwrap_err(), "b1 is not reachable");
+        assert!(plan(|all| all[3].facts = None).unwrap_err().contains("site of b1"));
+        assert_eq!(plan(|all| lose(&mut all[3])).unwrap(), "a2 a3 a1");
+        assert_eq!(
+            plan(|all| all[3..5].iter_mut().for_each(lose)).unwrap_err(),
+            "b1 is not reachable"
+        );
+    }
+}

@@ -1,0 +1,88 @@
+//! Moves the votes and the leadership to a site, by one change of a role after the other.
+
+use super::requests::{Accepted, NotAccepted, RequestOptions};
+use crate::limits::{ALARM_LOOK_MS, FLIP_STEP_S};
+use crate::policy::startup::Save;
+use crate::service::ClientSession;
+use crate::service::access::Authorized;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::flip::FlipPlan;
+use quorate_model::management::request::ClusterRequest;
+use quorate_model::management::view::ClusterState;
+use std::time::Duration;
+
+impl ClientSession {
+    pub(super) async fn flip(
+        &self,
+        access: Authorized,
+        site: &str,
+    ) -> Result<Accepted, NotAccepted> {
+        let cluster = self.service.renewed_cluster(Duration::from_millis(ALARM_LOOK_MS)).await;
+        if cluster.leader.is_none() {
+            let message =
+                "a flip needs a leader. If a site is lost, see `man quorate-lost-majority`";
+            return Err(failure(message.to_owned()).tagged("quorate:no-leader").into());
+        }
+        let plan = FlipPlan::new(&cluster, site)
+            .map_err(|why| failure(format!("no vote was moved, because {why}")))?;
+
+        self.follow_plan(&access, &plan).await.map_err(|error| {
+            let message =
+                format!("the flip is not complete: {}. Repeat it, or flip back", error.message);
+            failure(message).tagged("quorate:outcome-unknown")
+        })?;
+        Ok(Accepted::default())
+    }
+
+    async fn follow_plan(&self, access: &Authorized, plan: &FlipPlan) -> Result<(), RequestError> {
+        for member in &plan.voters {
+            self.set_role(
+                access,
+                ClusterRequest::SetRole { member: member.clone(), stays_learner: false },
+            )
+            .await?;
+        }
+        self.await_cluster(
+            |cluster| plan.has_voters(cluster),
+            "a member of the site has no vote yet",
+        )
+        .await?;
+
+        for member in &plan.learners {
+            // Two opposite flips must not take turns until one voter is left.
+            if !plan.has_voters(&self.service.cluster()) {
+                return Err(failure("somebody else is changing the roles".to_owned()));
+            }
+            self.set_role(
+                access,
+                ClusterRequest::SetRole { member: member.clone(), stays_learner: true },
+            )
+            .await?;
+        }
+        self.await_cluster(|cluster| plan.is_done(cluster), "the site does not lead alone yet")
+            .await
+    }
+
+    async fn set_role(
+        &self,
+        access: &Authorized,
+        request: ClusterRequest,
+    ) -> Result<(), RequestError> {
+        let done = self.submit_to_cluster(access.clone(), request, RequestOptions::new(Save::No));
+        done.await.map(drop).map_err(NotAccepted::into_first)
+    }
+
+    async fn await_cluster(
+        &self,
+        holds: impl Fn(&ClusterState) -> bool,
+        otherwise: &str,
+    ) -> Result<(), RequestError> {
+        let within = Duration::from_secs(FLIP_STEP_S);
+        let seen = self.service.agent.seen(within, |view| holds(&view.cluster).then_some(()));
+        seen.await.ok_or_else(|| failure(otherwise.to_owned()))
+    }
+}
+
+fn failure(message: String) -> RequestError {
+    RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+}

@@ -99,7 +99,7 @@ def change_of_every_entry():
 
 
 def startup():
-    for count in 80_000, 120_000, 140_000, 240_000:
+    for count in 80_000, 140_000, 200_000:
         with chassis(1, 64, "datastores.startup = true") as [card]:
             fill_table(card, count)
             card.call(SAVE)

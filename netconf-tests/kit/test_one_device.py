@@ -2,6 +2,7 @@
 
 import json
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import quorate
 from units import BASE, PASSWORD, USERS, agent_error, command, edit, element, eventually, rpc_error
@@ -11,7 +12,7 @@ LABEL = "<label>one</label>"
 
 
 def test_a_member_without_the_user_list_neither_stores_nor_shows_passwords(lab):
-    careful, careless, _ = lab.mock(USERS, "--cluster").members
+    careful, careless, third = lab.mock(USERS, "--cluster").members
     careful.edit(ANN, {"password": PASSWORD})
 
     settings = careless.directory / "quorate.toml"
@@ -26,6 +27,16 @@ def test_a_member_without_the_user_list_neither_stores_nor_shows_passwords(lab):
 
     careless.edit("/unit:system", {"label": "other changes go on"})
     eventually(lambda: "logins.users (not set there" in str(careful.status()["alarm"]))
+
+    # None of the running members has the setting now.
+    careful.kill()
+    third.kill()
+    careless.kill()
+    settings = third.directory / "quorate.toml"
+    settings.write_text(re.sub(r"\[logins\.users\][^\[]*", "", settings.read_text()))
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda member: member.restart(), [third, careless]))
+    assert "[logins.users]" in agent_error(careless.edit, ANN, {"password": "second-s3cret"})
 
 
 def test_reads_and_failed_changes_are_counted(lab):

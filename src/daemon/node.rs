@@ -231,9 +231,16 @@ impl SshOpener {
 }
 
 /// Starts the tasks that belong to no listener.
-fn spawn_background(sessions: &SessionService, runtime: &Runtime) -> Vec<JoinHandle<()>> {
+fn spawn_background(
+    settings: &Settings,
+    sessions: &SessionService,
+    runtime: &Runtime,
+) -> Vec<JoinHandle<()>> {
     let mut tasks = Vec::from_iter(sessions.spawn_chores(runtime));
     tasks.push(runtime.spawn(boxed(sessions.clone().warn_of_clear_passwords())));
+    tasks.push(
+        runtime.spawn(boxed(sessions.clone().remember_password_leaf(settings.data_dir.clone()))),
+    );
     tasks.push(runtime.spawn(boxed(crate::frontend::serve_relayed(sessions.clone()))));
     tasks
 }
@@ -352,7 +359,7 @@ impl RunningNode {
         };
         let sessions = listeners::sessions(settings, parts)?;
         monitor.show(sessions.clone());
-        serving.extend(spawn_background(&sessions, &runtime));
+        serving.extend(spawn_background(settings, &sessions, &runtime));
         let local = open_local(settings, &sessions, &admission, is_open, &signal);
         let (local, unix) = runtime.block_on(local)?.unzip();
         serving.extend(local);

@@ -75,7 +75,8 @@ impl AttendService {
             let Some((permit_ms, fence)) = self.sessions.attend(Some(report.clone())).await else {
                 return Ok(());
             };
-            let addresses = report.takes_addresses.then(|| taken.update(&self.sessions.cluster()));
+            let addresses =
+                if report.takes_addresses { taken.update(&self.sessions).await } else { None };
             last = Some((report, permit_ms));
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;
@@ -83,8 +84,7 @@ impl AttendService {
                 // Once the permit has run out, the gate drops the packets that tell the clients.
                 self.sessions.addresses.abandon(held);
             }
-            let line =
-                serde_json::to_string(&self.answer(permit_ms, fence, addresses.flatten()))? + "\n";
+            let line = serde_json::to_string(&self.answer(permit_ms, fence, addresses))? + "\n";
             timeout(SILENCE, writer.write_all(line.as_bytes())).await??;
             if is_last {
                 return Ok(());

@@ -14,6 +14,7 @@ pub(crate) mod follower;
 pub(crate) mod home_targets;
 mod operations;
 mod own_password;
+pub(crate) mod password_leaf;
 mod passwords;
 mod process_metrics;
 pub(crate) mod publisher;

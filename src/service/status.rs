@@ -88,6 +88,11 @@ impl SessionService {
         self.agent.view().host_keys.clone()
     }
 
+    /// Adds a statement to those that this member sends with its settings.
+    pub(crate) async fn tell_members(&self, name: &str, value: String) {
+        self.agent.ask(SessionEvent::Setting { name: name.to_owned(), value }).await;
+    }
+
     /// Passes on a report of `quorate attend`, or its end. Returns the milliseconds of its
     /// permit, and the order for the fence.
     pub(crate) async fn attend(

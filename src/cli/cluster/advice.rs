@@ -10,6 +10,7 @@ use super::state::{
 };
 use quorate_model::base::advice::LISTEN_LINE;
 use quorate_protocols::shell::reports::settings_note;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The effect of a problem on clients of this node. The worst severity determines the exit status
@@ -76,6 +77,7 @@ const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
     locks,
     confirmed_commit,
     different_settings,
+    divided_votes,
     learners,
     late_acknowledgements,
     first_steps,
@@ -147,6 +149,18 @@ fn different_settings(state: &ClusterStatus) -> Vec<Line> {
         Some(Line::new(Severity::Hint, settings_note(name, different_settings.as_ref()?)))
     };
     state.members.iter().filter_map(line).collect()
+}
+
+/// Voters at three sites are a design, but those at two are usually the rest of a flip.
+fn divided_votes(state: &ClusterStatus) -> Vec<Line> {
+    let sites = BTreeSet::from_iter(voters(state).map(|member| member.site.as_deref()));
+    let [Some(one), Some(other)] = *Vec::from_iter(sites) else { return Vec::new() };
+    if state.is_pair() || voters(state).any(|member| member.witness) {
+        return Vec::new();
+    }
+
+    let text = format!("Both {one} and {other} have voters. If a flip was interrupted, repeat it.");
+    vec![Line::new(Severity::Hint, text)]
 }
 
 fn learners(state: &ClusterStatus) -> Vec<Line> {

@@ -8,8 +8,10 @@ pub(super) fn flip(client: &mut NetconfClient, site: &str) -> anyhow::Result<Str
 
     let state = state::status(client)?;
     let voters = state.members.iter().filter(|member| member.voting);
-    let names = Vec::from_iter(voters.map(|member| &*member.name)).join(", ");
-    Ok(format!("The site {site} leads. Voters: {names}."))
+    let names = Vec::from_iter(voters.map(|member| &*member.name));
+    let warning =
+        if names.len() < 3 { " With fewer than three, none of them may fail." } else { "" };
+    Ok(format!("The site {site} leads. Voters: {}.{warning}", names.join(", ")))
 }
 
 /// Sets one role after the other. A wrong name changes nothing.

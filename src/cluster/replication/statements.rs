@@ -12,6 +12,9 @@ pub(crate) const FACT: &str = "fact ";
 /// The virtual addresses, in brackets.
 pub(crate) const ADDRESSES: &str = "virtual addresses";
 
+/// See `MemberFacts::taken_addresses`.
+pub const TAKEN_ADDRESSES: &str = "fact taken addresses";
+
 const SITE: &str = "fact site";
 const CAUGHT_UP: &str = "fact caught up";
 const PASSWORD_LEAF: &str = "fact password leaf";
@@ -30,6 +33,7 @@ pub fn statements_of(facts: MemberFacts) -> impl Iterator<Item = (String, String
         (CAUGHT_UP, facts.is_caught_up.then(String::new)),
         (PASSWORD_LEAF, facts.password_leaf),
         (GIVEN_ADDRESSES, facts.given_addresses),
+        (TAKEN_ADDRESSES, facts.taken_addresses),
         (CAN_HOLD, facts.can_hold_addresses.then(String::new)),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
@@ -43,6 +47,39 @@ pub(crate) fn facts_in(settings: &CommonSettings) -> MemberFacts {
         password_leaf: settings.get(PASSWORD_LEAF).cloned(),
         addresses: addresses.filter(|list| !list.is_empty()).map(str::to_owned),
         given_addresses: settings.get(GIVEN_ADDRESSES).cloned(),
+        taken_addresses: settings.get(TAKEN_ADDRESSES).cloned(),
         can_hold_addresses: settings.contains_key(CAN_HOLD),
+    }
+}
+
+/// Versions that do not compare `logins.users` state its password among their secret paths. Returns
+/// such a path that this member lacks.
+pub(crate) fn password_of_earlier_version(
+    other: &CommonSettings,
+    own: &CommonSettings,
+) -> Option<String> {
+    if other.contains_key("logins.users") {
+        return None;
+    }
+
+    let is_password =
+        |path: &&str| path.rsplit('/').next().is_some_and(|name| name.contains("pass"));
+    let known = own.get("secret-paths")?;
+    let mut paths = other.get("secret-paths")?.split('"').filter(is_password);
+    paths.find(|path| !known.contains(path)).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_password_of_an_earlier_version_is_a_secret_path_that_only_it_has() {
+        let with = |paths: &[&str]| [("secret-paths".to_owned(), format!("{paths:?}"))].into();
+        let other = with(&["/m:bgp/password", "/m:key", "/m:user/password"]);
+
+        let found = password_of_earlier_version(&other, &with(&["/m:bgp/password"]));
+        assert_eq!(found.as_deref(), Some("/m:user/password"));
+        assert_eq!(password_of_earlier_version(&other, &other), None);
     }
 }

@@ -36,7 +36,7 @@ pub(super) fn compared(path: &Path, text: &str) -> CommonSettings {
                 "equal" => Some((name, shown(value))),
                 "noted" => Some((noted(&name), shown(value))),
                 "noted-if-off" => {
-                    Some((noted(&name), on_or_off(value.is_some_and(|value| value != "off"))))
+                    Some((noted(&name), set_or_not(value.is_some_and(|value| value != "off"))))
                 }
                 _ => None,
             });
@@ -45,8 +45,8 @@ pub(super) fn compared(path: &Path, text: &str) -> CommonSettings {
     values
 }
 
-pub(super) fn on_or_off(is_on: bool) -> String {
-    if is_on { "on" } else { "off" }.to_owned()
+fn set_or_not(is_set: bool) -> String {
+    if is_set { "set" } else { "not set" }.to_owned()
 }
 
 fn is_empty_list(value: &Value) -> bool {

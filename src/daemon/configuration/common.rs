@@ -1,9 +1,10 @@
 //! The settings that all members of a cluster should have in common.
 
-use super::classes::on_or_off;
 use super::{CommonSettings, Settings, fingerprint};
 use quorate_cluster::replication::statements::{NOTED, noted, statements_of};
 use quorate_model::management::member_facts::MemberFacts;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
 impl Settings {
     /// Returns what this member tells the others about its settings.
@@ -11,10 +12,11 @@ impl Settings {
         let mut all = self.compared.clone();
 
         // These also depend on flags, or on other settings.
-        let has_tls = self.tls.as_ref().is_some_and(|tls| !tls.listen.is_empty());
         let minority_reads = format!("{:?}", self.cluster.minority_reads).to_lowercase();
-        all.insert(noted("ssh.listen"), on_or_off(!self.ssh.listen.is_empty()));
-        all.insert(noted("tls.listen"), on_or_off(has_tls));
+        all.insert(noted("ssh.listen"), ports(&self.ssh.listen));
+        for (name, table) in [("tls.listen", &self.tls), ("http.listen", &self.http)] {
+            all.insert(noted(name), ports(table.as_ref().map_or(&[], |table| &table.listen)));
+        }
         all.insert(noted("cluster.minority-reads"), minority_reads);
 
         // No failover leads a client to a witness.
@@ -44,12 +46,24 @@ impl Settings {
         let secret = secret
             .map(|it| ("secret-file", format!("checksum {:.4}", fingerprint(&it.0.0).to_string())));
         let password = self.logins.users.as_ref().map(|users| users.password_path());
-        let paths =
-            std::collections::BTreeSet::from_iter(self.secret_paths.iter().chain(&password));
+        let paths = BTreeSet::from_iter(self.secret_paths.iter().chain(&password));
         let paths = Some(("secret-paths", format!("{:?}", Vec::from_iter(paths))));
         let datastores = Some(("datastores", self.datastores.to_string()));
         let pair = Some(("pair", self.cluster.is_pair().to_string()));
         let all = [datastores, call_home, seeds, secret, paths, pair];
         all.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)).collect()
     }
+}
+
+/// Members on loopback share a machine, so their ports have to differ.
+fn ports(addresses: &[SocketAddr]) -> String {
+    let port = |address: &SocketAddr| {
+        if address.ip().is_loopback() {
+            "loopback".to_owned()
+        } else {
+            format!("port {}", address.port())
+        }
+    };
+    let ports = Vec::from_iter(BTreeSet::from_iter(addresses.iter().map(port)));
+    if ports.is_empty() { "off".to_owned() } else { ports.join(" and ") }
 }

@@ -29,6 +29,7 @@ const OWN_FILES: &[&str] = &[
     "log-",
     "member.pem",
     "models-",
+    "password-leaf",
     "provisional",
     "rejoin",
     "reserve",
@@ -41,6 +42,7 @@ const OWN_FILES: &[&str] = &[
     "startup-unused.xml",
     "startup.xml",
     "tried-models",
+    "virtual-addresses",
 ];
 
 /// Deletes the data of a node that does not run. Returns the files that are left.
@@ -84,7 +86,8 @@ fn is_own(file: &str) -> bool {
     OWN_FILES.iter().any(|own| match file.strip_prefix(own) {
         Some(rest) if own.ends_with('-') => {
             // Numbers or digests follow. Except in the names of XML files, they have a fixed length.
-            let (numbers, digits_min) = rest.strip_suffix(".xml").map_or((rest, 16), |it| (it, 1));
+            let stem = rest.strip_suffix("-startup.xml").or(rest.strip_suffix(".xml"));
+            let (numbers, digits_min) = stem.map_or((rest, 16), |it| (it, 1));
             numbers
                 .split('-')
                 .all(|it| it.len() >= digits_min && it.bytes().all(|it| it.is_ascii_hexdigit()))

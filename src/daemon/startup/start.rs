@@ -165,6 +165,9 @@ pub(crate) fn start(
     let seed = state.running.shared.seed;
     let initial = stores::sealed(settings, schema, seed, initial)?;
     let member_count = members.members.len().max(state.members.len());
+    if member_count > 1 {
+        crate::service::password_leaf::recall(&settings.data_dir, schema);
+    }
     let startup = match cannot_convert {
         true => None,
         false => {

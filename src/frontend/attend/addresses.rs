@@ -1,19 +1,23 @@
 //! Finds the virtual addresses for a `quorate attend` that has only an interface.
 
 use crate::limits::ATTEND_MESSAGE_BYTES_MAX;
+use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
-use quorate_model::management::view::ClusterState;
+use crate::service::SessionService;
+use quorate_cluster::replication::statements::TAKEN_ADDRESSES;
+use quorate_model::management::member_facts::MemberFacts;
 use std::path::PathBuf;
 use tokio::task::spawn_blocking;
 
-/// It has the id of the cluster and its addresses, because the member that was given them may be
-/// gone at the next start.
+/// It has the id of the cluster and `MemberFacts::taken_addresses`, because the member that was given
+/// the addresses may be gone at the next start.
 const FILE: &str = "virtual-addresses";
 
 /// The addresses that this member has taken from its cluster.
 pub(super) struct TakenAddresses {
     data_dir: PathBuf,
     content: String,
+    is_told: bool,
 }
 
 impl TakenAddresses {
@@ -21,27 +25,27 @@ impl TakenAddresses {
     pub(super) fn read(data_dir: PathBuf) -> Self {
         let bytes_max = usize::try_from(ATTEND_MESSAGE_BYTES_MAX).unwrap_or_default();
         let bytes = PlainFiles(data_dir.clone()).read(FILE, bytes_max).unwrap_or_default();
-        Self { data_dir, content: String::from_utf8(bytes).unwrap_or_default() }
+        Self { data_dir, is_told: false, content: String::from_utf8(bytes).unwrap_or_default() }
     }
 
-    /// Returns the addresses to hold. Those that a member was given replace those that were taken.
-    pub(super) fn update(&mut self, cluster: &ClusterState) -> Option<String> {
-        let connected = || {
-            cluster
-                .members
-                .iter()
-                .filter(|member| member.connected)
-                .filter_map(|member| member.facts.as_ref())
-        };
+    /// Returns the addresses to hold, and tells the other members about them.
+    pub(super) async fn update(&mut self, sessions: &SessionService) -> Option<String> {
+        let cluster = sessions.cluster();
+        let connected = cluster.members.iter().filter(|member| member.connected);
+        let members = Vec::from_iter(connected.filter_map(|member| member.facts.as_ref()));
         let prefix = format!("{:032x} ", cluster.cluster_id);
-        let given = connected().find_map(|facts| facts.given_addresses.as_deref());
-        let taken = self.content.strip_prefix(&prefix);
-        let of_others = connected().find_map(|facts| facts.addresses.as_deref());
+        let own = self.content.strip_prefix(&prefix);
 
-        let addresses = given.or(taken).or(of_others)?.to_owned();
-        if taken != Some(&addresses) {
-            self.content = prefix + &addresses;
+        let (number, addresses) = newest(own, &members, clock::wall().0)?;
+        let taken = format!("{number} {addresses}");
+        let addresses = addresses.to_owned();
+        if own != Some(&taken) {
+            self.content = prefix + &taken;
+            self.is_told = false;
             self.save();
+        }
+        if !std::mem::replace(&mut self.is_told, true) {
+            sessions.tell_members(TAKEN_ADDRESSES, taken).await;
         }
         Some(addresses)
     }
@@ -56,5 +60,46 @@ impl TakenAddresses {
                 tracing::warn!(%error, "could not save the virtual addresses for the next start");
             }
         });
+    }
+}
+
+/// Returns the addresses that a member was given, or else those that were taken last, with their number.
+fn newest<'a>(
+    own: Option<&'a str>,
+    members: &[&'a MemberFacts],
+    now_ms: u64,
+) -> Option<(u64, &'a str)> {
+    let all = members.iter().filter_map(|facts| facts.taken_addresses.as_deref()).chain(own);
+    let numbered = all.filter_map(|text| text.split_once(' '));
+    let taken =
+        numbered.filter_map(|(number, list)| Some((number.parse::<u64>().ok()?, list))).max();
+
+    let given = members.iter().find_map(|facts| facts.given_addresses.as_deref());
+    let of_earlier_version =
+        || members.iter().find_map(|facts| Some((0, facts.addresses.as_deref()?)));
+    match given {
+        Some(given) if taken.is_none_or(|(_, list)| list != given) => {
+            Some((taken.map_or(0, |(number, _)| number.saturating_add(1)).max(now_ms), given))
+        }
+        _ => taken.or_else(of_earlier_version),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_has_missed_a_change_follows_those_that_have_not() {
+        let giver =
+            MemberFacts { given_addresses: Some("new".to_owned()), ..MemberFacts::default() };
+        let taker = |text: &str| MemberFacts {
+            taken_addresses: Some(text.to_owned()),
+            ..MemberFacts::default()
+        };
+
+        assert_eq!(newest(Some("9 old"), &[&giver], 1), Some((10, "new")));
+        assert_eq!(newest(Some("9 old"), &[&taker("10 new")], 1), Some((10, "new")));
+        assert_eq!(newest(Some("10 new"), &[&taker("9 old"), &giver], 50), Some((10, "new")));
     }
 }

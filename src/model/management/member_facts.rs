@@ -14,6 +14,8 @@ pub struct MemberFacts {
     pub addresses: Option<String>,
     /// The same, unless it has taken them from the cluster. A learner has them, too.
     pub given_addresses: Option<String>,
+    /// The addresses that it has taken from the cluster, after a number that grows with each change.
+    pub taken_addresses: Option<String>,
     /// True if it is a voter with virtual addresses, and fit to lead.
     pub can_hold_addresses: bool,
 }

@@ -126,13 +126,19 @@ impl Schema {
         self.secrets.foreign_password.load(Ordering::Relaxed).checked_sub(1).map(NodeId)
     }
 
-    /// Takes the paths that all members have for the password of `logins.users`.
-    pub fn set_passwords_of_members<'a>(&self, paths: impl Iterator<Item = &'a str>) {
+    /// Takes the paths that members have for the password of `logins.users`. A leaf is forgotten only
+    /// if these are the paths of all members.
+    pub fn set_passwords_of_members<'a>(
+        &self,
+        paths: impl Iterator<Item = &'a str>,
+        are_all: bool,
+    ) {
         let is_plain = |leaf: &NodeId| {
             !self.secrets.hashed.contains(leaf)
                 && self.type_of(*leaf).is_some_and(|id| !self.may_hold_passwords(id))
         };
         let leaf = paths.filter_map(|path| parse_schema_path(self, path)?.pop()).find(is_plain);
+        let leaf = leaf.or(self.foreign_password().filter(|_| !are_all));
         self.secrets.foreign_password.store(leaf.map_or(0, |leaf| leaf.0 + 1), Ordering::Relaxed);
     }
 

@@ -1,9 +1,9 @@
 //! Compares the settings of this member with those of the others (PROTOCOL G5).
 
-use crate::agent::context::Context;
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
 use crate::replication::message::{CommonSettings, PeerMessage};
-use crate::replication::statements::{FACT, NOTED, facts_in};
+use crate::replication::statements::{FACT, NOTED, facts_in, password_of_earlier_version};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::management::member_facts::MemberFacts;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,18 +50,25 @@ impl SettingsExchange {
         let stays = |member: &Incarnation| {
             state.member(*member).is_some() || member.0 >= state.next_incarnation
         };
-        let facts = facts_in(settings);
-        if self.facts.get(&of) == Some(&facts) && self.facts.keys().all(stays) {
-            return;
+        let mut facts = facts_in(settings);
+        facts.password_leaf = facts
+            .password_leaf
+            .or_else(|| password_of_earlier_version(settings, &context.parameters.common));
+
+        if self.facts.get(&of) != Some(&facts) || !self.facts.keys().all(stays) {
+            let all = Arc::make_mut(&mut self.facts);
+            all.insert(of, facts);
+            all.retain(|member, _| stays(member));
+            context.view_is_stale = true;
         }
 
-        let all = Arc::make_mut(&mut self.facts);
-        all.insert(of, facts);
-        all.retain(|member, _| stays(member));
-        context.schema.set_passwords_of_members(
-            all.values().filter_map(|facts| facts.password_leaf.as_deref()),
+        // A state that is being replayed may lack members.
+        let are_all = context.phase == Phase::Ready
+            && state.members.iter().all(|member| self.facts.contains_key(&member.incarnation));
+        let paths = BTreeSet::from_iter(
+            self.facts.values().filter_map(|facts| facts.password_leaf.as_deref()),
         );
-        context.view_is_stale = true;
+        context.schema.set_passwords_of_members(paths.into_iter(), are_all);
     }
 
     pub(in crate::agent) fn facts(&self) -> &Arc<BTreeMap<Incarnation, MemberFacts>> {

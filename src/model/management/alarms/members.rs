@@ -206,12 +206,12 @@ fn full_disks(state: &ClusterState) -> Option<NodeAlarm> {
 
 fn other_settings(MemberState { name, other_settings, .. }: &MemberState) -> Option<NodeAlarm> {
     let cause = format!("{name} has other settings than this node: {}.", other_settings.as_ref()?);
-    Some(Major.alarm(
-        "settings-differ",
-        name,
-        cause,
-        "Make them equal, and restart the services whose settings have changed.",
-    ))
+    let mut remedy =
+        "Make them equal, and restart the services whose settings have changed.".to_owned();
+    if cause.contains("virtual addresses") {
+        remedy += " To take the virtual addresses from the cluster, a voter needs attended = true and QUORATE_INTERFACE.";
+    }
+    Some(Major.alarm("settings-differ", name, cause, remedy))
 }
 
 fn refused(member: &MemberState) -> Option<NodeAlarm> {

@@ -25,7 +25,7 @@ use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use anyhow::Context;
 use quorate_cluster::agent::event::SessionEvent;
-use quorate_cluster::replication::statements::noted;
+use quorate_cluster::agent::statements::noted;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::server::{Features, Server};
 use std::net::SocketAddr;

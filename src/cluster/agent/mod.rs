@@ -44,6 +44,7 @@ mod session;
 pub mod sharing;
 mod split;
 mod starting;
+pub mod statements;
 mod status;
 mod surroundings;
 mod switchover;

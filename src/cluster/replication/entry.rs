@@ -1,10 +1,10 @@
 //! Log entries. Everything that must last longer than a request is in one of them.
 
 use super::candidate::CandidateStep;
+use super::limits::LONG_UNDO_BYTES;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use super::web_logins::WebLoginChange;
 use crate::level::{self, FeatureLevel};
-use crate::limits::RAFT_LARGE_BYTES;
 use crate::raft::EntryPayload;
 use crate::replication::confirmed::ConfirmedStep;
 use crate::rules::Rules;
@@ -368,7 +368,7 @@ impl Decision {
         rules: Rules,
     ) -> Result<Running, String> {
         if let Some(previous) = previous
-            && self.diff.len() > RAFT_LARGE_BYTES
+            && self.diff.len() > LONG_UNDO_BYTES
             && previous.digest(schema) == self.result_digest
         {
             let view = previous.view(self.member());

@@ -40,3 +40,5 @@ pub(crate) const EARLY_SESSION_IDS: u32 = 1 << 12;
 /// Ranges of such reserved session-ids. There are more ranges than members, so that no two members
 /// share one.
 pub(crate) const EARLY_SESSION_MEMBERS: u32 = 1 << 10;
+/// Bytes of a change above which a return to the previous revision shares its tree.
+pub(crate) const LONG_UNDO_BYTES: usize = if LOW_LIMITS { 256 } else { 1 << 20 };

@@ -20,7 +20,6 @@ mod room;
 pub mod shared;
 pub mod snapshot;
 pub mod state;
-pub mod statements;
 pub mod takeover;
 pub(crate) mod turnout;
 pub mod web_logins;

@@ -1,7 +1,7 @@
 //! The settings that all members of a cluster should have in common.
 
 use super::{CommonSettings, Settings, fingerprint};
-use quorate_cluster::replication::statements::{NOTED, noted, statements_of};
+use quorate_cluster::agent::statements::{NOTED, noted, statements_of};
 use quorate_model::management::member_facts::MemberFacts;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

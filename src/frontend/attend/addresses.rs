@@ -4,7 +4,7 @@ use crate::limits::ATTEND_MESSAGE_BYTES_MAX;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
 use crate::service::SessionService;
-use quorate_cluster::replication::statements::TAKEN_ADDRESSES;
+use quorate_cluster::agent::statements::TAKEN_ADDRESSES;
 use quorate_model::management::member_facts::MemberFacts;
 use std::path::PathBuf;
 use tokio::task::spawn_blocking;

@@ -11,13 +11,16 @@ use quorate_model::management::request::ClusterRequest;
 use quorate_model::management::view::ClusterState;
 use std::time::Duration;
 
-impl ClientSession {
-    pub(super) async fn flip(
-        &self,
-        access: Authorized,
-        site: &str,
-    ) -> Result<Accepted, NotAccepted> {
-        let cluster = self.service.renewed_cluster(Duration::from_millis(ALARM_LOOK_MS)).await;
+/// An authorized flip.
+pub(super) struct SiteFlip<'a> {
+    pub(super) session: &'a ClientSession,
+    pub(super) access: Authorized,
+}
+
+impl SiteFlip<'_> {
+    pub(super) async fn to_site(&self, site: &str) -> Result<Accepted, NotAccepted> {
+        let cluster =
+            self.session.service.renewed_cluster(Duration::from_millis(ALARM_LOOK_MS)).await;
         if cluster.leader.is_none() {
             let message =
                 "a flip needs a leader. If a site is lost, see `man quorate-lost-majority`";
@@ -26,7 +29,7 @@ impl ClientSession {
         let plan = FlipPlan::new(&cluster, site)
             .map_err(|why| failure(format!("no vote was moved, because {why}")))?;
 
-        self.follow_plan(&access, &plan).await.map_err(|error| {
+        self.follow_plan(&plan).await.map_err(|error| {
             let message =
                 format!("the flip is not complete: {}. Repeat it, or flip back", error.message);
             failure(message).tagged("quorate:outcome-unknown")
@@ -34,13 +37,10 @@ impl ClientSession {
         Ok(Accepted::default())
     }
 
-    async fn follow_plan(&self, access: &Authorized, plan: &FlipPlan) -> Result<(), RequestError> {
+    async fn follow_plan(&self, plan: &FlipPlan) -> Result<(), RequestError> {
         for member in &plan.voters {
-            self.set_role(
-                access,
-                ClusterRequest::SetRole { member: member.clone(), stays_learner: false },
-            )
-            .await?;
+            self.set_role(ClusterRequest::SetRole { member: member.clone(), stays_learner: false })
+                .await?;
         }
         self.await_cluster(
             |cluster| plan.has_voters(cluster),
@@ -50,25 +50,22 @@ impl ClientSession {
 
         for member in &plan.learners {
             // Two opposite flips must not take turns until one voter is left.
-            if !plan.has_voters(&self.service.cluster()) {
+            if !plan.has_voters(&self.session.service.cluster()) {
                 return Err(failure("somebody else is changing the roles".to_owned()));
             }
-            self.set_role(
-                access,
-                ClusterRequest::SetRole { member: member.clone(), stays_learner: true },
-            )
-            .await?;
+            self.set_role(ClusterRequest::SetRole { member: member.clone(), stays_learner: true })
+                .await?;
         }
         self.await_cluster(|cluster| plan.is_done(cluster), "the site does not lead alone yet")
             .await
     }
 
-    async fn set_role(
-        &self,
-        access: &Authorized,
-        request: ClusterRequest,
-    ) -> Result<(), RequestError> {
-        let done = self.submit_to_cluster(access.clone(), request, RequestOptions::new(Save::No));
+    async fn set_role(&self, request: ClusterRequest) -> Result<(), RequestError> {
+        let done = self.session.submit_to_cluster(
+            self.access.clone(),
+            request,
+            RequestOptions::new(Save::No),
+        );
         done.await.map(drop).map_err(NotAccepted::into_first)
     }
 
@@ -78,7 +75,8 @@ impl ClientSession {
         otherwise: &str,
     ) -> Result<(), RequestError> {
         let within = Duration::from_secs(FLIP_STEP_S);
-        let seen = self.service.agent.seen(within, |view| holds(&view.cluster).then_some(()));
+        let seen =
+            self.session.service.agent.seen(within, |view| holds(&view.cluster).then_some(()));
         seen.await.ok_or_else(|| failure(otherwise.to_owned()))
     }
 }

@@ -9,6 +9,7 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::auth::host_keys;
 use crate::service::write::commit::changes_running;
+use crate::service::write::flip::SiteFlip;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
@@ -207,7 +208,7 @@ impl ClientSession {
         }
 
         if let ClusterRequest::Flip { site } = &request {
-            return Box::pin(self.flip(access, site)).await;
+            return Box::pin(SiteFlip { session: self, access }.to_site(site)).await;
         }
         self.submit_to_cluster(access, request, options).await
     }

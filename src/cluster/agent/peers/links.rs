@@ -6,6 +6,7 @@ use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
+use crate::agent::statements::{ADDRESSES, facts_in, statements_of};
 use crate::level;
 use crate::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
@@ -14,7 +15,6 @@ use crate::limits::{
 use crate::logging;
 use crate::replication::message::{CommonSettings, PeerMessage};
 use crate::replication::state::State;
-use crate::replication::statements::{ADDRESSES, facts_in, statements_of};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::memory::MemoryShares;

@@ -2,8 +2,8 @@
 
 use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
+use crate::agent::statements::{FACT, NOTED, facts_in, password_of_earlier_version};
 use crate::replication::message::{CommonSettings, PeerMessage};
-use crate::replication::statements::{FACT, NOTED, facts_in, password_of_earlier_version};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::management::member_facts::MemberFacts;
 use std::collections::{BTreeMap, BTreeSet};

@@ -96,7 +96,7 @@ fn damaged_snapshots_and_entries_are_errors_and_never_a_panic() {
 #[test]
 fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revisions() {
     let mut log = Log::new();
-    let long = format!("top={}", "x".repeat(40));
+    let long = format!("top={}", "x".repeat(400));
     let states = ["top=a", &long, "", &long].map(|content| {
         let decision = log.decision(None, content, None);
         log.done(decide(decision));

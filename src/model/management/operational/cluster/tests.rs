@@ -191,23 +191,29 @@ fn a_leader_shows_everything() {
                 "d".repeat(64),
                 "5".repeat(64)
             )
-            + "<transactions><committed>9</committed><failed>2</failed>\
+            + "<reads>0</reads><failed-changes><lock>0</lock><validation>0</validation>\
+         <conflict>0</conflict><veto>0</veto><no-quorum>0</no-quorum><other>0</other>\
+         </failed-changes><transactions><committed>9</committed><failed>2</failed>\
          <queue-depth>1</queue-depth><last-commit>2000-02-29T00:00:00Z</last-commit></transactions>\
          <ack-degraded><count>2</count><last>2000-02-29T00:00:00Z</last><missing>n3</missing>\
          </ack-degraded><lock><datastore>running</datastore><session-id>7</session-id>\
          <user>fred</user><member>n2</member><since>1970-01-01T00:00:00Z</since></lock>\
          <confirmed-commit><session-id>7</session-id><user>fred</user><member>n2</member>\
-         <since>1970-01-01T00:00:00Z</since><persistent>true</persistent></confirmed-commit>\
+         <since>1970-01-01T00:00:00Z</since><remaining-time>9</remaining-time>\
+         <persistent>true</persistent></confirmed-commit>\
          <outgoing-voter>n1</outgoing-voter>\
          <member><name>n1</name><incarnation>1</incarnation><address>n1:8830</address>\
-         <voting>true</voting><active>true</active><connected>true</connected>\
+         <voting>true</voting><site>east</site><different-settings>users</different-settings>\
+         <active>true</active><connected>true</connected>\
          <clock-offset>0</clock-offset><newest-feature-level>4</newest-feature-level></member>\
          <member><name>n2</name><incarnation>2</incarnation><address>n2:8830</address>\
-         <voting>true</voting><active>true</active><connected>true</connected><last-contact>12</last-contact>\
+         <voting>true</voting><site>east</site><different-settings>users</different-settings>\
+         <active>true</active><connected>true</connected><last-contact>12</last-contact>\
          <newest-feature-level>4</newest-feature-level>\
          <progress><match-index>20</match-index><lag>0</lag><state>replicate</state></progress>\
          </member><member><name>n3</name><incarnation>3</incarnation><address>n3:8830</address>\
-         <voting>false</voting><active>false</active><connected>true</connected><last-contact>12</last-contact>\
+         <voting>false</voting><site>east</site><different-settings>users</different-settings>\
+         <active>false</active><connected>true</connected><last-contact>12</last-contact>\
          <disk-full>true</disk-full><newest-feature-level>4</newest-feature-level>\
          <refused>other models</refused>\
          <progress><match-index>7</match-index><lag>13</lag><state>snapshot</state></progress>\
@@ -217,7 +223,7 @@ fn a_leader_shows_everything() {
                     "<commit><number>{number}</number><revision>{revision}</revision>\
                  <transaction-id>1.2.{number}</transaction-id><user>fred</user>\
                  <session-id>7</session-id><time>2000-02-29T00:00:00Z</time><origin>n1</origin>\
-                 </commit>"
+                 <confirmed-commit>started</confirmed-commit></commit>"
                 ))
                 .concat()
             + "</commit-history>"
@@ -239,7 +245,9 @@ fn leafs_without_a_value_are_left_out() {
          <leadership-changes>0</leadership-changes><log><last-index>0</last-index>\
          <commit-index>0</commit-index><applied-index>0</applied-index></log>\
          <snapshot><index>0</index></snapshot><revision>0</revision>\
-         <transactions><committed>0</committed><failed>0</failed><queue-depth>0</queue-depth>\
+         <reads>0</reads><failed-changes><lock>0</lock><validation>0</validation>\
+         <conflict>0</conflict><veto>0</veto><no-quorum>0</no-quorum><other>0</other>\
+         </failed-changes><transactions><committed>0</committed><failed>0</failed><queue-depth>0</queue-depth>\
          </transactions><ack-degraded><count>0</count></ack-degraded></cluster-state>"
     );
 }

@@ -1,6 +1,6 @@
 //! The names in the message `Settings` (PROTOCOL G5). A member ignores those that it does not know.
 
-use super::message::CommonSettings;
+use crate::replication::message::CommonSettings;
 use quorate_model::management::member_facts::MemberFacts;
 
 /// The prefix of the settings whose difference raises no alarm.

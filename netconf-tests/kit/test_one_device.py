@@ -5,7 +5,17 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 
 import quorate
-from units import BASE, PASSWORD, USERS, agent_error, command, edit, element, eventually, rpc_error
+from units import (
+    BASE,
+    PASSWORD,
+    USERS,
+    agent_error,
+    command,
+    edit,
+    element,
+    eventually,
+    rpc_error,
+)
 
 ANN = "/unit:users/user[name='ann']"
 LABEL = "<label>one</label>"
@@ -26,7 +36,7 @@ def test_a_member_without_the_user_list_neither_stores_nor_shows_passwords(lab):
     assert b"ann" in users and b"$6$" not in users
 
     careless.edit("/unit:system", {"label": "other changes go on"})
-    eventually(lambda: "logins.users (not set there" in str(careful.status()["alarm"]))
+    eventually(lambda: "logins.users (not set there" in str(careful.status().get("alarm")))
 
     # None of the running members has the setting now.
     careful.kill()
@@ -61,11 +71,11 @@ def test_reads_and_failed_changes_are_counted(lab):
 
     before = device.status()
     counts = {"lock": 1, "validation": 2, "conflict": 1, "veto": 1, "no-quorum": 0, "other": 0}
-    assert before["failed-changes"] == counts
+    assert {reason: int(count) for reason, count in before["failed-changes"].items()} == counts
     assert re.search(r"refused_on=.* refused_by=.*guard", command(device, "cli", "show log"))
 
     session.get_config("running")
-    assert device.status()["reads"] >= before["reads"] + 2
+    assert int(device.status()["reads"]) >= int(before["reads"]) + 2
 
 
 def test_a_confirmed_commit_shows_its_time_and_is_marked(lab):

@@ -391,8 +391,7 @@ impl Snapshot {
             failed: facts.failed,
             ack_degraded: facts.ack_degraded.clone(),
             locks: self.locks.clone(),
-            confirmed: pending_commit(state)
-                .map(|pending| PendingCommit { remaining_s: self.confirm_within_s, ..pending }),
+            confirmed: self.confirmed(),
             queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
             leadership_changes: facts.leadership_changes,
             last_leadership_change: facts.last_leadership_change,
@@ -419,6 +418,10 @@ impl Snapshot {
             tokens: state.tokens.iter().map(|token| token.digest).collect(),
             history: history(state),
         }
+    }
+
+    fn confirmed(&self) -> Option<PendingCommit> {
+        Some(PendingCommit { remaining_s: self.confirm_within_s, ..pending_commit(&self.state)? })
     }
 
     fn outgoing_voters(&self) -> Vec<String> {

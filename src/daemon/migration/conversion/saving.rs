@@ -53,13 +53,7 @@ impl ModelChange<'_> {
              Free {} KiB and start again, or start with the modules that were used last",
             ((head.len() + stored_bytes) >> 10).saturating_add(1)
         );
-        let mut comment = format!("models changed: {method}");
-        if matches!(method, Method::ProgramFailed(_)) {
-            comment.push_str(", without the data-converter, which failed");
-        }
-        if state.confirmed.is_some() {
-            comment.push_str(", without the commit that was not confirmed yet");
-        }
+        let mut comment = history_comment(state, method);
         if let Some(first) = misfits.first() {
             let (parts, file) = (misfits.len(), set_aside_file(revision.0));
             let (path, reason) = (&first.path, without_values(&first.reason));
@@ -95,4 +89,15 @@ impl ModelChange<'_> {
         }
         Ok(comment)
     }
+}
+
+fn history_comment(state: &State, method: &Method) -> String {
+    let mut comment = format!("models changed: {method}");
+    if matches!(method, Method::ProgramFailed(_)) {
+        comment.push_str(", without the data-converter, which failed");
+    }
+    if state.confirmed.is_some() {
+        comment.push_str(", without the commit that was not confirmed yet");
+    }
+    comment
 }

@@ -14,11 +14,17 @@ USER_PLANE = "/o-ran-uplane-conf:user-plane-configuration"
 
 app = quorate.Application("radio")
 unit = Unit(app, forgotten=[USER_PLANE, "/o-ran-processing-element:processing-elements"])
-supervision = Supervision(
-    app,
-    f"/{HEARTBEAT}",
-    lambda session: app.notify({HEARTBEAT: {"session-id": session}}, session=session),
-)
+
+
+def send_heartbeat(session: int) -> None:
+    try:
+        app.notify({HEARTBEAT: {"session-id": session}}, session=session)
+    except quorate.AgentError:
+        # Earlier revisions of the model lack this leaf.
+        app.notify({HEARTBEAT: {}}, session=session)
+
+
+supervision = Supervision(app, f"/{HEARTBEAT}", send_heartbeat)
 
 
 @app.validate(USER_PLANE, form="entries")

@@ -1,6 +1,5 @@
 """A watchdog for each manager that subscribes to the heartbeats of the unit."""
 
-import contextlib
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -52,8 +51,10 @@ class Supervision:
             if stopped.wait(interval_s):
                 return
             # The session or the agent can end at any time.
-            with contextlib.suppress(quorate.AgentError, OSError):
+            try:
                 self._send(session)
+            except (quorate.AgentError, OSError) as error:
+                print(f"could not send a heartbeat to session {session}: {error}")
 
             if stopped.wait(guard_s):
                 return

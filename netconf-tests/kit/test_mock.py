@@ -69,12 +69,12 @@ def test_changed_files_are_read_again(models, capfd):
 def test_bad_files_are_named_and_the_rest_goes_on(models, capfd):
     (models / "bad.yang").write_text("module bad { namespace b; prefix b;\nleaf l { type no; } }")
     (models / "cut.xml").write_text("<shelf>\n<name>")
-    (models / "data.xml").write_text("<shelf><name>a</name>\n\n<spare>b</spare></shelf>")
+    (models / "data.xml").write_text("<shelf><name>a</name>\n\n<spares>b</spares></shelf>")
     with Mock(models) as mock:
         assert mock.members[0].get(SHELF, "running") == {"name": "a"}
 
     warnings = capfd.readouterr().err
-    for place in ("bad.yang:2", "cut.xml: line 2", "data.xml: line 3: spare is left out"):
+    for place in ("bad.yang:2", "cut.xml: line 2", "data.xml: line 3: spares is left out"):
         assert place in warnings
 
 

@@ -3,7 +3,9 @@
 use crate::daemon::startup::folder::revision_at;
 use crate::kit::compare::{Finding, Findings};
 use clap::Args;
+use quorate_model::yang::libyang::examination::unusable_modules;
 use quorate_protocols::shell::words::printable;
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,7 +15,8 @@ Each finding is one line:
   breaks     RFC 7950, section 11, does not allow this change
   may break  an expression or pattern has changed, and may allow less than before
 
-The exit status is 0 without findings, 1 with findings, and 2 if the models cannot be compiled.
+The exit status is 0 without findings, 1 with findings, and 2 if a module cannot be compiled.
+The other modules are still compared then.
 
 Examples:
   quorate models compare released/models models
@@ -34,10 +37,16 @@ pub(super) struct CompareArguments {
 
 impl CompareArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let Ok(Findings(findings)) = self.findings().inspect_err(super::report) else {
+        let Ok((Findings(findings), is_complete)) = self.findings().inspect_err(super::report)
+        else {
             return Ok(ExitCode::from(2));
         };
-        if findings.is_empty() {
+        if !is_complete {
+            writeln!(
+                io::stdout(),
+                "The verdict is incomplete, because some modules are not compared."
+            )?;
+        } else if findings.is_empty() {
             writeln!(io::stdout(), "The new revision breaks nothing.")?;
             return Ok(ExitCode::SUCCESS);
         }
@@ -54,12 +63,31 @@ impl CompareArguments {
         }
         // The status says that there are findings, also if nobody reads all of them.
         drop(io::stdout().write_all(text.as_bytes()));
-        Ok(ExitCode::FAILURE)
+        Ok(ExitCode::from(if is_complete { 1 } else { 2 }))
     }
 
-    fn findings(&self) -> anyhow::Result<Findings> {
-        let old = revision_at(&self.old, &self.yang_dir)?;
-        let new = revision_at(&self.new, &self.yang_dir)?;
-        Findings::of(&old, &new)
+    /// Also returns whether all modules could be compared.
+    fn findings(&self) -> anyhow::Result<(Findings, bool)> {
+        let mut old = revision_at(&self.old, &self.yang_dir)?;
+        let mut new = revision_at(&self.new, &self.yang_dir)?;
+        let error = match Findings::of(&old, &new) {
+            Ok(findings) => return Ok((findings, true)),
+            Err(error) => error,
+        };
+
+        let unusable =
+            BTreeMap::from_iter([old.clone(), new.clone()].into_iter().flat_map(unusable_modules));
+        for side in [&mut old, &mut new] {
+            side.modules.retain(|(name, _)| !unusable.contains_key(name));
+            side.features.retain(|(name, _)| !unusable.contains_key(name));
+        }
+        let has_files =
+            old.modules.iter().any(|(name, _)| old.sources.iter().all(|(own, _)| own != name));
+        let findings = Findings::of(&old, &new).ok().filter(|_| has_files).ok_or(error)?;
+
+        for (name, error) in unusable {
+            super::report(&anyhow::anyhow!("{name} is not compared: {error}"));
+        }
+        Ok((findings, false))
     }
 }

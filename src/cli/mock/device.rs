@@ -68,19 +68,20 @@ impl MockDevice {
     }
 
     fn update(&mut self, files: &mut WatchedFiles<'_>, datastore: usize) -> anyhow::Result<()> {
+        let schema = files.schema()?;
         let offers =
-            (files.data.state_paths(files.schema()), files.data.replies.keys().cloned().collect());
+            (files.data.state_paths(&schema), files.data.replies.keys().cloned().collect());
         let kept = self.connection.take().filter(|_| offers == self.offers);
         self.offers = offers;
         let mut agent = kept.map_or_else(|| self.attach(files), Ok)?;
 
-        let configured = files.configure(&mut agent, datastore);
+        let configured = files.configure(&schema, &mut agent, datastore);
         let may_pass = matches!(&configured, Err(RequestError::Rejected(it)) if is_passing(it));
         self.retry_at = may_pass.then(|| clock::now().plus_ms(RETRY_MS));
         note_refusal(files, "configuration", configured)?;
 
         if self.version != Some(files.version) && !self.offers.0.is_empty() {
-            let pushed = self.push_state(&mut agent, files);
+            let pushed = self.push_state(&mut agent, files.data.state_pieces(&schema));
             note_refusal(files, "state", pushed)?;
         }
         self.connection = Some(agent);
@@ -135,11 +136,11 @@ impl MockDevice {
     fn push_state(
         &self,
         agent: &mut Connection,
-        files: &WatchedFiles<'_>,
+        pieces: Vec<(String, Value)>,
     ) -> Result<(), RequestError> {
         let mut edits = Vec::from_iter(self.offers.0.iter().map(Edit::remove));
         let mut bytes = 0;
-        for (path, value) in files.data.state_pieces(files.schema()) {
+        for (path, value) in pieces {
             if bytes > MOCK_PIECE_BYTES {
                 agent.push(&std::mem::take(&mut edits))?;
                 bytes = 0;

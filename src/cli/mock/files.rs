@@ -1,18 +1,25 @@
 //! Watches the files of a mock, and makes the configuration of its devices follow them.
 
+use super::models::MockModels;
+use super::report::StartReport;
 use super::warn;
 use crate::cli::file::read_text;
-use crate::daemon::startup::folder::{FolderModels, SETTINGS_FILE};
+use crate::daemon::startup::folder::SETTINGS_FILE;
 use crate::kit::mock::{MockData, TopNode};
-use crate::limits::MOCK_REPAIRS_MAX;
+use crate::limits::{MOCK_FILES_MAX, MOCK_REPAIRS_MAX};
+use crate::runtime::allocator;
 use quorate_client::protocol::{Connection, RequestError};
 use quorate_client::{Edit, Failure, Position};
 use quorate_model::yang::schema::Schema;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+/// A schema with more nodes is compiled again when it is needed, because each agent has it too.
+const KEPT_NODES_MAX: usize = 50_000;
 
 /// The inode, the size and the time of the last change of each file.
 type Stamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
@@ -20,7 +27,9 @@ type Stamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 /// The data of a folder.
 pub(super) struct WatchedFiles<'a> {
     folder: &'a Path,
-    models: &'a FolderModels,
+    models: &'a MockModels,
+    /// `None` while a large one is not needed.
+    schema: Option<Rc<Schema>>,
     /// The files at the last look, and as they were read.
     seen: Stamps,
     read: Stamps,
@@ -36,8 +45,39 @@ pub(super) struct WatchedFiles<'a> {
 }
 
 impl<'a> WatchedFiles<'a> {
-    pub(super) fn new(folder: &'a Path, models: &'a FolderModels) -> Self {
+    /// Reads the files, and tells the agents which gaps their configuration has.
+    pub(super) fn read(
+        folder: &'a Path,
+        models: &'a MockModels,
+        schema: Schema,
+        report: &StartReport,
+    ) -> anyhow::Result<Self> {
+        let mut files = Self::new(folder, models, schema);
+        report.list("faults are in the data", files.refresh()?);
+
+        let has_other_data = !models.settings.initial_config.is_empty()
+            || models.settings.applications.first_configuration;
+        if let Some(schema) =
+            files.schema.as_mut().and_then(Rc::get_mut).filter(|_| !has_other_data)
+        {
+            schema.tolerate_gaps_in(&files.data.tree(schema).unwrap_or_default());
+        }
+
+        let tolerances = files.schema()?.mock.clone().unwrap_or_default();
+        report.list(
+            "constraints are violated",
+            tolerances
+                .violations
+                .iter()
+                .map(|text| format!("tolerated in the configuration: {text}")),
+        );
+        models.tell_agents(tolerances)?;
+        Ok(files)
+    }
+
+    fn new(folder: &'a Path, models: &'a MockModels, schema: Schema) -> Self {
         Self {
+            schema: Some(Rc::new(schema)),
             folder,
             models,
             seen: stamps(folder),
@@ -50,45 +90,71 @@ impl<'a> WatchedFiles<'a> {
         }
     }
 
-    pub(super) fn schema(&self) -> &'a Schema {
-        &self.models.schema
+    pub(super) fn release_large_schema(&mut self) {
+        self.schema.take_if(|schema| schema.nodes.len() > KEPT_NODES_MAX);
+        allocator::give_back();
     }
 
-    /// Reads the files that have changed. It waits for a second look, because an editor saves in steps.
-    pub(super) fn refresh(&mut self) {
-        let now = stamps(self.folder);
-        if std::mem::replace(&mut self.seen, now.clone()) != now || self.read == now {
-            return;
+    pub(super) fn schema(&mut self) -> anyhow::Result<Rc<Schema>> {
+        if let Some(schema) = &self.schema {
+            return Ok(Rc::clone(schema));
         }
 
+        // The models may have changed, and the data have the numbers of their nodes.
+        let schema = Rc::new(self.models.compile_again()?);
+        for path in std::mem::take(&mut self.contents).into_keys() {
+            self.read_file(&schema, &path);
+        }
+        self.merge_contents();
+        Ok(Rc::clone(self.schema.insert(schema)))
+    }
+
+    /// Reads the files that have changed, and returns their faults. It waits for a second look, because
+    /// an editor saves in steps.
+    pub(super) fn refresh(&mut self) -> anyhow::Result<Vec<String>> {
+        let mut faults = Vec::new();
+        let now = stamps(self.folder);
+        if std::mem::replace(&mut self.seen, now.clone()) != now || self.read == now {
+            return Ok(faults);
+        }
+
+        let schema = self.schema()?;
         let before = std::mem::replace(&mut self.read, now.clone());
         self.contents.retain(|path, _| now.contains_key(path));
         for path in now.keys().filter(|path| now.get(*path) != before.get(*path)) {
-            if has_extension(path, &["xml", "json"]) {
-                self.read_file(path);
+            if has_data(path) {
+                faults.extend(self.read_file(&schema, path));
             } else if self.version > 0 {
-                warn(&format!("{} has changed: to use it, start the mock again", path.display()));
+                faults.push(format!(
+                    "{} has changed: to use it, start the mock again",
+                    path.display()
+                ));
             }
         }
 
-        self.data = MockData::default();
-        self.contents.values().for_each(|content| self.data.merge(content.clone()));
+        self.merge_contents();
         self.version += 1;
         self.warnings.clear();
+        Ok(faults)
     }
 
-    fn read_file(&mut self, path: &Path) {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
+    fn merge_contents(&mut self) {
+        self.data = MockData::default();
+        self.contents.values().for_each(|content| self.data.merge(content.clone()));
+    }
+
+    fn read_file(&mut self, schema: &Schema, path: &Path) -> Vec<String> {
+        let name = path.strip_prefix(self.folder).unwrap_or(path).to_string_lossy();
         let text = read_text(path).map_err(|error| format!("{error:#}"));
-        match text.and_then(|text| MockData::parse(self.schema(), &name, &text)) {
+        match text.and_then(|text| MockData::parse(schema, &name, &text)) {
             Ok((data, faults)) => {
-                faults.iter().for_each(|fault| warn(fault));
                 self.contents.insert(path.to_owned(), data);
+                faults
             }
             Err(fault) if self.contents.contains_key(path) => {
-                warn(&format!("{fault} (its earlier data stay)"))
+                vec![format!("{fault} (its earlier data stay)")]
             }
-            Err(fault) => warn(&fault),
+            Err(fault) => vec![fault],
         }
     }
 
@@ -99,10 +165,10 @@ impl<'a> WatchedFiles<'a> {
     /// The edit has failed for another reason, such as a lock.
     pub(super) fn configure(
         &mut self,
+        schema: &Schema,
         agent: &mut Connection,
         datastore: usize,
     ) -> Result<(), RequestError> {
-        let schema = self.schema();
         let mut repairs = 0;
         loop {
             let wanted = self.data.configuration(schema);
@@ -165,18 +231,35 @@ pub(super) fn is_passing(failure: &Failure) -> bool {
 
 fn stamps(folder: &Path) -> Stamps {
     let mut stamps = Stamps::new();
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let path = entry.path();
-        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-        let is_used =
-            has_extension(&path, &["xml", "json", "yang"]) || entry.file_name() == SETTINGS_FILE;
-        if let Some(file) =
-            fs::metadata(&path).ok().filter(|it| it.is_file() && is_used && !is_hidden)
-        {
-            stamps.insert(path, (file.ino(), file.size(), file.ctime(), file.ctime_nsec()));
+    let mut open = VecDeque::from([folder.to_owned()]);
+    let mut count = 0;
+    while let Some(dir) = open.pop_front().filter(|_| count < MOCK_FILES_MAX) {
+        for entry in fs::read_dir(&dir).into_iter().flatten().flatten() {
+            count += 1;
+            if entry.file_name().as_encoded_bytes().starts_with(b".") {
+                continue;
+            }
+
+            let path = entry.path();
+            let needs_start = has_extension(&path, &["yang"]) || entry.file_name() == SETTINGS_FILE;
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                open.push_back(path);
+            } else if (has_data(&path) || needs_start && dir == folder)
+                && let Some(file) = fs::metadata(&path).ok().filter(fs::Metadata::is_file)
+            {
+                stamps.insert(path, (file.ino(), file.size(), file.ctime(), file.ctime_nsec()));
+            }
         }
     }
     stamps
+}
+
+pub(super) fn data_files(folder: &Path) -> impl Iterator<Item = PathBuf> {
+    stamps(folder).into_keys().filter(|path| has_data(path))
+}
+
+fn has_data(path: &Path) -> bool {
+    has_extension(path, &["xml", "json"])
 }
 
 fn has_extension(path: &Path, extensions: &[&str]) -> bool {

@@ -3,17 +3,21 @@
 mod device;
 mod files;
 mod layout;
+mod models;
 mod processes;
+mod report;
 
 use self::device::MockDevice;
 use self::files::WatchedFiles;
 use self::layout::DeviceFacts;
+use self::models::MockModels;
 use self::processes::Processes;
+use self::report::StartReport;
 use crate::daemon;
 use crate::daemon::configuration::{Overrides, Settings};
-use crate::daemon::startup::folder::{FolderModels, SETTINGS_FILE};
+use crate::daemon::startup::folder::SETTINGS_FILE;
 use crate::limits::MOCK_DEVICES_MAX;
-use crate::runtime::{clock, descriptors};
+use crate::runtime::descriptors;
 use anyhow::{anyhow, bail, ensure};
 use clap::{Args, value_parser};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -26,14 +30,13 @@ use std::time::Duration;
 
 /// The agents that start at the same time. The members of a cluster need each other.
 const STARTING_MAX: usize = 4;
-const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time between two looks at the agents while they start, and at the files afterwards.
 const START_PAUSE: Duration = Duration::from_millis(10);
 const WATCH_PAUSE: Duration = Duration::from_millis(200);
 
 const AFTER_HELP: &str = "\
-The folder and its subfolders have the YANG modules. All of them are served, with all features.
-These files directly in the folder are optional:
+The folder and its subfolders have the YANG modules. All of them are served, with all features,
+unless a saved <hello> or YANG library in the folder selects some. These files are optional:
   *.xml, *.json  configuration and state, such as a saved reply to <get>
   NAME.xml       the output of the rpc or action NAME; also NAME.json
   quorate.toml   further settings, such as modules and features
@@ -91,22 +94,22 @@ fn warn(text: &str) {
 impl MockArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         ensure!(self.folder.is_dir(), "{} is no folder", self.folder.display());
-        let models = FolderModels::open(&self.folder)?;
-        for (error, modules) in &models.faults {
-            match &**modules {
-                [module] => warn(&format!("the module {module} is left out: {error}")),
-                _ => warn(&format!("the modules {} are left out: {error}", modules.join(", "))),
-            }
-        }
 
         // With the usual limit, it still serves some hundred devices.
         drop(descriptors::raise_limit());
         let processes = Processes::new()?;
+        let report = StartReport::new(processes.directory());
+        let (models, schema) = MockModels::open(&self.folder, processes.directory(), &report)?;
+        let files = WatchedFiles::read(&self.folder, &models, schema, &report)?;
+
+        report.progress("waiting for the agents");
         let facts = layout::prepare(&self, &models.settings, processes.directory())?;
-        let files = WatchedFiles::new(&self.folder, &models);
         let mut mock = Mock { arguments: &self, processes, files, devices: Vec::new() };
 
-        match mock.start(facts).and_then(|()| mock.serve()) {
+        let started = mock.start(facts);
+        drop(report);
+
+        match started.and_then(|()| mock.serve()) {
             Err(error) if !mock.processes.is_stopped() => Err(error),
             _ => Ok(ExitCode::SUCCESS),
         }
@@ -117,7 +120,6 @@ impl Mock<'_> {
     /// Starts the agents, and waits until they have the data of the files.
     fn start(&mut self, mut waiting: Vec<DeviceFacts>) -> anyhow::Result<()> {
         let voters = if self.arguments.cluster { waiting.len() } else { 1 };
-        let mut waited = clock::stopwatch();
         waiting.reverse();
 
         loop {
@@ -125,17 +127,16 @@ impl Mock<'_> {
             if let Some(mut facts) = waiting.pop_if(|_| starting < STARTING_MAX) {
                 facts.process = self.processes.start(&facts.directory)?;
                 self.devices.push(MockDevice::new(facts, voters));
-                waited = clock::stopwatch();
                 continue;
             }
             if starting == 0 {
+                self.files.release_large_schema();
                 return Ok(());
             }
 
             if let Some(facts) = self.ended() {
                 bail!("{} could not start: {}", facts.name, facts.last_log_line());
             }
-            ensure!(waited() < START_TIMEOUT, "an agent is not ready after {START_TIMEOUT:?}");
             self.step(START_PAUSE)?;
         }
     }
@@ -173,7 +174,10 @@ impl Mock<'_> {
         // A signal only shortens the pause.
         poll(&mut watched, Some(&Timespec::try_from(pause)?)).unwrap_or_default();
 
-        self.files.refresh();
+        if pause == WATCH_PAUSE {
+            self.files.refresh()?.iter().for_each(|fault| warn(fault));
+        }
+
         let mut updated = Vec::new();
         for (at, device) in self.devices.iter_mut().enumerate() {
             // The members of a cluster share their configuration.

@@ -25,7 +25,6 @@ pub(super) struct Processes {
 impl Processes {
     pub(super) fn new() -> anyhow::Result<Self> {
         let agents = Arc::new(Mutex::new(Some(Vec::new())));
-        kill_at_signal(Arc::clone(&agents))?;
 
         let base = Some(std::env::temp_dir()).filter(|it| it.is_absolute());
         let base =
@@ -33,6 +32,7 @@ impl Processes {
         let directory = base.join(format!("quorate-mock-{:08x}", random::number()? >> 32));
         let created = DirBuilder::new().mode(0o700).create(&directory);
         created.with_context(|| format!("cannot create {}", directory.display()))?;
+        kill_at_signal(Arc::clone(&agents), directory.clone())?;
         Ok(Self { directory, agents })
     }
 
@@ -78,7 +78,10 @@ impl Drop for Processes {
 }
 
 /// Kills the agents on a thread of its own, which also ends each wait for one of them.
-fn kill_at_signal(agents: Arc<Mutex<Option<Vec<Child>>>>) -> std::io::Result<()> {
+fn kill_at_signal(
+    agents: Arc<Mutex<Option<Vec<Child>>>>,
+    directory: PathBuf,
+) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listen = |kind| runtime.block_on(async { signal(kind) });
     let mut interrupt = listen(SignalKind::interrupt())?;
@@ -89,6 +92,19 @@ fn kill_at_signal(agents: Arc<Mutex<Option<Vec<Child>>>>) -> std::io::Result<()>
         runtime.block_on(async {
             tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {}, _ = hangup.recv() => {} }
         });
+
+        // Nothing else interrupts the compilation of the models.
+        let guard = lock(&agents);
+        if guard.as_ref().is_some_and(Vec::is_empty) {
+            fs::remove_dir_all(directory).unwrap_or_default();
+            #[expect(
+                clippy::exit,
+                clippy::disallowed_methods,
+                reason = "no agent runs, and the directory is gone"
+            )]
+            std::process::exit(0);
+        }
+        drop(guard);
         kill(&agents);
     });
     Ok(())

@@ -21,9 +21,8 @@ const COMPANIONS: [(&str, &str); 3] = [
     ("openconfig-interfaces", "iana-if-type"),
 ];
 
-/// Compiled models, with the settings that make an agent serve them.
+/// Models that are compiled without repairs.
 pub(crate) struct FolderModels {
-    pub(crate) settings: Settings,
     pub(crate) schema: Schema,
     /// The modules that are left out, by their first error.
     pub(crate) faults: BTreeMap<String, Vec<String>>,
@@ -54,8 +53,14 @@ impl FolderModels {
         if path.is_dir() && add_companions(&mut settings, &schema) {
             schema = compile(&options(&settings)?)?;
         }
-        Ok(Self { settings, schema, faults })
+        Ok(Self { schema, faults })
     }
+}
+
+/// Fails if the models crash libyang.
+pub(crate) fn check_for_crash(settings: &Settings) -> anyhow::Result<()> {
+    trial::try_models(settings, Remember::No)
+        .or_else(|error| error.downcast::<CompileError>().map(drop))
 }
 
 /// Returns the options for one side of a comparison. A module finds its imports beside it.
@@ -93,7 +98,7 @@ pub(crate) fn revision_at(path: &Path, imports: &[PathBuf]) -> anyhow::Result<Co
 }
 
 /// By default, a folder stands for all its modules, with all features.
-fn settings_of(path: &Path) -> anyhow::Result<Settings> {
+pub(crate) fn settings_of(path: &Path) -> anyhow::Result<Settings> {
     let path = &path.canonicalize().with_context(|| format!("cannot open {}", path.display()))?;
     if !path.is_dir() {
         let is_module = path.extension().is_some_and(|it| it == "yang");
@@ -123,7 +128,7 @@ fn load(file: Option<PathBuf>) -> anyhow::Result<Settings> {
 }
 
 /// Returns whether it has added a module.
-fn add_companions(settings: &mut Settings, schema: &Schema) -> bool {
+pub(crate) fn add_companions(settings: &mut Settings, schema: &Schema) -> bool {
     let Some(standard) = models::standard_dir() else { return false };
     let has = |name: &str| schema.modules.iter().any(|it| it.implemented && *it.name == *name);
 
@@ -143,6 +148,6 @@ fn choice(name: &str) -> ModuleChoice {
     ModuleChoice { name: name.to_owned(), revision: None }
 }
 
-fn options(settings: &Settings) -> anyhow::Result<CompileOptions> {
+pub(crate) fn options(settings: &Settings) -> anyhow::Result<CompileOptions> {
     models::options(settings, start::datastores(settings)?)
 }

@@ -9,6 +9,7 @@ pub(super) mod initial;
 pub(super) mod introduction;
 pub(super) mod listeners;
 pub(super) mod member;
+pub(crate) mod mock_note;
 pub(super) mod models;
 mod own_applications;
 mod push_models;

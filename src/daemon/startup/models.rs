@@ -274,6 +274,7 @@ pub(in crate::daemon) fn options(
         }
         add_library(&mut options, listed);
     }
+    super::mock_note::apply(&settings.yang_dirs, &mut options)?;
     options.select_modules(&settings.yang_dirs)?;
     options.select_features();
     options.features.retain(|(module, _)| !OWN_MODULES.contains(&&**module));

@@ -25,8 +25,8 @@ pub(super) struct Item {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Origin {
     pub(super) file: Rc<str>,
-    pub(super) offset: usize,
     pub(super) line: usize,
+    pub(super) offset: usize,
 }
 
 impl Item {

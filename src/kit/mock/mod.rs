@@ -15,12 +15,16 @@ use self::reader::FileReader;
 use crate::application::offers::is_of_device;
 use crate::limits::MOCK_FAULTS_SHOWN_MAX;
 use quorate_client::Failure;
+use quorate_model::datastore::apply::tree_of;
+use quorate_model::document::read_document;
 use quorate_model::yang::json::parse::parse_path;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
+use quorate_model::yang::tree::{Seed, Tree};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// The content of one file, or of all.
 #[derive(Default, Clone)]
@@ -52,16 +56,25 @@ impl MockData {
         text: &str,
     ) -> Result<(Self, Vec<String>), String> {
         let body = replies::without_headers(text);
-        let text = body.as_deref().unwrap_or(text);
+        let documents = replies::documents(body.as_deref().unwrap_or(text))
+            .map_err(|error| error.to_string())?;
 
         let mut data = Self::default();
-        let operations = operations_named(schema, name.rsplit_once('.').map_or(name, |it| it.0));
+        let stem = Path::new(name).file_stem().unwrap_or_default().to_string_lossy();
+        let operations = operations_named(schema, &stem);
         if operations.is_empty() {
-            let (items, faults) = FileReader::read(schema, name, text, None)?;
+            let mut items = Items::default();
+            let mut faults = Vec::new();
+            for document in &documents {
+                let (more_items, more_faults) = FileReader::read(schema, name, document, None)?;
+                items.merge(more_items);
+                faults.extend(more_faults);
+            }
             (data.configuration, data.state) = items.inside_their_containers(schema).split(schema);
             return Ok((data, shortened(name, faults)));
         }
 
+        let text = documents.first().map_or("", String::as_str);
         if let Some(failure) = replies::failure(text) {
             let paths = operations.into_iter().map(|operation| schema.path_names(operation));
             data.replies.extend(paths.map(|path| (path, Err(failure.clone()))));
@@ -102,6 +115,12 @@ impl MockData {
             }
         }
         found
+    }
+
+    /// Returns the configuration, unless it contradicts itself.
+    pub(crate) fn tree(&self, schema: &Schema) -> Option<Tree> {
+        let text = self.configuration.to_json(schema).to_string();
+        tree_of(schema, Seed::default(), &read_document(text.as_bytes(), schema).ok()?).ok()
     }
 
     /// Returns the paths of the top-level nodes that have state.

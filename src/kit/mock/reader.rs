@@ -2,6 +2,7 @@
 
 use super::items::{Item, Items, Origin};
 use crate::application::offers::{PROTOCOL_MODULES, is_of_device};
+use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::document::{json, xml};
 use quorate_model::xml::{ElementContent, Event, Reader, XmlError};
 use quorate_model::yang::build::ParsedContent;
@@ -21,6 +22,8 @@ pub(super) struct FileReader<'a> {
     /// The operation whose output the file has.
     operation: Option<NodeId>,
     is_wrapped: bool,
+    /// True inside a top-level element whose namespace belongs to no module with data.
+    goes_by_names: bool,
     /// The address of the text, and the offsets of its line breaks.
     start: usize,
     breaks: Vec<usize>,
@@ -43,6 +46,7 @@ impl<'a> FileReader<'a> {
             file: file.into(),
             operation,
             is_wrapped: false,
+            goes_by_names: false,
             start: text.as_ptr().addr(),
             breaks: memchr::memchr_iter(b'\n', text).collect(),
             faults: BTreeMap::new(),
@@ -85,7 +89,19 @@ impl<'a> FileReader<'a> {
 
             let (offset, name) = (xml.position(), xml.name());
             let namespace = xml.namespace();
-            let fits = |id| namespace.is_none_or(|it| *self.schema.module_of(id).namespace == *it);
+            let is_foreign = namespace.is_some_and(|it| {
+                it == BASE_NAMESPACE
+                    || self.schema.module_by_namespace(it).is_none() && !is_of_protocol(it)
+            });
+            if parent == self.operation {
+                self.goes_by_names = is_foreign;
+            }
+
+            let goes_by_name = is_foreign && self.goes_by_names;
+            let fits = |id| {
+                goes_by_name
+                    || namespace.is_none_or(|it| *self.schema.module_of(id).namespace == *it)
+            };
             match self.child(parent, name, &fits) {
                 Some(node) if self.is_served(node) => xml.skip()?,
                 Some(node) => {
@@ -93,7 +109,11 @@ impl<'a> FileReader<'a> {
                     self.add(&mut items, node, offset, parsed);
                 }
                 None if self.wraps_output(parent, name) => items.merge(self.elements(parent, xml)?),
-                None if namespace.is_some_and(is_of_protocol) => xml.skip()?,
+                None if namespace.is_some_and(is_of_protocol)
+                    || parent.is_none() && name == "ok" =>
+                {
+                    xml.skip()?
+                }
                 None => {
                     self.note_unknown(offset, parent, name);
                     xml.skip()?;

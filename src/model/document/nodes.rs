@@ -208,8 +208,9 @@ impl NodeReader<'_, '_> {
     pub fn node(&self, path: &InstancePath) -> Result<NodeId, NodeFault> {
         let (namespace, name) = (self.reader.namespace().unwrap_or_default(), self.reader.name());
         let parent = path.0.last().map(|step| step.node);
-        let is_inherited =
-            self.content == ParsedContent::Configuration && WRAPPER_NAMESPACES.contains(&namespace);
+        let is_inherited = (self.content == ParsedContent::Configuration
+            || self.schema.mock.is_some())
+            && WRAPPER_NAMESPACES.contains(&namespace);
 
         let found = if namespace.is_empty() || is_inherited {
             without_namespace(self.schema, parent, name)

@@ -258,7 +258,7 @@ impl Schema {
     }
 
     /// Returns the implemented module with this namespace.
-    pub(crate) fn module_by_namespace(&self, namespace: &str) -> Option<ModuleId> {
+    pub fn module_by_namespace(&self, namespace: &str) -> Option<ModuleId> {
         let namespaces = &self.names.namespaces;
         let at = namespaces.partition_point(|id| *self.module(*id).namespace < *namespace);
         namespaces.get(at).copied().filter(|id| *self.module(*id).namespace == *namespace)

@@ -21,6 +21,7 @@ pub mod print;
 mod rows;
 pub mod schema;
 pub(crate) mod secrets;
+pub mod tolerances;
 pub mod tree;
 pub mod types;
 pub mod validate;

@@ -17,6 +17,7 @@ pub mod rpc;
 pub mod session;
 mod subscription;
 pub mod txid;
+mod vendor_clients;
 mod with_defaults;
 
 use quorate_model::base::BASE_NAMESPACE;

@@ -4,7 +4,7 @@
 //! each of its values allows that.
 
 use super::rpc::{RpcFault, RpcInput};
-use super::{nmda, stated_namespace, txid, with_defaults};
+use super::{nmda, txid, with_defaults};
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::datastore::edit::{DefaultOperation, Edit};
 use quorate_model::document;
@@ -308,7 +308,7 @@ impl OperationInput for RpcInput<'_, '_> {
                 }
                 _ => stated == namespace,
             };
-            if let Some(other) = stated_namespace(self.reader).filter(|other| !is_expected(other)) {
+            if let Some(other) = self.meant_namespace().filter(|other| !is_expected(other)) {
                 let other = other.to_owned();
                 return Err(self.foreign(name, other).into());
             }

@@ -456,13 +456,23 @@ impl RpcInput<'_, '_> {
     /// Continues to the next child of the element `parent`. Returns false at the end of this
     /// element.
     pub(super) fn next_child(&mut self, parent: &str) -> Result<bool, RpcFault> {
-        Ok(self.nodes().next_child(parent)?)
+        while self.nodes().next_child(parent)? {
+            if !self.is_added_parameter(parent) {
+                return Ok(true);
+            }
+            self.reader.skip()?;
+        }
+        Ok(false)
     }
 
     /// Parses an operation up to its end. Before the call, the reader is after its start tag.
     fn operation(&mut self) -> Result<Operation, RpcFault> {
+        if let Some(rpc) = self.rpc_by_name() {
+            return self.call(InstancePath::default(), rpc).map(Operation::Call);
+        }
+
         let name = self.reader.name();
-        let operation = match (stated_namespace(self.reader), name) {
+        let operation = match (self.meant_namespace(), name) {
             (Some(""), _) => return Err(self.foreign(name, String::new()).into()),
             (Some(monitoring::NAMESPACE), "get-schema") if self.has(monitoring::MODULE) => {
                 return self.get_schema().map(Operation::Read);

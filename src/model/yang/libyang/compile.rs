@@ -56,6 +56,7 @@ pub(super) fn schema(
         secrets: SecretNodes::default(),
         mounts: draft.mounts,
         warnings: Vec::from_iter(confd::warning(sources)),
+        mock: options.mock.clone(),
         with_rules_for_new: std::sync::OnceLock::new(),
         identities: draft.identities,
         choices: draft.choices,

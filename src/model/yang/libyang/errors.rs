@@ -21,11 +21,19 @@ pub(super) struct ModelFault {
     pub(super) removal: Option<TextRepair>,
     /// The module that was being loaded.
     pub(super) asked: Option<String>,
+    /// The messages of all errors of libyang.
+    pub(super) messages: Vec<String>,
 }
 
 impl From<CompileError> for Box<ModelFault> {
     fn from(error: CompileError) -> Self {
-        Box::new(ModelFault { error, tolerated: None, removal: None, asked: None })
+        Box::new(ModelFault {
+            error,
+            tolerated: None,
+            removal: None,
+            asked: None,
+            messages: Vec::new(),
+        })
     }
 }
 
@@ -42,6 +50,7 @@ impl ModelFault {
                 tolerated: None,
                 removal: None,
                 asked: asked.map(str::to_owned),
+                messages: faults.iter().map(|fault| fault.message.clone()).collect(),
             })
         };
         let (None, Some(first)) = (sources.unreadable(), faults.first()) else {
@@ -126,11 +135,14 @@ fn cause_in_line<'i, 's>(
         .or_else(|| index.outwards(begun().next_back()?).find(is_here))
 }
 
-fn replaced(statement: &PlacedStatement<'_>, text: &str) -> TextRepair {
+pub(super) fn replaced(statement: &PlacedStatement<'_>, text: &str) -> TextRepair {
     (statement.source.origin.clone(), (statement.range.clone(), text.to_owned()))
 }
 
-fn removal<'s>(index: &StatementIndex<'s>, cause: &PlacedStatement<'s>) -> Option<TextRepair> {
+pub(super) fn removal<'s>(
+    index: &StatementIndex<'s>,
+    cause: &PlacedStatement<'s>,
+) -> Option<TextRepair> {
     if let Some(type_) = index.outwards(cause).find(|it| it.keyword == "type") {
         return Some(replaced(type_, "type string;"));
     }

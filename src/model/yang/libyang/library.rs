@@ -1,4 +1,4 @@
-//! Reads the YANG library of another server (RFC 8525 or RFC 7895), as XML or JSON, in any wrapper.
+//! Reads the YANG library of another server (RFC 8525 or RFC 7895), as XML or JSON, in any wrapper, or its `<hello>`.
 
 use super::outline::local_name;
 use super::{CompileError, catalog};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::path::Path;
 
 /// A module or submodule in a library.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct ListedModule {
     pub name: String,
     pub revision: Option<String>,
@@ -17,7 +17,16 @@ pub struct ListedModule {
 
 /// Returns the modules of all module sets in a file.
 pub fn read_library(path: &Path) -> Result<Vec<ListedModule>, CompileError> {
-    parse_library(&catalog::read_text(path)?)
+    let text = catalog::read_text(path)?;
+
+    // The record of a session may be no XML as a whole, but begins with the hellos.
+    let of_hello = || {
+        text.split("]]>]]>")
+            .take(2)
+            .find_map(|part| parse_library(part.get(part.find('<')?..)?).ok())
+    };
+    parse_library(&text)
+        .or_else(|error| of_hello().ok_or(error))
         .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
 }
 
@@ -31,10 +40,7 @@ pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, Str
             .split_once("?>")
             .filter(|_| text.trim_start().starts_with("<?xml"))
             .map_or(text, |it| it.1);
-        XmlElement::read(&format!(
-            "<file>{}</file>",
-            content.trim_end().trim_end_matches("]]>]]>")
-        ))?
+        XmlElement::read(&format!("<file>{}</file>", content.replace("]]>]]>", "")))?
     };
     let sets: Vec<_> = match highest(&root, "yang-library") {
         Some(library) => library.all("module-set").collect(),
@@ -54,9 +60,32 @@ pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, Str
             features: texts("feature").collect(),
         })
     });
-    Some(Vec::from_iter(listed))
-        .filter(|it| !it.is_empty())
+    let hello = highest(&root, "capabilities").filter(|_| highest(&root, "hello").is_some());
+    let announced =
+        hello.iter().flat_map(|all| all.all("capability")).flat_map(|it| of_capability(&it.text));
+    [Vec::from_iter(listed), Vec::from_iter(announced)]
+        .into_iter()
+        .find(|it| !it.is_empty())
         .ok_or_else(|| (1, "there is no yang-library or modules-state with modules".to_owned()))
+}
+
+/// Returns the module in a capability of a `<hello>`, after those that deviate it (RFC 6020, 5.6.4).
+fn of_capability(uri: &str) -> Vec<ListedModule> {
+    let values = |name: &str| {
+        let list = uri
+            .trim()
+            .split(['?', '&'])
+            .find_map(|part| part.strip_prefix(name)?.strip_prefix('='));
+        Vec::from_iter(list.unwrap_or_default().split_terminator(',').map(str::to_owned))
+    };
+    let plain =
+        |name| ListedModule { name, revision: None, is_implemented: true, features: Vec::new() };
+    let whole = |name| ListedModule {
+        revision: values("revision").pop(),
+        features: values("features"),
+        ..plain(name)
+    };
+    values("deviations").into_iter().map(plain).chain(values("module").pop().map(whole)).collect()
 }
 
 /// Returns the element with this name that is nearest to the root. Deeper ones describe mounted schemas.

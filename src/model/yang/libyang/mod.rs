@@ -28,6 +28,7 @@ mod outline;
 mod patterns;
 mod plugin;
 mod reader;
+pub mod repair;
 pub mod selection;
 mod size;
 mod sources;
@@ -43,6 +44,7 @@ pub(crate) mod yin;
 
 use super::mounts::MountChoice;
 use super::schema::Schema;
+use super::tolerances::MockTolerances;
 use crate::base::ids::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,6 +110,9 @@ pub struct CompileOptions {
     /// That whole setting, in JSON. It is stored with the models, because later ones may need another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_users: Option<String>,
+    /// Exists only for the agent of a mock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mock: Option<MockTolerances>,
 }
 
 /// An error in the YANG modules, or another finding. `Display` gives one line.

@@ -34,7 +34,10 @@ pub(super) fn load(
     }
 }
 
-fn attempt(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box<ModelFault>> {
+pub(super) fn attempt(
+    options: &CompileOptions,
+    sources: &mut Sources,
+) -> Result<Context, Box<ModelFault>> {
     let mut context = Context::new()
         .ok_or_else(|| CompileError::without_location("libyang could not create a context"))?;
     for (name, revision) in modules_to_implement(options) {

@@ -76,6 +76,8 @@ impl OutlineStatement {
                         range,
                     });
                 }
+                // A semicolon is missing.
+                TokenKind::Close if !words.is_empty() => return None,
                 TokenKind::Plus | TokenKind::Close => {}
             }
             if matches!(token.kind, TokenKind::Semicolon | TokenKind::Close) {

@@ -1,6 +1,7 @@
 //! Replaces the patterns in lists of modules and features by names.
 
 use super::catalog::{CandidateText, Catalog};
+use super::library::ListedModule;
 use super::outline::{OutlineStatement, defines_node};
 use super::{CompileError, CompileOptions, modules};
 use std::collections::BTreeSet;
@@ -81,6 +82,37 @@ impl CompileOptions {
             .into_inner()
             .filter(|it| dirs.iter().any(|dir| it.file.as_deref() == dir.to_str()))
             .map_or(Ok(()), Err)
+    }
+
+    /// Keeps those modules that another server lists, with its features, and with its revisions if they exist.
+    /// A `<hello>` that refers to a library omits the modules of YANG 1.1, so these stay if `lacks_1_1`.
+    pub fn narrow_to(&mut self, listed: &[ListedModule], lacks_1_1: bool) {
+        let catalog = Catalog::new(self);
+        for (name, revision) in std::mem::take(&mut self.modules) {
+            let entries = listed.iter().filter(|entry| entry.name == name && entry.is_implemented);
+            let entry = entries.max_by_key(|entry| &entry.revision);
+            let is_1_1 = || {
+                catalog
+                    .find(&name, None)
+                    .as_ref()
+                    .and_then(header)
+                    .is_some_and(|it| it.first("yang-version") == Some("1.1"))
+            };
+            if self.sources.iter().any(|it| it.0 == name)
+                || entry.is_none() && lacks_1_1 && is_1_1()
+            {
+                self.modules.push((name, revision));
+                continue;
+            }
+
+            self.features.retain(|it| it.0 != name);
+            let Some(entry) = entry else { continue };
+            let revision =
+                entry.revision.clone().filter(|it| catalog.find(&name, Some(it)).is_some());
+            self.revisions.extend(revision.clone().map(|it| (name.clone(), it)));
+            self.features.extend(entry.features.iter().map(|it| (name.clone(), it.clone())));
+            self.modules.push((name, revision));
+        }
     }
 
     /// Replaces each pattern in the list of features by the matching modules that have the feature. An imported

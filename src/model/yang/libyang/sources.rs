@@ -11,11 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::sync::Arc;
 
+type Rewriting = fn(&str, &str) -> Vec<TextPatch>;
+
 /// The texts of modules, and a record of those that libyang has requested.
 pub(super) struct Sources {
     catalog: Catalog,
     /// The repairs of each text, by its origin.
     pub(super) repairs: BTreeMap<String, Vec<TextPatch>>,
+    /// Makes further patches for each file, from its origin and text.
+    rewriting: Option<Rewriting>,
+    rewritten: BTreeMap<String, Vec<TextPatch>>,
     /// All texts that libyang has received, in the order of its requests. The C strings must live
     /// as long as libyang may read them.
     pub(super) served: Vec<ServedText>,
@@ -61,8 +66,32 @@ pub(super) fn adaptation(name: &str, text: &str) -> Adaptation {
 
 impl Sources {
     pub(super) fn new(options: &CompileOptions) -> Self {
-        let (repairs, served, asked, missing) = Default::default();
-        Self { catalog: Catalog::new(options), repairs, served, asked, missing }
+        let (repairs, rewriting, rewritten, served, asked, missing) = Default::default();
+        Self {
+            catalog: Catalog::new(options),
+            repairs,
+            rewriting,
+            rewritten,
+            served,
+            asked,
+            missing,
+        }
+    }
+
+    /// Applies this to all files from now on.
+    pub(super) fn rewrite_with(&mut self, rewriting: Rewriting) {
+        self.rewriting = Some(rewriting);
+        self.rewritten.clear();
+    }
+
+    /// Returns the patches of a text that was served, without those that every compilation makes.
+    pub(super) fn patches_of(&self, origin: &str) -> Vec<TextPatch> {
+        [&self.repairs, &self.rewritten]
+            .into_iter()
+            .filter_map(|all| all.get(origin))
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     /// Forgets all requests, for another attempt.
@@ -91,11 +120,10 @@ impl Sources {
             let is_taken = |namespace: &str| self.has_namespace_besides(name, namespace);
             adaptation.patches.extend(confd::own_namespace(&text, is_taken));
         }
-        let patches = [
-            self.repairs.get(&origin).cloned().unwrap_or_default(),
-            std::mem::take(&mut adaptation.patches),
-        ]
-        .concat();
+        if let Some(rewriting) = self.rewriting.filter(|_| origin != name) {
+            self.rewritten.entry(origin.clone()).or_insert_with(|| rewriting(&origin, &text));
+        }
+        let patches = [self.patches_of(&origin), std::mem::take(&mut adaptation.patches)].concat();
         let c_text = self.for_libyang(&patched(&text, patches), adaptation.is_raised)?;
         self.served.push(ServedText {
             name: name.to_owned(),
@@ -147,6 +175,10 @@ impl Sources {
         let (mut open, mut more) = (includes.to_vec(), Vec::new());
         while let Some(include) = open.pop() {
             let submodule = self.catalog.find(&include.name, include.revision.as_deref());
+            // A repair takes the statements out that include a missing submodule.
+            if submodule.is_none() && self.rewriting.is_some() && !self.repairs.is_empty() {
+                more.retain(|other: &Include| other.name != include.name);
+            }
             let inner = submodule.and_then(|it| Some(ModuleText::read(&it.text)?.includes));
             for include in inner.unwrap_or_default() {
                 if known.insert(include.name.clone()) {

@@ -140,7 +140,18 @@ impl Schema {
         let is_final = !facts.config && !self.is_reference(type_id);
         let strictness = if is_final { Strictness::New } else { Strictness::Written };
         let scope = ValueScope { prefixes, module: facts.module, strictness };
-        self.possibly_stored(type_id, text, scope).or_else(|error| {
+        let canonical = self.possibly_stored(type_id, text, scope);
+
+        // Clients that were written for a device expect its spelling of a time.
+        if self.mock.is_some()
+            && !facts.config
+            && canonical.is_ok()
+            && date_time::canonical(text).is_some()
+        {
+            return Ok(Text::new(text));
+        }
+
+        canonical.or_else(|error| {
             if self.secrets.is_login_hash(node, text) {
                 return Ok(Text::new(text));
             }

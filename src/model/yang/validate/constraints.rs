@@ -56,7 +56,9 @@ impl<'a> Checker<'_, 'a> {
     }
 
     fn report(&mut self, error: DataError) {
-        self.found.errors.push(error);
+        if !self.schema.tolerates(&error) {
+            self.found.errors.push(error);
+        }
     }
 
     /// Checks a `must` (15.4).

@@ -225,6 +225,9 @@ fn without_false_whens(
             if refused.len() >= limit.errors {
                 break;
             }
+            if schema.mock.is_some() && schema.tolerates(&false_when_error(schema, path.clone())) {
+                continue;
+            }
             if before.tree.has(&place) && !is_stated(&place)? {
                 has_removed |= remove(schema, &mut settled.root, &place.0);
             } else if !lies_in(&place.0, &refused) {

@@ -1,0 +1,53 @@
+//! What a mock prints while it starts: its progress, and a summary of the faults in the folder.
+
+use super::warn;
+use crate::runtime::lock;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The faults of one kind that are printed. A file has all.
+const SHOWN_MAX: usize = 5;
+const PROGRESS_PAUSE: Duration = Duration::from_secs(10);
+
+/// Prints the current step at intervals, until it is dropped.
+pub(super) struct StartReport {
+    details: PathBuf,
+    step: Arc<Mutex<String>>,
+    _end: Sender<()>,
+}
+
+impl StartReport {
+    pub(super) fn new(directory: &Path) -> Self {
+        let step = Arc::new(Mutex::new("compiling the models".to_owned()));
+        let shown = Arc::clone(&step);
+        let (end, ended) = channel();
+        std::thread::spawn(move || {
+            while ended.recv_timeout(PROGRESS_PAUSE) == Err(RecvTimeoutError::Timeout) {
+                warn(&format!("{} ...", lock(&shown)));
+            }
+        });
+        Self { details: directory.join("faults.txt"), step, _end: end }
+    }
+
+    pub(super) fn progress(&self, step: &str) {
+        step.clone_into(&mut lock(&self.step));
+    }
+
+    /// Reports the faults of one kind.
+    pub(super) fn list(&self, kind: &str, faults: impl IntoIterator<Item = String>) {
+        let faults = Vec::from_iter(faults);
+        let file = OpenOptions::new().create(true).append(true).open(&self.details);
+        let saved =
+            file.and_then(|mut file| faults.iter().try_for_each(|fault| writeln!(file, "{fault}")));
+
+        let shown = if saved.is_ok() { SHOWN_MAX } else { faults.len() };
+        faults.iter().take(shown).for_each(|fault| warn(fault));
+        if faults.len() > shown {
+            warn(&format!("in all, {} {kind}: see {}", faults.len(), self.details.display()));
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! What the agent of a mock tolerates, because real devices and their saved replies need it.
+
+use super::error::{DataError, DataErrorKind};
+use super::path_text;
+use super::schema::Schema;
+use super::tree::{DiffBase, Tree};
+use super::validate::{Before, Index, TreeBefore, settle};
+use crate::base::steps::Steps;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A validation reports only so many errors, so it is repeated up to this many times.
+const ROUNDS_MAX: usize = 100;
+
+/// A schema with this also keeps the spelling of times in state, and takes the requests of vendors' clients.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct MockTolerances {
+    /// The violations that the configuration had at the start, as `Schema::violation` names them.
+    pub violations: BTreeSet<String>,
+}
+
+impl Schema {
+    /// Makes this the schema of a mock that starts with `tree`, which may be a part of a valid configuration.
+    pub fn tolerate_gaps_in(&mut self, tree: &Tree) {
+        let nothing = Tree::empty(tree.seed);
+        let index = Index::empty(tree.seed);
+        for _ in 0..ROUNDS_MAX {
+            let before = TreeBefore {
+                tree: &DiffBase::new(&nothing),
+                known: Before::Unknown,
+                index: &index,
+            };
+            let Ok(Err(errors)) = settle(self, before, tree, &|_| Ok(true), &Steps::only(u64::MAX))
+            else {
+                return;
+            };
+            let gaps = Vec::from_iter(
+                errors.iter().filter(|error| may_be_gap(error)).map(|error| self.violation(error)),
+            );
+
+            let known = &mut self.mock.get_or_insert_default().violations;
+            if gaps.iter().all(|gap| known.contains(gap)) {
+                return;
+            }
+            known.extend(gaps);
+        }
+    }
+
+    /// Returns a text that identifies the violation of one constraint by one instance.
+    fn violation(&self, error: &DataError) -> String {
+        let path = error.path.as_ref().map(|path| path_text::print(self, path));
+        format!("{}: {}", path.as_deref().unwrap_or("/"), error.message)
+    }
+
+    pub(super) fn tolerates(&self, error: &DataError) -> bool {
+        self.mock.as_ref().is_some_and(|mock| mock.violations.contains(&self.violation(error)))
+    }
+}
+
+/// Returns whether further data could end a violation.
+fn may_be_gap(error: &DataError) -> bool {
+    !matches!(error.kind, DataErrorKind::NotUnique { .. })
+        && error.app_tag.as_deref() != Some("too-many-elements")
+}

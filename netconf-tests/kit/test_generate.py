@@ -100,6 +100,21 @@ def test_the_output_is_the_same_each_time_and_replaces_no_file_of_the_user(proje
         project.run(*again, project.language)
 
 
+def test_make_generates_the_code_again_after_a_change_of_the_models(project, models):
+    project.generate(models, "--project")
+    revise(models, "leaf rpm", "leaf colour { type string; } leaf rpm")
+    project.run("make")
+    assert "colour" in (project.folder / f"rack.{project.extension}").read_text()
+
+
+def test_learned_entries_have_their_configurable_leafs(project, models):
+    project.generate(models, "--project")
+    project.build(project.program("learned"))
+    with Mock(models, directory=project.folder) as mock:
+        mock.start(*project.command)
+        assert mock.members[0].get("/rack:shelf[name='found']/spare") == "found"
+
+
 def test_one_build_serves_a_compatible_revision_and_is_refused_by_another(rack, models):
     revise(models, "identity mode;", "identity mode; identity eco { base mode; }")
     revise(models, "leaf rpm", "leaf colour { type string; default red; } leaf rpm")

@@ -1,6 +1,7 @@
 //! Finds the parts of the models that no application serves.
 
 use super::offers::is_of_device;
+use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -11,6 +12,27 @@ pub(crate) struct Gaps {
     pub(crate) configuration: Vec<String>,
     pub(crate) state: Vec<String>,
     pub(crate) operations: Vec<String>,
+}
+
+/// The parts of standard models that the agent puts into effect or reports.
+const OF_AGENT: [&str; 3] = [
+    "/ietf-system:system/authentication/user",
+    "/ietf-alarms:alarms/alarm-inventory",
+    "/ietf-alarms:alarms/alarm-list",
+];
+
+/// The same, with the setting `netconf-server`.
+const OF_SERVER: [&str; 3] = [
+    "/ietf-netconf-server:netconf-server",
+    "/ietf-keystore:keystore",
+    "/ietf-truststore:truststore",
+];
+
+/// Returns the nodes that need no application.
+pub(crate) fn served_by_agent(schema: &Schema, has_server_models: bool) -> Vec<NodeId> {
+    let paths = OF_AGENT.iter().chain(OF_SERVER.iter().filter(|_| has_server_models));
+    let users = schema.secrets.of_logins.iter().filter_map(|leaf| schema.node(*leaf).parent);
+    paths.filter_map(|path| parse_schema_path(schema, path)?.pop()).chain(users).collect()
 }
 
 impl Gaps {

@@ -41,7 +41,7 @@ pub(super) struct GenerateArguments {
 
 impl GenerateArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let FolderModels { schema, faults, .. } = FolderModels::open(&self.models)?;
+        let FolderModels { schema, faults } = FolderModels::open(&self.models)?;
         if !faults.is_empty() {
             faults.into_keys().for_each(|error| super::report(&anyhow!(error)));
             return Ok(ExitCode::FAILURE);
@@ -64,7 +64,8 @@ impl GenerateArguments {
         if self.project {
             ensure!(self.models.is_dir(), "--project needs a folder of models for its test");
             let models = relative(&self.output.canonicalize()?, &self.models.canonicalize()?);
-            let project = generate::project(&plan, self.language, &models.to_string_lossy());
+            let project =
+                generate::project(&plan, self.language, &models.to_string_lossy(), &self.path);
             files.extend(self.missing(project.map_err(|it| anyhow!(it))?));
             self.write(&self.missing(generate::client_library(self.language)))?;
         }

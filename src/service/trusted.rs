@@ -4,7 +4,7 @@ use super::ClientSession;
 use super::operations::CheckedConfiguration;
 use crate::application::accounts::AccountRules;
 use crate::application::calls::checked_event;
-use crate::application::coverage::Gaps;
+use crate::application::coverage::{Gaps, served_by_agent};
 use crate::application::home_target::HomeTarget;
 use crate::runtime::clock;
 use crate::service::events::reader::SharedRecord;
@@ -76,8 +76,12 @@ impl Trusted<'_> {
     pub(crate) async fn gaps(&self) -> Gaps {
         let service = &self.session.service;
         let schema = Arc::clone(self.session.schema());
-        let followed = service.applications().followed_nodes();
-        let served = service.device.served_nodes();
+        let mut followed = service.applications().followed_nodes();
+        let mut served = service.device.served_nodes();
+
+        let own = served_by_agent(&schema, service.accounts.policy().has_configured_trust);
+        followed.extend(own.iter().copied().map(Some));
+        served.extend(own.into_iter().filter(|node| !schema.node(*node).config));
 
         self.session.work(move || Gaps::find(&schema, &followed, &served)).await
     }

@@ -20,6 +20,8 @@ const GENERIC: [&str; 2] = ["config", "state"];
 enum Part {
     Configuration,
     State,
+    /// The state together with the configuration in use (RFC 8342, 5.3).
+    Learned,
     Input,
     /// The output of an operation, or the content of a notification.
     Output,
@@ -66,9 +68,21 @@ impl Plan {
         for ending in inner.iter().flat_map(|id| endings(schema, *id)) {
             *planner.endings.entry(ending).or_default() += 1;
         }
-        for id in inner.into_iter().filter(|id| can_be_place(schema, *id)) {
+        inner.retain(|id| can_be_place(schema, *id));
+        for id in inner.iter().copied() {
             if chosen.contains(&id) || !matches!(schema.node(id).kind, NodeKind::Container { .. }) {
                 planner.add_places(id);
+            }
+        }
+
+        // These come last, so that they take no name from another declaration.
+        for id in inner {
+            let node = schema.node(id);
+            if node.config
+                && schema.has_state(id)
+                && (chosen.contains(&id) || node.list().is_some())
+            {
+                planner.add_place(id, Part::Learned, Role::State);
             }
         }
 
@@ -178,6 +192,7 @@ impl Planner<'_> {
                 stem.and("operational")
             }
             Part::State if node.config => stem.and("state"),
+            Part::Learned => stem.and("learned"),
             Part::Input if is_operation => stem.and("input"),
             Part::Output if is_operation => stem.and("output"),
             _ => stem,
@@ -203,7 +218,11 @@ impl Planner<'_> {
     }
 
     fn add_place(&mut self, id: NodeId, part: Part, role: Role) {
-        let wanted = if part == Part::State { self.name_of(id, part) } else { self.stem(id) };
+        let wanted = if matches!(part, Part::State | Part::Learned) {
+            self.name_of(id, part)
+        } else {
+            self.stem(id)
+        };
         let place = Place {
             name: self.place_names.take(wanted, None),
             path: self.schema.path_names(id),
@@ -216,6 +235,8 @@ impl Planner<'_> {
     }
 
     fn record(&mut self, id: NodeId, part: Part) -> Name {
+        let is_state = part == Part::Learned && !self.schema.node(id).config;
+        let part = if is_state { Part::State } else { part };
         if let Some(known) = self.records.get(&(id, part)) {
             return known.clone();
         }
@@ -230,7 +251,7 @@ impl Planner<'_> {
         let belongs = |child: &&NodeId| match part {
             Part::Configuration => has_settings(schema, **child),
             Part::State => schema.has_state(**child) || schema.node(**child).is_key(),
-            Part::Input | Part::Output => true,
+            Part::Learned | Part::Input | Part::Output => true,
         };
         let members =
             children.iter().filter(belongs).map(|child| (schema.member_name(*child), *child));
@@ -268,8 +289,8 @@ impl Planner<'_> {
             let content = self.content(id, part);
 
             // The device reports no defaults: a leaf that it does not set has no value.
-            let is_reported =
-                matches!(part, Part::State | Part::Output) && !node.defaults().is_empty();
+            let is_reported = matches!(part, Part::State | Part::Learned | Part::Output)
+                && !node.defaults().is_empty();
             let is_always = is_always_there(self.schema, id) && !is_reported;
             let occurrence = match node.elements() {
                 Some(_) => Occurrence::Many,

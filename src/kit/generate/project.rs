@@ -5,6 +5,7 @@ use super::c::tag;
 use super::c_functions::PlaceFunctions;
 use super::plan::{Place, Plan, Role};
 use super::{GeneratedFile, Language, python};
+use quorate_model::base::advice::shell_word;
 
 macro_rules! library {
     ($($path:literal,)*) => {
@@ -66,7 +67,8 @@ pub(crate) fn client_library(language: Language) -> Vec<GeneratedFile> {
     files
 }
 
-/// Returns the files that the user will edit. `models` is the path from the project to the models.
+/// Returns the files that the user will edit. `models` is the path from the project to the models,
+/// and `paths` are the chosen nodes.
 ///
 /// # Errors
 /// There is nothing that an application could serve.
@@ -74,6 +76,7 @@ pub(crate) fn project(
     plan: &Plan,
     language: Language,
     models: &str,
+    paths: &[String],
 ) -> Result<Vec<GeneratedFile>, String> {
     // A program about the entries of a list is the most useful beginning.
     let served = plan.places.iter().filter(|place| place.role != Role::Notification);
@@ -94,7 +97,8 @@ pub(crate) fn project(
     if language == Language::Rust {
         templates.push(("Cargo.toml", include_str!("templates/Cargo.toml.in").to_owned()));
     }
-    templates.push(("Makefile", [rules, include_str!("templates/common.mk")].concat()));
+    let rules = [rules, include_str!("templates/common.mk")].concat();
+    templates.push(("Makefile", with_generation(&rules, language, models, paths)));
     templates.push(("pytest.ini", include_str!("templates/pytest.ini.in").to_owned()));
     templates.push(("conftest.py", "pytest_plugins = [\"quorate_pytest\"]\n".to_owned()));
     templates.push(("test_main.py", include_str!("templates/test_main.py.in").to_owned()));
@@ -103,6 +107,20 @@ pub(crate) fn project(
         text.replace("@NAME@", &plan.name).replace("@COMMAND@", command).replace("@MODELS@", models)
     };
     Ok(templates.into_iter().map(|(path, text)| (path.to_owned(), fill(text))).collect())
+}
+
+/// Fills in the command that generates the code again.
+fn with_generation(rules: &str, language: Language, models: &str, paths: &[String]) -> String {
+    let word = |text: &str| shell_word(text).replace('$', "$$");
+    let (name, code) = match language {
+        Language::C => ("c", "@NAME@.c"),
+        Language::Python => ("python", "@NAME@.py"),
+        Language::Rust => ("rust", "@NAME@.rs"),
+    };
+
+    let mut flags = format!("--language {name} --name @NAME@");
+    flags.extend(paths.iter().map(|path| format!(" --path {}", word(path))));
+    rules.replace("@CODE@", code).replace("@FLAGS@", &flags).replace("@FOLDER@", &word(models))
 }
 
 fn c_program(plan: &Plan, place: &Place) -> String {

@@ -241,6 +241,9 @@ static void put_value(quorate_call *call, const char *name, const quorate_type *
         quorate_put_json(call, name, load_number(value, type->size) ? "[null]" : NULL);
     } else if (type->kind == QUORATE_NAMES) {
         const char *text = quorate_typed_name(type, load_number(value, type->size));
+        if (!*text)
+            fprintf(stderr, "quorate: %s is left out, because its enum is 0 (unlisted) or too large\n",
+                    name ? name : "a value of a leaf-list");
         quorate_put_text(call, name, *text ? text : NULL);
     } else {
         put_number(call, name, type, load_number(value, type->size));

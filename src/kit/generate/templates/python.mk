@@ -1,8 +1,8 @@
 export PYTHONPATH = client/python
 export MYPYPATH = client/python
 
-all:
+all: @CODE@
 	mypy --strict main.py
 
-run:
+run: @CODE@
 	python3 main.py

@@ -1,4 +1,4 @@
-all:
+all: @CODE@
 	cargo build --target-dir target
 
 run: all

@@ -7,6 +7,7 @@ use crate::limits::{
     ADDRESS_LAST_CALL_MS, ATTEND_FOLLOWER_REST_MS, ATTEND_FRESH_PERMIT_MS, ATTEND_HOLDER_REST_MS,
     ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS,
 };
+use crate::runtime::clock;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
 use crate::service::SessionService;
@@ -14,6 +15,8 @@ use quorate_cluster::agent::event::EndCause;
 use quorate_model::attend::FAREWELL;
 use quorate_model::attend::fence::{FenceOrder, FenceResult, failure_line};
 use quorate_model::attend::{AttendAnswer, AttendReport, AttendTrouble};
+use quorate_model::base::limits::ADDRESS_GONE_MS;
+use quorate_model::base::time::Timestamp;
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -31,13 +34,43 @@ pub(crate) struct AttendService {
     sessions: SessionService,
     shutdown: Shutdown,
     /// Locked while a process is connected. The reports of two processes would contradict each other.
-    turn: Arc<Mutex<TakenAddresses>>,
+    turn: Arc<Mutex<AttendMemory>>,
+}
+
+/// The facts that outlast a connection.
+struct AttendMemory {
+    taken: TakenAddresses,
+    /// The configured addresses of the last process that may have set them, and when they have expired.
+    last_set: Option<(String, Timestamp)>,
+}
+
+impl AttendMemory {
+    /// A new process waits for the addresses of a killed one only if it has the same. Otherwise, it
+    /// cannot promise that none is set.
+    fn add_leftovers(&self, report: &mut AttendReport) {
+        if let Some((addresses, gone_at)) = &self.last_set
+            && report.configured.as_ref() != Some(addresses)
+            && clock::now() < *gone_at
+        {
+            report.held.get_or_insert_default();
+        }
+    }
+
+    fn note_permit(&mut self, report: &AttendReport, permit_ms: u64) {
+        if let Some(addresses) =
+            report.configured.as_ref().filter(|list| permit_ms > 0 && !list.is_empty())
+        {
+            self.last_set =
+                Some((addresses.clone(), clock::now().plus_ms(permit_ms + ADDRESS_GONE_MS)));
+        }
+    }
 }
 
 impl AttendService {
     /// Creates the service. After the shutdown signal, it lets the addresses be removed, and ends.
     pub(crate) fn new(sessions: SessionService, shutdown: Shutdown, data_dir: PathBuf) -> Self {
-        Self { sessions, shutdown, turn: Arc::new(Mutex::new(TakenAddresses::read(data_dir))) }
+        let memory = AttendMemory { taken: TakenAddresses::read(data_dir), last_set: None };
+        Self { sessions, shutdown, turn: Arc::new(Mutex::new(memory)) }
     }
 
     /// `held` are the addresses of the last report.
@@ -45,7 +78,7 @@ impl AttendService {
         &self,
         Connection { reader, mut writer, .. }: Connection,
         held: &mut Vec<IpAddr>,
-        taken: &mut TakenAddresses,
+        memory: &mut AttendMemory,
     ) -> io::Result<()> {
         let mut reader = BufReader::new(reader);
         let mut last: Option<(AttendReport, u64)> = None;
@@ -62,6 +95,7 @@ impl AttendService {
             if let Some(FenceResult { outcome: Err(why), .. }) = result {
                 *why = failure_line(why);
             }
+            memory.add_leftovers(&mut report);
             if let Some((_, permit_ms)) = last.take().filter(|(earlier, _)| *earlier == report) {
                 self.rest(permit_ms).await;
             }
@@ -75,8 +109,12 @@ impl AttendService {
             let Some((permit_ms, fence)) = self.sessions.attend(Some(report.clone())).await else {
                 return Ok(());
             };
-            let addresses =
-                if report.takes_addresses { taken.update(&self.sessions).await } else { None };
+            let addresses = if report.takes_addresses {
+                memory.taken.update(&self.sessions).await
+            } else {
+                None
+            };
+            memory.note_permit(&report, permit_ms);
             last = Some((report, permit_ms));
             if permit_ms == 0 {
                 self.sessions.addresses.vacate(held).await;
@@ -138,7 +176,7 @@ impl AttendService {
 impl Service for AttendService {
     async fn serve(&self, connection: Connection) -> Result<EndCause, SessionRefusal> {
         let turn = connection.peer.identity.recovery.then(|| self.turn.try_lock().ok()).flatten();
-        let Some(mut taken) = turn else {
+        let Some(mut memory) = turn else {
             return Err(SessionRefusal("only one process of root may attend".to_owned()));
         };
         let stopped = async {
@@ -147,7 +185,7 @@ impl Service for AttendService {
         };
         let mut held = Vec::new();
         tokio::select! {
-            ended = self.converse(connection, &mut held, &mut taken) => tracing::debug!(?ended, "`quorate attend` has gone"),
+            ended = self.converse(connection, &mut held, &mut memory) => tracing::debug!(?ended, "`quorate attend` has gone"),
             () = stopped => {}
         }
         self.sessions.addresses.abandon(&held);

@@ -101,6 +101,16 @@ fn the_example_radio_unit_works() {
 }
 
 #[test]
+fn members_protect_passwords_and_show_what_is_happening() {
+    check("test_one_device.py", "");
+}
+
+#[test]
+fn the_mock_tolerates_the_faults_of_vendors() {
+    check("test_vendors.py", "");
+}
+
+#[test]
 fn each_file_with_tests_is_run() {
     for entry in std::fs::read_dir(root().join("netconf-tests/kit")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();

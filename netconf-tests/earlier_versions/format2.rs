@@ -42,7 +42,11 @@ fn history(json: &str) -> Vec<Value> {
 fn check(node: &mut Node, expected: &[u32], added: usize) {
     node.agent.run();
     assert_eq!(ids(node), expected);
-    let lines = history(&node.cluster_command(&["history", "--json"]));
+    let mut lines = history(&node.cluster_command(&["history", "--json"]));
+    // The earlier program did not print this mark.
+    for line in &mut lines {
+        line.as_object_mut().unwrap().remove("confirmed-commit");
+    }
     assert_eq!(lines[added..], old_history(node));
     assert_eq!(node.status()["revision"], lines[0]["revision"]);
     let outcome = node.cluster_command(&["outcome", "--session-id", "1", "--message-id", "1"]);

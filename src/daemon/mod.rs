@@ -31,6 +31,8 @@ use self::readiness::{SignalMeaning, Signals, StartSignals, Supervisor};
 use crate::daemon::startup::trial;
 use crate::runtime::descriptors;
 use quorate_cluster::agent::UNFOUNDED;
+use quorate_cluster::agent::event::SessionEvent;
+use quorate_cluster::agent::statements::noted;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -178,7 +180,7 @@ fn await_stop(
 fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
     let reloaded = settings.read_again().map_err(anyhow::Error::from).and_then(|settings| {
         node.replace_users(&settings.users)?;
-        node.restate_users(&settings);
+        restate_users(&settings, node);
         crate::runtime::audit::trace_users(&settings.audit.trace_users);
         log.set_level(settings.log.level)
     });
@@ -188,6 +190,13 @@ fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
         }
         Err(error) => tracing::error!("could not read the users again, keeping them: {error:#}"),
     }
+}
+
+/// Lets the members compare the users of these settings from now on.
+fn restate_users(settings: &Settings, node: &RunningNode) {
+    let Some((name, value)) = settings.common().remove_entry(&noted("users")) else { return };
+    let agent = node.agent.clone();
+    node.runtime.spawn(async move { agent.ask(SessionEvent::Setting { name, value }).await });
 }
 
 #[cfg(test)]

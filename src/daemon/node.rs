@@ -24,8 +24,6 @@ use crate::service::NodeParts;
 use crate::service::SessionService;
 use crate::service::auth::accounts::Accounts;
 use anyhow::Context;
-use quorate_cluster::agent::event::SessionEvent;
-use quorate_cluster::agent::statements::noted;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::server::{Features, Server};
 use std::net::SocketAddr;
@@ -51,7 +49,7 @@ pub(crate) struct RunningNode {
     pub(super) agent: AgentHandle,
     #[cfg(test)]
     pub(crate) sessions: SessionService,
-    runtime: Runtime,
+    pub(super) runtime: Runtime,
     /// Runs the connections to other members.
     transport: Runtime,
     /// The threads for long computations of sessions.
@@ -460,13 +458,6 @@ impl RunningNode {
             accounts.replace(users::accounts(users)?);
         }
         Ok(())
-    }
-
-    /// Lets the members compare the users of these settings from now on.
-    pub(super) fn restate_users(&self, settings: &Settings) {
-        let Some((name, value)) = settings.common().remove_entry(&noted("users")) else { return };
-        let agent = self.agent.clone();
-        self.runtime.spawn(async move { agent.ask(SessionEvent::Setting { name, value }).await });
     }
 
     /// Waits until `interrupt` is ready, or until the agent fails.

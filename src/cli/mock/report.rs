@@ -1,4 +1,4 @@
-//! What a mock prints while it starts: its progress, and a summary of the faults in the folder.
+//! The output of a starting mock: its progress, and a summary of the faults in the folder.
 
 use super::warn;
 use crate::runtime::lock;

@@ -32,7 +32,7 @@ pub(super) fn startup(settings: &Settings) -> Startup {
     }
 }
 
-/// What the node holds while it reads startup.
+/// The data that the node holds while it reads startup.
 pub(super) struct StoredRunning<'a> {
     /// Running of the snapshot. It is empty if that has other models.
     tree: Tree,

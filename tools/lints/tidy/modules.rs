@@ -71,7 +71,7 @@ pub(crate) const MODULES: &[Module] = &[
     ),
     pure("credentials", &["base", "admission", "yang", "datastore", "management", "application"]),
     pure("policy", &["base", "yang", "datastore", "nacm", "management", "document", "credentials"]),
-    pure("kit", &["base", "xml", "yang", "management", "document", "application"]),
+    pure("kit", &["base", "xml", "yang", "datastore", "management", "document", "application"]),
     pure("shell", &["base", "xml", "yang", "datastore", "management", "document"]),
     pure(
         "agent",

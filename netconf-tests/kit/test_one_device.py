@@ -46,7 +46,12 @@ def test_a_member_without_the_user_list_neither_stores_nor_shows_passwords(lab):
     settings.write_text(re.sub(r"\[logins\.users\][^\[]*", "", settings.read_text()))
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda member: member.restart(), [third, careless]))
-    assert "[logins.users]" in agent_error(careless.edit, ANN, {"password": "second-s3cret"})
+        # An agent ends with the thread that has started it.
+        eventually(
+            lambda: (
+                "[logins.users]" in agent_error(careless.edit, ANN, {"password": "second-s3cret"})
+            )
+        )
 
 
 def test_reads_and_failed_changes_are_counted(lab):

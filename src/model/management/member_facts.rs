@@ -1,4 +1,4 @@
-//! What a member says about itself beside its settings (PROTOCOL G5).
+//! The statements of a member about itself, beside its settings (PROTOCOL G5).
 
 use super::view::MemberState;
 

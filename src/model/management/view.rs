@@ -421,7 +421,7 @@ pub struct HistoryLine {
     pub at: WallTime,
     pub origin: String,
     pub comment: Option<String>,
-    /// What this commit did to a confirmed commit.
+    /// The effect of this commit on a confirmed commit.
     pub confirmed: Option<&'static str>,
 }
 

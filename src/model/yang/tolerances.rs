@@ -1,4 +1,4 @@
-//! What the agent of a mock tolerates, because real devices and their saved replies need it.
+//! The tolerances of a mock's agent, which real devices and their saved replies need.
 
 use super::error::{DataError, DataErrorKind};
 use super::path_text;

@@ -1,4 +1,4 @@
-//! What only a mock accepts in requests, because the devices of vendors do.
+//! The forms of requests that only a mock accepts, because the devices of vendors do.
 
 use super::rpc::RpcInput;
 use super::stated_namespace;

@@ -5,13 +5,13 @@
 
 use super::xsd_regex;
 use regex::{Regex, RegexBuilder};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The memory of a pattern with reduced classes. It allows 65,535 repetitions.
 const REDUCED_BYTES_MAX: usize = 64 << 20;
 
 /// A compiled pattern.
-#[derive(Clone)]
 pub(crate) struct PatternMatcher {
     regex: Regex,
     /// The pattern and its classes, if `regex` is only for ASCII.
@@ -57,6 +57,27 @@ impl PatternMatcher {
         Some(reduced(source, &others)?.is_match(&text))
     }
 }
+
+/// Matchers compare by their translated text, so that equal types can be shared.
+impl Ord for PatternMatcher {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.regex.as_str().cmp(other.regex.as_str())
+    }
+}
+
+impl PartialOrd for PatternMatcher {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for PatternMatcher {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for PatternMatcher {}
 
 /// Compiles a pattern for texts that contain only ASCII and `others`.
 fn reduced(source: &str, others: &str) -> Option<Regex> {

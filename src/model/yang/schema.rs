@@ -417,6 +417,7 @@ pub struct SchemaIdentity {
 }
 
 /// A compiled type.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Type {
     Boolean,
     Empty,
@@ -483,7 +484,7 @@ pub enum Type {
 }
 
 /// The meaning that a typedef gives a string.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StringForm {
     /// ConfD would encrypt or hash it.
     Secret,
@@ -499,7 +500,7 @@ pub enum StringForm {
 }
 
 /// The special properties of the values of a foreign type.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ForeignText {
     /// The text contains no prefixes.
     Plain,
@@ -517,16 +518,17 @@ pub enum ForeignText {
 }
 
 /// A pattern of a string type.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pattern {
     /// The XSD expression from the module.
     pub source: Box<str>,
     pub invert: bool,
     pub(crate) error: Restriction,
-    pub(super) matcher: super::matcher::PatternMatcher,
+    pub(super) matcher: Arc<super::matcher::PatternMatcher>,
 }
 
 /// The `error-message` and `error-app-tag` of a restriction (RFC 7950, 8.3.1).
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Restriction {
     pub(crate) message: Option<Box<str>>,
     pub(crate) app_tag: Option<Box<str>>,

@@ -14,6 +14,7 @@ use crate::yang::schema::{
 };
 use crate::yang::schema::{NodeId, StringForm};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The types and identities that have been converted so far.
 pub(super) struct Types<'a, 'c> {
@@ -24,13 +25,15 @@ pub(super) struct Types<'a, 'c> {
     /// The converted types by their address in libyang and by the module that uses them, because
     /// names without a prefix belong to that module.
     by_address: BTreeMap<(usize, ModuleId, Option<NodeId>), TypeId>,
+    /// The types by their content and name. libyang copies a type for each use of its grouping.
+    by_content: BTreeMap<(Type, Option<Box<str>>), TypeId>,
     /// The mounted node that is being converted. Its references depend on its place, so it shares none.
     pub(super) mounted: Option<NodeId>,
     /// The types whose values can be secrets.
     pub(super) secret: BTreeSet<TypeId>,
     foreign_types: Vec<ForeignType>,
     /// The translated patterns by their source, because many types have the same pattern.
-    regexes: BTreeMap<Box<str>, Option<PatternMatcher>>,
+    regexes: BTreeMap<Box<str>, Option<Arc<PatternMatcher>>>,
     identities: Vec<SchemaIdentity>,
     identity_by_address: BTreeMap<usize, IdentityId>,
     lifetime: std::marker::PhantomData<&'c ()>,
@@ -61,6 +64,7 @@ impl<'a, 'c> Types<'a, 'c> {
             mounted: None,
             secret: BTreeSet::new(),
             by_address: BTreeMap::new(),
+            by_content: BTreeMap::new(),
             foreign_types: Vec::new(),
             regexes: BTreeMap::new(),
             identities,
@@ -115,6 +119,17 @@ impl<'a, 'c> Types<'a, 'c> {
         }
         let type_ = self.convert(view, node, module)?;
         let id = TypeId(number(self.types.len())?);
+        // The target of a leafref depends on its place, and a foreign type has a handle of its own.
+        if !matches!(type_, Type::Leafref { .. } | Type::Foreign { .. }) {
+            let first = *self.by_content.entry((type_.clone(), view.name())).or_insert(id);
+            if first != id {
+                if view.name().is_some() {
+                    self.by_address.insert(key, first);
+                }
+                return Ok(first);
+            }
+        }
+
         if matches!(view.facts(), TypeFacts::String { patterns, .. } if patterns.iter().any(|it| mark(it) == Some(StringForm::Secret)))
             || matches!(&type_, Type::Union(members) if members.iter().any(|it| self.secret.contains(it)))
             || matches!(&type_, Type::Leafref { target_type, .. } if self.secret.contains(target_type))
@@ -203,7 +218,7 @@ impl<'a, 'c> Types<'a, 'c> {
     /// Returns a pattern with its translation, or `None` if it cannot be translated.
     fn pattern(&mut self, view: PatternView<'_>) -> Option<Pattern> {
         let source = patterns::original(view.source());
-        let translate = || PatternMatcher::new(&source);
+        let translate = || PatternMatcher::new(&source).map(Arc::new);
         let matcher = self.regexes.entry(source.clone()).or_insert_with(translate).clone()?;
         Some(Pattern {
             source,

@@ -109,14 +109,19 @@ pub(super) fn name_index(draft: &Draft) -> NameIndex {
 
 /// Numbers the names of nodes. Nodes with the same name in the same module get the same rank.
 pub(super) fn set_digest_ranks(schema: &mut Schema) {
-    let modules: Vec<Box<str>> = schema.modules.iter().map(|module| module.name.clone()).collect();
-    let module = |id: ModuleId| usize::try_from(id.0).ok().and_then(|at| modules.get(at).cloned());
-    let names: Vec<(Option<Box<str>>, Box<str>)> =
-        schema.nodes.iter().map(|node| (module(node.module), node.name.clone())).collect();
-    let distinct: BTreeSet<&(Option<Box<str>>, Box<str>)> = names.iter().collect();
-    let ranks: BTreeMap<_, u32> = distinct.into_iter().zip(0..).collect();
-    for (node, name) in schema.nodes.iter_mut().zip(&names) {
-        node.digest_rank = ranks.get(name).copied().unwrap_or(u32::MAX);
+    let mut by_module: BTreeMap<&str, BTreeMap<&str, Vec<usize>>> = BTreeMap::new();
+    for (at, node) in schema.nodes.iter().enumerate() {
+        let by_name = by_module.entry(&schema.module(node.module).name).or_default();
+        by_name.entry(&node.name).or_default().push(at);
+    }
+
+    let ranked = Vec::from_iter(by_module.into_values().flat_map(BTreeMap::into_values));
+    for (rank, places) in (0..).zip(ranked) {
+        for at in places {
+            if let Some(node) = schema.nodes.get_mut(at) {
+                node.digest_rank = rank;
+            }
+        }
     }
 }
 

@@ -162,7 +162,7 @@ impl std::fmt::Display for CompileError {
 impl std::error::Error for CompileError {}
 
 /// The number of a type whose values only libyang can interpret.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TypeHandle(pub u32);
 
 /// Returns the schema of the modules that `options` name.

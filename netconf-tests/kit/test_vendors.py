@@ -102,3 +102,15 @@ def test_a_comparison_goes_on_after_a_missing_import(tmp_path):
     done = models_command("compare", old, new)
     assert done.returncode == 2 and "remarks is not compared" in done.stderr
     assert "incomplete" in done.stdout and "breaks: /hall:hall/guests" in done.stdout
+
+
+@pytest.mark.parametrize("name", ["partial-reply", "deviated-target"])
+def test_an_agent_that_compiles_beside_the_mock_gets_its_gaps_and_repairs(name, tmp_path):
+    shutil.copytree(CASES / name, tmp_path, dirs_exist_ok=True)
+    for number in range(70):
+        text = f"module m{number} {{ namespace urn:m{number}; prefix m; }}"
+        (tmp_path / f"m{number}.yang").write_text(text)
+
+    with Mock(tmp_path) as mock:
+        for step in json.loads((CASES / f"{name}.json").read_text())["steps"]:
+            assert re.search(step["has"], reply_to(mock.members[0], step["rpc"]), re.DOTALL), step

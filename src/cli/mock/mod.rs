@@ -99,11 +99,26 @@ impl MockArguments {
         drop(descriptors::raise_limit());
         let processes = Processes::new()?;
         let report = StartReport::new(processes.directory());
-        let (models, schema) = MockModels::open(&self.folder, processes.directory(), &report)?;
+        let mut models = MockModels::select(&self.folder, processes.directory(), &report)?;
+
+        // The first agent compiles large models beside the mock, in the hope that they need no repair.
+        let held = models.hold_agents()?;
+        let mut facts = layout::prepare(&self, &models.settings, processes.directory())?;
+        if let Some(first) = facts.first_mut().filter(|_| models.is_large()) {
+            first.process = processes.start(&first.directory)?;
+        }
+
+        let schema = models.repair(&report)?;
+        if models.is_changed {
+            processes.discard_agents();
+            facts.iter().try_for_each(|device| std::fs::remove_dir_all(&device.directory))?;
+            facts = layout::prepare(&self, &models.settings, processes.directory())?;
+        }
         let files = WatchedFiles::read(&self.folder, &models, schema, &report)?;
+        processes.end_preparation();
+        drop(held);
 
         report.progress("waiting for the agents");
-        let facts = layout::prepare(&self, &models.settings, processes.directory())?;
         let mut mock = Mock { arguments: &self, processes, files, devices: Vec::new() };
 
         let started = mock.start(facts);
@@ -125,7 +140,9 @@ impl Mock<'_> {
         loop {
             let starting = self.devices.iter().filter(|device| !device.is_ready()).count();
             if let Some(mut facts) = waiting.pop_if(|_| starting < STARTING_MAX) {
-                facts.process = self.processes.start(&facts.directory)?;
+                if facts.process == 0 {
+                    facts.process = self.processes.start(&facts.directory)?;
+                }
                 self.devices.push(MockDevice::new(facts, voters));
                 continue;
             }

@@ -12,7 +12,7 @@ use quorate_model::yang::libyang::{CompileOptions, compile};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tolerances::MockTolerances;
 use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 /// More modules are not tried in a child process first. That would take as long as the compilation,
@@ -26,15 +26,17 @@ pub(super) struct MockModels {
     options: CompileOptions,
     repaired_dir: PathBuf,
     has_own_selection: bool,
+    /// True if the repair has changed a module or the selection.
+    pub(super) is_changed: bool,
 }
 
 impl MockModels {
-    /// Compiles the models, and writes the repaired ones below `directory`.
-    pub(super) fn open(
+    /// Selects the modules. The repaired ones will be below `directory`.
+    pub(super) fn select(
         folder: &Path,
         directory: &Path,
         report: &StartReport,
-    ) -> anyhow::Result<(Self, Schema)> {
+    ) -> anyhow::Result<Self> {
         let mut settings = settings_of(folder)?;
         let mut selected = options(&settings)?;
         if selected.modules.len() <= TRIED_MODULES_MAX {
@@ -47,10 +49,39 @@ impl MockModels {
         let is_narrowed = takes_all && follow_saved_library(folder, &mut selected, report);
         selected.mock = Some(MockTolerances::default());
 
+        let repaired_dir = directory.join("repaired");
+        fs::create_dir(&repaired_dir)?;
+        settings.yang_dirs.insert(0, repaired_dir.clone());
+        Ok(Self {
+            settings,
+            options: selected,
+            repaired_dir,
+            has_own_selection: is_narrowed,
+            is_changed: false,
+        })
+    }
+
+    pub(super) fn is_large(&self) -> bool {
+        self.options.modules.len() > TRIED_MODULES_MAX
+    }
+
+    /// Lets agents compile the selected modules, but keeps them from serving until the result is dropped.
+    pub(super) fn hold_agents(&self) -> anyhow::Result<File> {
+        self.tell_agents(MockTolerances::default())?;
+
+        let lock = File::open(&self.repaired_dir)?;
+        lock.lock()?;
+        Ok(lock)
+    }
+
+    /// Compiles the models, and writes the repaired ones.
+    pub(super) fn repair(&mut self, report: &StartReport) -> anyhow::Result<Schema> {
+        let settings = &mut self.settings;
+        let mut selected = self.options.clone();
         let progress = |step: &str| report.progress(step);
         let mut repaired = repair(selected.clone(), &progress)?;
         let named = settings.modules.len();
-        if add_companions(&mut settings, &repaired.schema) {
+        if add_companions(settings, &repaired.schema) {
             drop(repaired);
             selected
                 .modules
@@ -79,16 +110,16 @@ impl MockModels {
             first.iter().chain(&further).map(|error| format!("tolerated: {error}")),
         );
 
-        let repaired_dir = directory.join("repaired");
-        fs::create_dir(&repaired_dir)?;
-        for (name, text) in files {
-            fs::write(repaired_dir.join(name), text)?;
-        }
-        settings.yang_dirs.insert(0, repaired_dir.clone());
-        options.dirs.insert(0, repaired_dir.clone());
+        self.is_changed =
+            settings.modules.len() > named || !files.is_empty() || !left_out.is_empty();
+        self.has_own_selection |= !left_out.is_empty();
 
-        let has_own_selection = is_narrowed || !left_out.is_empty();
-        Ok((Self { settings, options, repaired_dir, has_own_selection }, schema))
+        for (name, text) in files {
+            fs::write(self.repaired_dir.join(name), text)?;
+        }
+        options.dirs.insert(0, self.repaired_dir.clone());
+        self.options = options;
+        Ok(schema)
     }
 
     pub(super) fn tell_agents(&self, tolerances: MockTolerances) -> anyhow::Result<()> {
@@ -96,7 +127,11 @@ impl MockModels {
         let selection =
             self.has_own_selection.then_some(ModuleSelection { modules, features, revisions });
         let note = serde_json::to_vec(&MockNote { tolerances, selection })?;
-        Ok(fs::write(self.repaired_dir.join(NOTE_FILE), note)?)
+
+        // An agent may be reading the earlier note.
+        let draft = self.repaired_dir.join(".draft");
+        fs::write(&draft, note)?;
+        Ok(fs::rename(draft, self.repaired_dir.join(NOTE_FILE))?)
     }
 
     pub(super) fn compile_again(&self) -> anyhow::Result<Schema> {

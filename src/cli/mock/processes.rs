@@ -9,6 +9,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -20,6 +21,8 @@ pub(super) struct Processes {
     directory: PathBuf,
     /// `None` after the signal to stop.
     agents: Arc<Mutex<Option<Vec<Child>>>>,
+    /// True while the mock compiles the models, and does not look for a signal.
+    is_preparing: Arc<AtomicBool>,
 }
 
 impl Processes {
@@ -32,8 +35,20 @@ impl Processes {
         let directory = base.join(format!("quorate-mock-{:08x}", random::number()? >> 32));
         let created = DirBuilder::new().mode(0o700).create(&directory);
         created.with_context(|| format!("cannot create {}", directory.display()))?;
-        kill_at_signal(Arc::clone(&agents), directory.clone())?;
-        Ok(Self { directory, agents })
+
+        let is_preparing = Arc::new(AtomicBool::new(true));
+        kill_at_signal(Arc::clone(&agents), directory.clone(), Arc::clone(&is_preparing))?;
+        Ok(Self { directory, agents, is_preparing })
+    }
+
+    pub(super) fn end_preparation(&self) {
+        self.is_preparing.store(false, Ordering::Relaxed);
+    }
+
+    /// Kills the agents. Others can be started afterwards.
+    pub(super) fn discard_agents(&self) {
+        let mut guard = lock(&self.agents);
+        end(guard.as_mut().map(std::mem::take).unwrap_or_default());
     }
 
     pub(super) fn directory(&self) -> &Path {
@@ -81,6 +96,7 @@ impl Drop for Processes {
 fn kill_at_signal(
     agents: Arc<Mutex<Option<Vec<Child>>>>,
     directory: PathBuf,
+    is_preparing: Arc<AtomicBool>,
 ) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listen = |kind| runtime.block_on(async { signal(kind) });
@@ -93,9 +109,10 @@ fn kill_at_signal(
             tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {}, _ = hangup.recv() => {} }
         });
 
+        kill(&agents);
+
         // Nothing else interrupts the compilation of the models.
-        let guard = lock(&agents);
-        if guard.as_ref().is_some_and(Vec::is_empty) {
+        if is_preparing.load(Ordering::Relaxed) {
             fs::remove_dir_all(directory).unwrap_or_default();
             #[expect(
                 clippy::exit,
@@ -104,8 +121,6 @@ fn kill_at_signal(
             )]
             std::process::exit(0);
         }
-        drop(guard);
-        kill(&agents);
     });
     Ok(())
 }
@@ -113,8 +128,10 @@ fn kill_at_signal(
 fn kill(agents: &Mutex<Option<Vec<Child>>>) {
     // The lock is held until all have ended, so that none writes into a removed directory.
     let mut guard = lock(agents);
-    let mut agents = guard.take().unwrap_or_default();
+    end(guard.take().unwrap_or_default());
+}
 
+fn end(mut agents: Vec<Child>) {
     // These calls fail only for a process that is gone.
     agents.iter_mut().for_each(|agent| drop(agent.kill()));
     agents.iter_mut().for_each(|agent| drop(agent.wait()));

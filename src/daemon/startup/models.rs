@@ -129,7 +129,8 @@ pub(crate) fn load(settings: &Settings, datastores: Datastores) -> anyhow::Resul
     let options = options(settings, datastores)?;
     let names: Vec<&str> = settings.modules.iter().map(|module| &*module.name).collect();
     tracing::info!(modules = names.join(" "), "compiling the models");
-    let schema = compile_with_alarms(&options, settings)?;
+    let mut schema = compile_with_alarms(&options, settings)?;
+    super::mock_note::await_tolerances(&settings.yang_dirs, &mut schema)?;
 
     check_layout(&schema)?;
     if let Some(users) = &settings.logins.users {

@@ -119,8 +119,10 @@ impl<'a, 'c> Types<'a, 'c> {
         }
         let type_ = self.convert(view, node, module)?;
         let id = TypeId(number(self.types.len())?);
+        let is_secret = self.is_secret(view, &type_);
+
         // The target of a leafref depends on its place, and a foreign type has a handle of its own.
-        if !matches!(type_, Type::Leafref { .. } | Type::Foreign { .. }) {
+        if !is_secret && !matches!(type_, Type::Leafref { .. } | Type::Foreign { .. }) {
             let first = *self.by_content.entry((type_.clone(), view.name())).or_insert(id);
             if first != id {
                 if view.name().is_some() {
@@ -130,16 +132,24 @@ impl<'a, 'c> Types<'a, 'c> {
             }
         }
 
-        if matches!(view.facts(), TypeFacts::String { patterns, .. } if patterns.iter().any(|it| mark(it) == Some(StringForm::Secret)))
-            || matches!(&type_, Type::Union(members) if members.iter().any(|it| self.secret.contains(it)))
-            || matches!(&type_, Type::Leafref { target_type, .. } if self.secret.contains(target_type))
-        {
+        if is_secret {
             self.secret.insert(id);
         }
         self.types.push(type_);
         self.names.extend(view.name().map(|name| (id, name)));
         self.by_address.insert(key, id);
         Ok(id)
+    }
+
+    fn is_secret(&self, view: TypeView<'c>, type_: &Type) -> bool {
+        let is_marked = |pattern: &PatternView<'_>| mark(pattern) == Some(StringForm::Secret);
+        match type_ {
+            Type::Union(members) => members.iter().any(|it| self.secret.contains(it)),
+            Type::Leafref { target_type, .. } => self.secret.contains(target_type),
+            _ => {
+                matches!(view.facts(), TypeFacts::String { patterns, .. } if patterns.iter().any(is_marked))
+            }
+        }
     }
 
     fn convert(

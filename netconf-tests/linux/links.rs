@@ -179,6 +179,21 @@ fn a_lease_brings_its_classless_routes_and_its_mtu() {
 }
 
 #[test]
+fn a_lease_keeps_ipv6_and_can_route_through_its_own_address() {
+    let Some((bridge, agent, device)) = start(None) else { return };
+    let mut server = Device::new(&bridge, bridge.outside);
+    server.serve_dhcp_with(&["classless-static-route,10.5.0.0/16,10.77.0.100", "mtu,576"]);
+    device.sh("ip address add 2001:db8::5/64 dev eth0 nodad");
+
+    commit(&agent, &format!("set {ETH0} ipv4 dhcp true"));
+    device.until("ip route show proto 114 | grep '10.5.0.0/16 dev eth0 scope link'");
+    await_no_alarm(&agent, "participant-failed");
+
+    let link = device.sh("ip address show eth0");
+    assert!(link.contains("mtu 1500") && link.contains("2001:db8::5"), "{link}");
+}
+
+#[test]
 fn the_commit_names_an_address_that_cannot_work() {
     let Some((bridge, agent, device)) = start(None) else { return };
     Device::new(&bridge, bridge.outside).sh("ip address add 2001:db8::7/64 dev eth0 nodad");

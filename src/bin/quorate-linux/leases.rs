@@ -20,9 +20,6 @@ pub(crate) const PROTOCOL: RouteProtocol = RouteProtocol::Other(114);
 /// The index of the link is added to this. So each link has a default route, behind a static one.
 const FIRST_METRIC: u32 = 1000;
 
-/// Servers that offer a lower MTU are taken to be wrong (RFC 791, 3.1).
-const MTU_MIN: u32 = 576;
-
 const EVERYWHERE: Prefix = Prefix { ip: IpAddr::V4(Ipv4Addr::UNSPECIFIED), len: 0 };
 
 /// The leases by the index of their link.
@@ -70,9 +67,9 @@ impl Lease {
 
     /// Returns its MTU, unless the interface has a configured one, or cannot work with it.
     pub(crate) fn mtu_for(&self, link: &Link, interface: &Interface) -> Option<u32> {
-        let least = if interface.ipv6.enabled == Some(true) { IPV6_MTU_MIN } else { MTU_MIN };
+        // A lower MTU would remove IPv6 from the link, and from the VLANs on it.
         self.mtu.filter(|mtu| {
-            interface.ipv4.mtu.is_none() && *mtu >= least && link.mtu_range().contains(mtu)
+            interface.ipv4.mtu.is_none() && *mtu >= IPV6_MTU_MIN && link.mtu_range().contains(mtu)
         })
     }
 
@@ -82,7 +79,8 @@ impl Lease {
             protocol: PROTOCOL,
             metric: FIRST_METRIC.saturating_add(link),
             special: None,
-            hops: vec![Hop { gateway, link }],
+            // A server can name the leased address itself, which means that no gateway is needed.
+            hops: vec![Hop { gateway: gateway.filter(|ip| *ip != self.address.ip), link }],
         };
 
         // Classless routes take the place of the router (RFC 3442, "DHCP Client Behavior").

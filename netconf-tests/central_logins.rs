@@ -1,4 +1,4 @@
-//! `quorate-pam` with the real PAM and FreeRADIUS.
+//! `quorate-pam` with the real PAM, FreeRADIUS and slapd.
 
 mod servers;
 
@@ -104,6 +104,24 @@ fn users_of_radius_get_their_groups_on_every_interface() {
     assert!(radius.log().contains("Calling-Station-Id = \"127.0.0.5\""), "{}", radius.log());
     assert!(!radius.log().contains("\"boss\""), "local passwords must stay on the machine");
     assert!(!pam.log().contains(PASSWORD) && !agent.log().contains(PASSWORD));
+}
+
+#[test]
+#[ignore = "needs slapd and root: `tools/check logins` runs it"]
+fn users_of_ldap_log_in_beside_a_group_of_40000() {
+    let agent = agent();
+    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let groups = "groups.admin.unix-groups = ['staff']\ngroups.readers.unix-groups = ['audit']";
+    let pam = LoginServer::pam_with_ldap(&agent, groups);
+
+    for (user, expected) in [
+        ("employee-number-40000", Access::Writes),
+        ("auditor", Access::Reads),
+        ("stranger", Access::Refused),
+    ] {
+        assert_eq!(access(&agent, &mut gnmi, user), [expected; 3], "{user}: {}", pam.log());
+    }
+    assert!(!logs_in(agent.ssh_port(), 2, "auditor", "wrong"));
 }
 
 #[test]

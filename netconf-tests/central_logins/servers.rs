@@ -1,4 +1,4 @@
-//! FreeRADIUS on loopback, and `quorate-pam` with its own PAM directory and Unix accounts.
+//! FreeRADIUS or slapd on loopback, and `quorate-pam` with its own PAM directory and Unix accounts.
 
 use crate::support::agent::{Agent, PASSWORD};
 use crate::support::eventually;
@@ -67,6 +67,23 @@ impl LoginServer {
         command.arg("-Xd").arg(agent.path("")).arg("-D").arg(unpacked.join("usr/share/freeradius"));
         command.env("LD_LIBRARY_PATH", libraries);
         Self::start(command, agent.path("radius.log"), "Ready to process requests")
+    }
+
+    /// Starts `quorate-pam` with the users and groups of slapd.
+    pub(super) fn pam_with_ldap(agent: &Agent, settings: &str) -> Self {
+        let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("ldap");
+        let module = unpacked.join("pam_ldap.so");
+        write_service(
+            agent,
+            &format!("auth required {0}\naccount required {0}\n", module.display()),
+        );
+
+        let pam = pam_command(agent, settings);
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/netconf-tests/central_logins/with-ldap");
+        let mut command = Command::new(script);
+        command.arg(unpacked).arg(PASSWORD).arg(pam.get_program()).args(pam.get_args());
+        command.current_dir(agent.path(""));
+        Self::start(command, agent.path("pam.log"), "attached")
     }
 
     /// Starts `quorate-pam` with these settings.

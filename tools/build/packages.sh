@@ -155,6 +155,6 @@ all_test_packages() {
     test_packages
 
     if command -v apt-get >/dev/null && [[ -z $(missing_packages libfreeradius3 libnss-wrapper) ]]; then
-        "$root/tools/build/radius"
+        "$root/tools/build/unpack" radius freeradius freeradius-common libfreeradius3 libpam-radius-auth
     fi
 }

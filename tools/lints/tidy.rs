@@ -80,6 +80,7 @@ const OWNED_WORDS: &[(&str, &[&str])] = &[
             "src/model/yang/libyang.rs",
             "src/model/yang/libyang/",
             "src/bin/quorate-pam/libpam.rs",
+            "src/bin/quorate-pam/unix_group.rs",
             "src/runtime/allocator.rs",
             "src/runtime/plugin_files.rs",
         ],

@@ -6,6 +6,7 @@ mod arguments;
 mod connection;
 mod libpam;
 mod settings;
+mod unix_group;
 mod worker;
 
 use arguments::PamArguments;

@@ -5,9 +5,10 @@
 
 use crate::libpam::{PamLibrary, PamTransaction};
 use crate::settings::{GroupMembers, PamSettings};
+use crate::unix_group;
 use anyhow::{Context, Result, bail, ensure};
 use nix::errno::Errno;
-use nix::unistd::{Gid, Group, User, getgrouplist};
+use nix::unistd::{Gid, User, getgrouplist};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 use std::ffi::CString;
@@ -131,7 +132,7 @@ fn is_member(
     }
 
     for name in &members.unix_groups {
-        let Some(group) = found(Group::from_name(name))? else { continue };
+        let Some(group) = found(unix_group::named(name))? else { continue };
         // A group can also list users who have no account.
         if gids.contains(&group.gid) || group.mem.iter().any(|name| name == user) {
             return Ok(true);

@@ -2,6 +2,7 @@
 
 mod application;
 mod cluster;
+mod collectors;
 mod modes;
 mod owners;
 mod udp;

@@ -119,7 +119,8 @@ fn a_leader_that_is_cut_off_says_so_and_resumes_with_a_start() {
     super::takes_start(&mut collector);
 
     cluster.nodes[1 - leader].pause();
-    collector.gets_a("subscription-suspended");
+    let reason = collector.gets_a("subscription-suspended").brief();
+    assert!(reason.contains("leadership-lost") || reason.contains("no-quorum"), "{reason}");
     cluster.nodes[1 - leader].resume();
     collector.awaits(|it| it.is(STARTED));
     collector.gets_a("push-update");

@@ -134,7 +134,7 @@ fn a_reset_and_a_restart_begin_the_stream_again() {
     let killed = Subscriber::at(&agent).ask("sn:kill-subscription{id=1}").error();
     assert!(killed.message.contains("delete it"), "{killed}");
     agent.terminate();
-    collector.gets_a("subscription-suspended");
+    collector.gets("subscription-suspended{reason=member-stopping}");
 }
 
 #[test]

@@ -19,6 +19,7 @@ pub(crate) struct Message {
     pub(crate) member: String,
     pub(crate) content: Element,
     pub(crate) raw: String,
+    pub(crate) publisher_id: u32,
     /// The size of each of its datagrams.
     pub(crate) datagrams: Vec<usize>,
 }
@@ -73,11 +74,27 @@ impl Message {
             false => raw.clone(),
         };
         let envelope = Element::parse(&xml).expect(&xml);
+        if envelope.name == "envelope" {
+            let content = envelope.child("contents").children[0].clone();
+            return Self {
+                member: envelope.child("hostname").text.clone(),
+                content,
+                raw,
+                publisher_id: 0,
+                datagrams,
+            };
+        }
         assert_eq!((&*envelope.name, envelope.children.len()), ("notification", 3), "{raw}");
 
         let is_content = |it: &&Element| !["eventTime", "sysName"].contains(&&*it.name);
         let content = envelope.children.iter().find(is_content).expect(&raw).clone();
-        Self { member: envelope.child("sysName").text.clone(), content, raw, datagrams }
+        Self {
+            member: envelope.child("sysName").text.clone(),
+            content,
+            raw,
+            publisher_id: 0,
+            datagrams,
+        }
     }
 
     pub(crate) fn is(&self, name: &str) -> bool {
@@ -156,7 +173,7 @@ impl Collector {
             let (header, payload) = buffer[..length].split_at(buffer[1].into());
             assert_eq!(usize::from(u16::from_be_bytes([header[2], header[3]])), length);
 
-            let ids = header[4..12].try_into().unwrap();
+            let ids: [u8; 8] = header[4..12].try_into().unwrap();
             let (mut bytes, mut sizes) = incomplete.remove(&ids).unwrap_or_default();
             let segment = header.get(14..16).map_or(1, |it| u16::from_be_bytes([it[0], it[1]]));
             assert_eq!(usize::from(segment >> 1), sizes.len(), "a segment is lost");
@@ -165,7 +182,11 @@ impl Collector {
 
             if segment & 1 == 1 {
                 assert_eq!(header[0], if bytes[0] == b'{' { 0x21 } else { 0x22 });
-                return Message::parse(String::from_utf8(bytes).unwrap(), sizes);
+                let publisher_id = u32::from_be_bytes(ids[..4].try_into().unwrap());
+                return Message {
+                    publisher_id,
+                    ..Message::parse(String::from_utf8(bytes).unwrap(), sizes)
+                };
             }
             incomplete.insert(ids, (bytes, sizes));
         }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// The alarms whose resources are names that mean something else on each member.
-const OF_OWN_RESOURCES: [&str; 12] = [
+const OF_OWN_RESOURCES: [&str; 13] = [
     "application-missing",
     "application-late",
     "application-behind",
@@ -20,6 +20,7 @@ const OF_OWN_RESOURCES: [&str; 12] = [
     "revocation-list-expired",
     "syslog-failed",
     "receiver-failed",
+    "message-too-long",
     "clock-jumped",
 ];
 

@@ -5,7 +5,9 @@ use super::server_models;
 use crate::daemon::configuration::Settings;
 use quorate_model::management::server::YangPush;
 use quorate_model::yang::libyang::{CompileError, CompileOptions, ModelTexts, compile};
-use quorate_model::yang::schema::{CONFIGURED_SUBSCRIPTIONS, SUBSCRIPTIONS, Schema, YANG_PUSH};
+use quorate_model::yang::schema::{
+    CONFIGURED_SUBSCRIPTIONS, ENVELOPE, SUBSCRIPTIONS, SUSPENSIONS, Schema, YANG_PUSH,
+};
 
 const DEVIATIONS: &str = "quorate-subscriptions";
 const OVER_RESTCONF: &str = "ietf-restconf-subscribed-notifications";
@@ -26,10 +28,18 @@ static MODULES: [(&str, &str); 6] = [
 ];
 
 /// The further modules for configured subscriptions.
-static CONFIGURED: [(&str, &str); 3] = [
+static CONFIGURED: [(&str, &str); 4] = [
     text!("ietf/push/", "ietf-subscribed-notif-receivers"),
     text!("ietf/push/", "ietf-udp-notif-transport"),
     text!("", "quorate-configured-subscriptions"),
+    text!("", "quorate-suspensions"),
+];
+
+/// The further modules for the notification envelope.
+static ENVELOPED: [(&str, &str); 3] = [
+    text!("", "ietf-yp-notification"),
+    text!("", "ietf-yang-push-revision"),
+    text!("", "quorate-envelope"),
 ];
 
 /// The files of the device come before these texts.
@@ -45,7 +55,8 @@ static IMPORTS: [(&str, &str); 7] = [
 
 /// Returns whether the agent adds a module here.
 pub(super) fn has(module: &str) -> bool {
-    module == CONFIGURED_SUBSCRIPTIONS || MODULES.iter().any(|it| it.0 == module)
+    [CONFIGURED_SUBSCRIPTIONS, SUSPENSIONS, ENVELOPE].contains(&module)
+        || MODULES.iter().any(|it| it.0 == module)
 }
 
 /// Compiles the models with the subscriptions that the settings ask for.
@@ -57,6 +68,16 @@ pub(super) fn compile_with_push(
     match settings.yang_push {
         YangPush::Dynamic => compile_dynamic(options, has_http),
         YangPush::Configured => compile(&with_configured(options, has_http)),
+        YangPush::Enveloped => {
+            let mut options = with_configured(options, has_http);
+            for (name, text) in ENVELOPED {
+                // The device may have other revisions of these drafts.
+                options.modules.retain(|it| it.0 != name);
+                options.features.retain(|it| it.0 != name);
+                add_module(&mut options, name, text);
+            }
+            compile(&options)
+        }
         YangPush::Off => compile(options),
     }
 }

@@ -127,6 +127,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "thread-slow",
     "clock-jumped",
     "event-times-ahead",
+    "message-too-long",
     "level-can-rise",
 ];
 

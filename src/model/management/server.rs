@@ -93,6 +93,8 @@ pub enum YangPush {
     Dynamic,
     /// Dynamic ones, configured ones, and named filters.
     Configured,
+    /// Like `Configured`, with the notification envelope and `module-version`.
+    Enveloped,
     /// None. If the models of the device have RFC 8639, an application can serve it.
     Off,
 }

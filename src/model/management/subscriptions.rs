@@ -124,6 +124,13 @@ impl<'s> SubscriptionNodes<'s> {
         })
     }
 
+    /// Returns whether the messages of configured subscriptions get the notification envelope.
+    pub fn uses_envelope(&self, root: &Container) -> bool {
+        let is_off =
+            |top: Part| top.leaf(self.schema, "enable-notification-envelope") == Some("false");
+        self.schema.has_envelope() && !self.top_in(root).is_some_and(is_off)
+    }
+
     /// Returns the path of a subscription.
     pub fn path_of(&self, id: u32) -> InstancePath {
         let top = InstancePath::default().child(self.top, Selector::None);

@@ -255,6 +255,13 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
+    /// Returns the id by which collectors of UDP-notif join segments. The cluster id is random, so it
+    /// differs between devices, and the incarnation makes it differ between their members.
+    pub fn publisher_id(&self) -> u32 {
+        let sum = self.cluster_id.wrapping_add(self.incarnation.into());
+        u32::try_from(sum & u128::from(u32::MAX)).unwrap_or_default()
+    }
+
     /// Returns the state of the pair, if its rules apply.
     pub(crate) fn pair_in_force(&self) -> Option<&PairState> {
         self.pair.as_ref().filter(|pair| pair.is_in_force())

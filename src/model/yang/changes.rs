@@ -36,6 +36,7 @@ pub struct ChangedInstance<'a> {
 }
 
 /// The neighbour of an entry. The first entry has `None`.
+#[derive(Clone)]
 pub struct PreviousEntry(pub Option<Selector>);
 
 /// The effect of a change on an instance itself.

@@ -22,6 +22,12 @@ pub const YANG_PUSH: &str = "ietf-yang-push";
 /// The module that the setting `yang-push = "configured"` adds.
 pub const CONFIGURED_SUBSCRIPTIONS: &str = "quorate-configured-subscriptions";
 
+/// The module with further reasons for `subscription-suspended`.
+pub const SUSPENSIONS: &str = "quorate-suspensions";
+
+/// The module that the setting `yang-push = "enveloped"` adds.
+pub const ENVELOPE: &str = "quorate-envelope";
+
 /// The module of the transport UDP-notif.
 pub const UDP_NOTIF: &str = "ietf-udp-notif-transport";
 
@@ -135,10 +141,17 @@ impl Schema {
         self.module_by_name(CONFIGURED_SUBSCRIPTIONS).is_some_and(|id| self.module(id).implemented)
     }
 
+    /// Returns whether configured subscriptions have the notification envelope and `module-version`.
+    pub fn has_envelope(&self) -> bool {
+        self.module_by_name(ENVELOPE).is_some()
+    }
+
     /// Returns whether `is_lacking` holds for a module, and no setting has added its part.
     pub fn lacks(&self, module: &str) -> bool {
         let is_for_configured = ["ietf-subscribed-notif-receivers", UDP_NOTIF].contains(&module);
-        is_lacking(module) && !(is_for_configured && self.has_configured_subscriptions())
+        let is_added = is_for_configured && self.has_configured_subscriptions()
+            || module == "ietf-yang-push-revision" && self.has_envelope();
+        is_lacking(module) && !is_added
     }
 
     /// Returns the enabled features that the agent has. Others are compiled, so that stored data keep working.

@@ -25,7 +25,7 @@ const LACKING_IN_UDP: [&str; 2] = ["local-address", "local-port"];
 /// A subscription that the agent can serve.
 pub struct ConfiguredSubscription {
     pub terms: Terms,
-    /// True if each receiver first gets the events since the start of the agent.
+    /// True if each receiver first gets all stored events.
     pub replays: bool,
     pub receivers: Vec<Receiver>,
 }

@@ -1,6 +1,7 @@
 //! The notifications of subscriptions, in XML and JSON. Equal subscriptions share the data
 //! in them.
 
+mod envelope;
 mod printer;
 
 use self::printer::TreePrinter;

@@ -16,6 +16,7 @@ pub mod terms;
 mod tests;
 pub mod touched;
 pub mod udp_notif;
+pub mod versions;
 
 /// RFC 8641 states all periods in centiseconds.
 const MS_PER_CENTISECOND: u64 = 10;

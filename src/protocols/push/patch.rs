@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const STEPS_PER_EDIT: u64 = 64;
 
 /// The change of one instance.
+#[derive(Clone)]
 pub struct PushEdit {
     pub(super) operation: ChangeType,
     pub(super) target: InstancePath,

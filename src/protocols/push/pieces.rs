@@ -95,6 +95,15 @@ impl Pieces {
         }
     }
 
+    /// Replaces the last `len` bytes, which must be in one printed piece.
+    pub(super) fn replace_end(&mut self, len: usize, end: &str) {
+        if let Some(PiecesPart::Printed(last)) = self.parts.back_mut() {
+            last.truncate(last.len() - len);
+            self.parts.push_back(PiecesPart::Printed(end.to_owned().into()));
+            self.total_bytes = self.total_bytes - len + end.len();
+        }
+    }
+
     /// Removes the first part.
     pub fn take(&mut self) -> Option<PiecesPart> {
         self.parts.pop_front()

@@ -4,14 +4,14 @@ use super::MS_PER_CENTISECOND;
 use super::operation::SubscriptionOperation;
 use crate::limits::PUSH_UPDATE_BYTES_MAX;
 use quorate_model::management::error::{ErrorHint, ErrorInfo, ErrorTag, ErrorType, RequestError};
-use quorate_model::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
+use quorate_model::yang::schema::{SUBSCRIPTIONS, SUSPENSIONS, Schema, YANG_PUSH};
 use std::fmt::Display;
 
 /// The message for a request that refers to a filter in `/filters`.
 pub(super) const NO_NAMED_FILTERS: &str = "there are no named filters: put the filter into the request, or set yang-push to \"configured\"";
 
 /// The reason why a subscription is refused, suspended or terminated. Each is an identity of
-/// RFC 8639 or RFC 8641.
+/// RFC 8639, of RFC 8641 or of `quorate-suspensions`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
     DatastoreNotSubscribable,
@@ -19,10 +19,14 @@ pub enum Reason {
     FilterUnavailable,
     FilterUnsupported,
     InsufficientResources,
+    LeadershipLost,
+    MemberStopping,
+    NoQuorum,
     NoSuchSubscription,
     NoSuchSubscriptionResync,
     OnChangeUnsupported,
     PeriodUnsupported,
+    SourceUnavailable,
     StreamUnavailable,
     SyncTooBig,
     UnchangingSelection,
@@ -46,10 +50,14 @@ impl Reason {
             Self::FilterUnavailable => (SUBSCRIPTIONS, "filter-unavailable"),
             Self::FilterUnsupported => (SUBSCRIPTIONS, "filter-unsupported"),
             Self::InsufficientResources => (SUBSCRIPTIONS, "insufficient-resources"),
+            Self::LeadershipLost => (SUSPENSIONS, "leadership-lost"),
+            Self::MemberStopping => (SUSPENSIONS, "member-stopping"),
+            Self::NoQuorum => (SUSPENSIONS, "no-quorum"),
             Self::NoSuchSubscription => (SUBSCRIPTIONS, "no-such-subscription"),
             Self::NoSuchSubscriptionResync => (YANG_PUSH, "no-such-subscription-resync"),
             Self::OnChangeUnsupported => (YANG_PUSH, "on-change-unsupported"),
             Self::PeriodUnsupported => (YANG_PUSH, "period-unsupported"),
+            Self::SourceUnavailable => (SUSPENSIONS, "source-unavailable"),
             Self::StreamUnavailable => (SUBSCRIPTIONS, "stream-unavailable"),
             Self::SyncTooBig => (YANG_PUSH, "sync-too-big"),
             Self::UnchangingSelection => (YANG_PUSH, "unchanging-selection"),
@@ -57,6 +65,13 @@ impl Reason {
             Self::UpdateTooBig => (YANG_PUSH, "update-too-big"),
         };
         format!("{module}:{name}")
+    }
+
+    /// Returns a reason that these models have. Those that an earlier release has stored lack ours.
+    pub fn known_to(self, schema: &Schema) -> Self {
+        let is_unknown = self.identity().starts_with(SUSPENSIONS)
+            && schema.module_by_name(SUSPENSIONS).is_none();
+        if is_unknown { Self::InsufficientResources } else { self }
     }
 
     fn error_tag(self) -> ErrorTag {

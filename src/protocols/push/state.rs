@@ -56,6 +56,8 @@ pub struct ReceiverState {
     pub error: Option<String>,
     pub sent: u64,
     pub excluded: u64,
+    /// The size of the last message under the present terms that some collectors would truncate.
+    pub long_message_bytes: Option<usize>,
 }
 
 /// The values of the leaf `state` (RFC 8639, 2.5.1).
@@ -187,7 +189,7 @@ impl StateWriter<'_> {
 }
 
 /// Converts JSON to the data of `node`. Returns `None` if deviations have removed one of its nodes.
-fn from_json(schema: &Schema, node: NodeId, value: &Value) -> Option<Child> {
+pub(super) fn from_json(schema: &Schema, node: NodeId, value: &Value) -> Option<Child> {
     let parser = JsonParser::new(schema, Seed::default(), ParsedContent::State);
     parser.value(node, &value.to_string()).ok()?
 }
@@ -254,16 +256,23 @@ fn capabilities(server: &Server, sources: &StateSources) -> Value {
         datastores.push(datastore_capabilities("startup", vec![only_periodic(NO_DATA)]));
     }
 
-    json!({
-        "datastore-capabilities": datastores,
-        CAPABILITIES: {
-            "periodic-notifications-supported": CONFIG_AND_STATE,
-            "minimum-update-period": PUSH_PERIOD_MS_MIN / MS_PER_CENTISECOND,
-            "on-change-supported": CONFIG_AND_STATE,
-            "minimum-dampening-period": 0,
-            "supported-excluded-change-type": ["all"],
-        },
-    })
+    let mut general = json!({
+        "periodic-notifications-supported": CONFIG_AND_STATE,
+        "minimum-update-period": PUSH_PERIOD_MS_MIN / MS_PER_CENTISECOND,
+        "on-change-supported": CONFIG_AND_STATE,
+        "minimum-dampening-period": 0,
+        "supported-excluded-change-type": ["all"],
+    });
+    if let Some(members) = general.as_object_mut().filter(|_| schema.has_envelope()) {
+        let metadata = json!({ "notification-envelope": true, "metadata": { "hostname-sequence-number": true } });
+        members.insert("ietf-yp-notification:notification-metadata".into(), metadata);
+        members.insert(
+            "ietf-yang-push-revision:yang-push-module-revision-supported".into(),
+            true.into(),
+        );
+    }
+
+    json!({ "datastore-capabilities": datastores, CAPABILITIES: general })
 }
 
 fn datastore_capabilities(name: &str, per_node: Vec<Value>) -> Value {

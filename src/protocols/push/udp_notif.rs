@@ -12,6 +12,8 @@ const SEGMENTS_MAX: usize = 1 << 15;
 
 /// The most that UDP carries over IPv4.
 pub(super) const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// The library of pmacct keeps the length of a joined message in 16 bits, and cuts off the rest.
+pub const SAFE_MESSAGE_BYTES_MAX: usize = 65_500;
 /// The least `max-segment-size`.
 pub(super) const SEGMENT_BYTES_MIN: usize = 64;
 /// Without `max-segment-size`, a datagram fits into an Ethernet frame, also with IPv6 and a tunnel.

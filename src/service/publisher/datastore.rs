@@ -5,6 +5,7 @@ use super::watch::{DataWatch, Pace, SharedUpdate};
 use crate::service::ClientSession;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::RequestError;
+use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;
 use quorate_protocols::push::messages::{PushMessage, UpdateKind};
@@ -12,7 +13,7 @@ use quorate_protocols::push::operation::SubscriptionOperation;
 use quorate_protocols::push::patch::{Churn, edits};
 use quorate_protocols::push::pieces::Pieces;
 use quorate_protocols::push::refusal::{Reason, refusal, too_big};
-use quorate_protocols::push::selection::Selection;
+use quorate_protocols::push::selection::{DataUpdate, Selection};
 use quorate_protocols::push::terms::Trigger;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +24,8 @@ pub(super) struct DatastoreSubscription {
     pub(super) watch: DataWatch,
     pub(super) trigger: Trigger,
     pub(super) is_suspended: bool,
+    /// Longer changes are divided among several patches.
+    pub(super) patch_bytes_max: usize,
     /// The `patch-id` of the next `push-change-update`.
     patch_id: u32,
     /// The time of the last `push-change-update`. A dampening period begins with it.
@@ -71,7 +74,15 @@ impl DatastoreSubscription {
             Trigger::OnChange { sync_on_start: false, .. } => {}
         }
 
-        Ok(Self { watch, trigger, is_suspended: false, patch_id: 0, sent_at: None, held: None })
+        Ok(Self {
+            watch,
+            trigger,
+            is_suspended: false,
+            patch_bytes_max: usize::MAX,
+            patch_id: 0,
+            sent_at: None,
+            held: None,
+        })
     }
 
     /// Continues with other terms, or from a new `push-update`. An error changes nothing.
@@ -84,6 +95,7 @@ impl DatastoreSubscription {
     ) -> Result<(), RequestError> {
         let mut first = Outbox::new(out.session, out.id, out.encoding);
         let mut new = Self::start(operation, selection, trigger, &mut first).await?;
+        new.patch_bytes_max = self.patch_bytes_max;
 
         // Without a `push-update`, the receiver still needs the changes under the old terms.
         if matches!(self.trigger, Trigger::OnChange { .. }) && first.records == 0 {
@@ -189,19 +201,36 @@ impl DatastoreSubscription {
 
         let encoding = out.encoding;
         let format = format!("{encoding:?}{excluded:?}");
-        let encoded = update.encoded(out.session, format, move |schema, data, steps| {
+        let printer = move |schema: &Arc<Schema>, data: &Arc<DataUpdate>, steps: &Steps<'_>| {
             encoding.changes(schema, data, &excluded, steps)
-        });
-        let edits = encoded.await.ok();
+        };
+        let edits = update.encoded(out.session, format, printer.clone()).await.ok();
 
         // An update without edits is not sent, so it begins no dampening period.
         if edits.as_ref().is_some_and(Pieces::is_empty) {
             return;
         }
 
-        let kind = UpdateKind::Changes { patch_id: self.patch_id };
-        out.add_record(encoding.update(out.id, kind, &update.data, edits));
-        self.patch_id = self.patch_id.wrapping_add(1);
+        let bytes_max = self.patch_bytes_max;
+        let patches = if edits.as_ref().is_some_and(|all| all.total_bytes() > bytes_max) {
+            let schema = Arc::clone(out.session.schema());
+            let data = Arc::clone(&update.data);
+            // The update as a whole has kept its limit already.
+            let divide =
+                move |steps: &Steps<'_>| printer(&schema, &data, steps)?.patches(bytes_max, steps);
+            match out.session.within(u64::MAX, divide).await {
+                Ok(patches) => patches.into_iter().map(Some).collect(),
+                Err(Stopped) => vec![edits],
+            }
+        } else {
+            vec![edits]
+        };
+
+        for patch in patches {
+            let kind = UpdateKind::Changes { patch_id: self.patch_id };
+            out.add_record(encoding.update(out.id, kind, &update.data, patch));
+            self.patch_id = self.patch_id.wrapping_add(1);
+        }
         self.sent_at = Some(Instant::now());
     }
 

@@ -3,10 +3,11 @@
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use quorate_model::base::time::EventTime;
-use quorate_model::yang::schema::SUBSCRIPTIONS;
+use quorate_model::yang::schema::{ModuleId, SUBSCRIPTIONS};
 use quorate_protocols::push::messages::{PushEncoding, PushMessage};
 use quorate_protocols::push::parameters::Parameters;
 use quorate_protocols::push::refusal::Reason;
+use std::collections::BTreeSet;
 
 pub(super) const STARTED: &str = "subscription-started";
 pub(super) const MODIFIED: &str = "subscription-modified";
@@ -50,15 +51,28 @@ impl<'a> Outbox<'a> {
 
     /// Adds `subscription-started` or `subscription-modified`, with the terms that it announces.
     pub(super) fn add_terms(&mut self, name: &str, terms: &Parameters) {
+        self.add_versioned_terms(name, terms, &BTreeSet::new());
+    }
+
+    /// Adds a notification with the terms and the versions of these modules.
+    pub(super) fn add_versioned_terms(
+        &mut self,
+        name: &str,
+        terms: &Parameters,
+        modules: &BTreeSet<ModuleId>,
+    ) {
         let path = format!("/{SUBSCRIPTIONS}:{name}");
-        let fill = |notice: Parameters| notice.merged(terms).with("id", self.id);
+        let fill =
+            |notice: Parameters| notice.merged(terms).with("id", self.id).with_versions(modules);
         let message = self.encoding.notice(self.session.schema(), clock::event_time(), &path, fill);
         self.messages.extend(message);
     }
 
     pub(super) fn add_state_change(&mut self, change: StateChange) {
         let (name, reason) = match change {
-            StateChange::Suspended(reason) => ("subscription-suspended", Some(reason)),
+            StateChange::Suspended(reason) => {
+                ("subscription-suspended", Some(reason.known_to(self.session.schema())))
+            }
             StateChange::Resumed => ("subscription-resumed", None),
             StateChange::Completed => ("subscription-completed", None),
             StateChange::Terminated(reason) => ("subscription-terminated", Some(reason)),

@@ -30,6 +30,8 @@ pub(super) struct ServedSubscription<'a> {
     pub(super) terms: Terms,
     /// Invariant: it is of the same kind as the target in `terms`.
     pub(super) source: Source<'a>,
+    /// The cause of `Progress::Terminated`, for a configured subscription, which is only suspended.
+    pub(super) suspension: Reason,
 }
 
 pub(super) enum Source<'a> {
@@ -57,7 +59,15 @@ impl<'a> ServedSubscription<'a> {
         place.set_on_change_selection(terms.on_change_selection());
 
         let permit = out.session.stream_permit(Establish.qualified_name());
-        Ok(Self { session: out.session, id: out.id, place, permit, terms, source })
+        Ok(Self {
+            session: out.session,
+            id: out.id,
+            place,
+            permit,
+            terms,
+            source,
+            suspension: Reason::InsufficientResources,
+        })
     }
 
     /// Returns whether it was ended from outside. It stays until the receiver is told so.
@@ -141,6 +151,7 @@ impl<'a> ServedSubscription<'a> {
         // These checks come last, so that the user gets nothing that is newer than the loss of
         // the right.
         let reason = if self.session.keep_up().await.is_err() {
+            self.suspension = Reason::NoQuorum;
             self.source.reason_for(PlaceEnd::CutOff)
         } else if !self.session.may_go_on(&self.permit).await {
             Reason::NoSuchSubscription
@@ -152,6 +163,11 @@ impl<'a> ServedSubscription<'a> {
 
     async fn take_into(&mut self, out: &mut Outbox<'_>) -> Progress {
         if let Some(end) = self.place.end.get() {
+            self.suspension = if matches!(end, PlaceEnd::CutOff) {
+                Reason::NoQuorum
+            } else {
+                Reason::SourceUnavailable
+            };
             return Progress::Terminated(self.source.reason_for(*end));
         }
 
@@ -169,6 +185,9 @@ impl<'a> ServedSubscription<'a> {
                 taken.unwrap_or_else(|reason| {
                     let user = &*out.session.user;
                     tracing::warn!(subscription = out.id, user, %reason, "ended a subscription");
+                    if matches!(reason, SubscriptionFailed::EventsLost) {
+                        self.suspension = Reason::UnsupportableVolume;
+                    }
                     Progress::Terminated(Reason::StreamUnavailable)
                 })
             }

@@ -1,6 +1,6 @@
 //! The alarms about configured subscriptions.
 
-use super::AlarmSeverity::{Major, Minor};
+use super::AlarmSeverity::{Info, Major, Minor};
 use super::NodeAlarm;
 
 const RESOURCE: &str = "subscriptions";
@@ -12,6 +12,8 @@ const NAMED_MAX: usize = 8;
 pub struct SubscriptionFaults {
     pub invalid: Vec<String>,
     pub of_receivers: Vec<String>,
+    /// The receivers that got a message which some collectors truncate.
+    pub long_messages: Vec<String>,
 }
 
 impl SubscriptionFaults {
@@ -29,8 +31,15 @@ impl SubscriptionFaults {
             "A receiver of a configured subscription gets no messages.",
             "Check the receiver and its configuration. The agent tries again by itself.",
         );
+        let long = Info.alarm(
+            "message-too-long",
+            RESOURCE,
+            "A UDP-notif message was longer than 64 KiB. It was sent whole, but pmacct truncates it.",
+            "For such a collector, divide the data among several subscriptions with narrower filters.",
+        );
 
-        let kinds = [(invalid, &self.invalid), (failed, &self.of_receivers)];
+        let kinds =
+            [(invalid, &self.invalid), (failed, &self.of_receivers), (long, &self.long_messages)];
         kinds.into_iter().filter(|(_, faults)| !faults.is_empty()).map(|(alarm, faults)| {
             let named = Vec::from_iter(faults.iter().take(NAMED_MAX).map(String::as_str));
             NodeAlarm { detail: Some(named.join("; ")), ..alarm }

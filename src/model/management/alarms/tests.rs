@@ -225,10 +225,12 @@ fn the_situations_produce_all_alarms_and_only_details_contain_data() {
         all.into_iter().chain(transport.alarms(TransportSource::Configuration, WallTime(0))),
     );
     all.push(super::syslog::syslog_failed("/dev/log", "SECRET"));
-    let [invalid, of_receivers] = [(); 2].map(|()| vec!["SECRET".to_owned()]);
+    let [invalid, of_receivers, long_messages] = [(); 3].map(|()| vec!["SECRET".to_owned()]);
     let ahead = ClusterState { events_ahead: Some(WallTime(0)), ..state(three()) };
     all.extend(super::clocks::ClockOffsets([(2, 0)].into()).alarm(&ahead));
-    all.extend(super::subscriptions::SubscriptionFaults { invalid, of_receivers }.alarms());
+    all.extend(
+        super::subscriptions::SubscriptionFaults { invalid, of_receivers, long_messages }.alarms(),
+    );
     let ids: BTreeSet<&str> = all.iter().map(|alarm| alarm.id).collect();
     assert_eq!(ids, ALARM_IDS.iter().copied().collect());
     for alarm in all {

@@ -89,6 +89,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf_if("read-only", cluster.is_read_only.then_some(truth(true)));
     top.leaf_if("member-name", stated(&cluster.node_name));
     top.leaf_if("incarnation", number(cluster.incarnation));
+    top.leaf_if("publisher-id", number(cluster.publisher_id().into()));
     top.leaf_if("boot", number(cluster.boot));
     top.leaf("phase", phase(cluster.phase));
     top.leaf("in-sync", truth(is_in_sync(cluster)));

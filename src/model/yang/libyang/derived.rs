@@ -3,7 +3,8 @@
 use super::compile::Draft;
 use crate::base::ids::Digest;
 use crate::yang::schema::{
-    ACCESS_CONTROL, IdentityId, Module, ModuleId, NameIndex, NodeId, NodeKind, Schema, SchemaNode,
+    ACCESS_CONTROL, IdentityId, Module, ModuleId, NameIndex, NodeId, NodeKind, SUSPENSIONS, Schema,
+    SchemaNode,
 };
 use crate::yang::types::ModuleNames;
 use sha2::{Digest as _, Sha256};
@@ -79,6 +80,9 @@ pub(super) fn configuration_modules(
         let identity = |id: &IdentityId| draft.identities.get(usize::try_from(id.0).ok()?);
         open.extend(derived.filter_map(identity).map(|identity| identity.module));
     }
+
+    // Only notifications have its identities, so members with and without it work together.
+    found.retain(|id| by_name.get(SUSPENSIONS) != Some(id));
     found
 }
 

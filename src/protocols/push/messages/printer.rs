@@ -3,7 +3,7 @@
 use super::PushEncoding;
 use crate::limits::UPDATE_PIECE_BYTES;
 use crate::push::patch::{ChangeType, PushEdit, edits, value_at};
-use crate::push::pieces::UpdatePrinter;
+use crate::push::pieces::{Pieces, UpdatePrinter};
 use crate::push::selection::DataUpdate;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::document::patch::resource_path;
@@ -16,6 +16,9 @@ use quorate_model::yang::print::{PrintProgress, Printer};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Container, Text, Tree};
 use std::sync::Arc;
+
+/// The bytes by which an edit can grow when it is not the first: a comma, and a longer `edit-id`.
+const EDIT_ID_BYTES: usize = 8;
 
 /// Prints the data of one notification, piece by piece.
 pub struct PushPrinter {
@@ -86,6 +89,30 @@ impl PushEncoding {
 }
 
 impl PushPrinter {
+    /// Divides its edits among patches of up to `bytes_max`, in their order. A longer edit stays whole.
+    pub fn patches(&self, bytes_max: usize, steps: &Steps<'_>) -> Result<Vec<Pieces>, Stopped> {
+        let measure = |edits: &[PushEdit]| {
+            let mut printer = self.encoding.printer(&self.schema, &self.update, Some(edits.into()));
+            Pieces::measure(&mut printer, steps, &|_, _| None)
+        };
+
+        let mut patches = Vec::new();
+        let mut open = Vec::new();
+        let mut open_bytes = 0;
+        for edit in self.edits.as_deref().unwrap_or_default() {
+            let bytes = measure(std::slice::from_ref(edit))?.total_bytes() + EDIT_ID_BYTES;
+            if !open.is_empty() && open_bytes + bytes > bytes_max {
+                patches.push(measure(&std::mem::take(&mut open))?);
+                open_bytes = 0;
+            }
+            open.push(edit.clone());
+            open_bytes += bytes;
+        }
+
+        patches.push(measure(&open)?);
+        Ok(patches)
+    }
+
     /// Appends the beginning of the next edit. Returns false if there is none.
     fn begin_edit(&mut self, out: &mut Vec<u8>) -> bool {
         let edits = self.edits.as_deref().unwrap_or_default();

@@ -42,8 +42,6 @@ const NO_OWNER: &str = "it has no owner: it is older than yang-push = \"configur
 /// The configured subscriptions of this node.
 pub(in crate::service) struct ConfiguredTable {
     state: Mutex<TableState>,
-    /// The time from which `configured-replay` repeats the events.
-    started: EventTime,
     /// The right to hold a long message for an application.
     long_delivery: Semaphore,
 }
@@ -66,6 +64,7 @@ struct Followed {
     tops: Container,
     leads: bool,
     has_local_data: bool,
+    uses_envelope: bool,
 }
 
 impl Followed {
@@ -75,7 +74,12 @@ impl Followed {
         for (node, child) in view.running.root.iter().filter(|(node, _)| nodes.is_defining(*node)) {
             tops.set(node, child.to_owned());
         }
-        Self { tops, leads: view.leads, has_local_data: view.members.is_some() }
+        Self {
+            uses_envelope: nodes.uses_envelope(&tops),
+            tops,
+            leads: view.leads,
+            has_local_data: view.members.is_some(),
+        }
     }
 
     fn may_have_own_data(&self, terms: &Terms) -> bool {
@@ -136,11 +140,7 @@ async fn follow_running(service: &SessionService, tasks: &mut JoinSet<()>) {
 
 impl ConfiguredTable {
     pub(super) fn new() -> Self {
-        Self {
-            state: Mutex::default(),
-            started: clock::event_time(),
-            long_delivery: Semaphore::new(1),
-        }
+        Self { state: Mutex::default(), long_delivery: Semaphore::new(1) }
     }
 
     /// Gives each receiver its order, and withdraws the others.
@@ -194,7 +194,8 @@ impl ConfiguredTable {
         let owner = Owner::of(&service.server.schema, definition).ok_or(NO_OWNER)?;
 
         if let Target::Stream(request) = &mut terms.target {
-            request.start = replays.then_some(self.started);
+            // Each stream looks up the beginning of the event log.
+            request.start = replays.then_some(EventTime::default());
         }
         let (share, terms) = match followed.leads {
             true => (Share::Everything, terms),
@@ -211,7 +212,15 @@ impl ConfiguredTable {
                 Destination::Application { .. } => Arc::default(),
             };
             let (definition, terms, owner) = (definition.clone(), terms.clone(), owner.clone());
-            orders.push(Order { definition, terms, owner, share, receiver, message_ids });
+            orders.push(Order {
+                definition,
+                terms,
+                owner,
+                share,
+                receiver,
+                uses_envelope: followed.uses_envelope,
+                message_ids,
+            });
         }
         Ok(orders)
     }
@@ -258,6 +267,10 @@ impl ConfiguredTable {
 
         for ConfiguredState { id, error, receivers, .. } in self.states() {
             faults.invalid.extend(error.map(|error| format!("subscription {id}: {error}")));
+            for (name, state) in &receivers {
+                let fault = |bytes| format!("subscription {id}, receiver {name}: {bytes} bytes");
+                faults.long_messages.extend(state.long_message_bytes.map(fault));
+            }
             for (name, state) in
                 receivers.into_iter().filter(|it| it.1.phase != ReceiverPhase::Active)
             {

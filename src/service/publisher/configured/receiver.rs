@@ -26,7 +26,8 @@ pub(super) struct Order {
     pub(super) owner: Owner,
     pub(super) share: Share,
     pub(super) receiver: Receiver,
-    /// The counter of the collector, for UDP-notif.
+    pub(super) uses_envelope: bool,
+    /// The counter of the collector, for UDP-notif and the envelope.
     pub(super) message_ids: Arc<AtomicU32>,
 }
 
@@ -88,6 +89,7 @@ impl Order {
     pub(super) fn has_stream_of(&self, other: &Self) -> bool {
         (&self.owner, self.share, &self.receiver) == (&other.owner, other.share, &other.receiver)
             && self.terms.encoding == other.terms.encoding
+            && self.uses_envelope == other.uses_envelope
     }
 }
 

@@ -3,15 +3,18 @@
 use super::link::{Link, LinkError};
 use super::receiver::{Order, ReceiverTask, Share};
 use crate::limits::RECEIVER_PAUSE_MS_MIN;
-use crate::runtime::lock;
+use crate::runtime::{clock, lock};
 use crate::service::ClientSession;
 use crate::service::publisher::outbox::{MODIFIED, Outbox, STARTED, StateChange};
 use crate::service::publisher::served::{Progress, ServedSubscription, Source};
 use quorate_model::management::error::RequestError;
+use quorate_model::yang::schema::ModuleId;
 use quorate_protocols::push::messages::PushMessage;
 use quorate_protocols::push::refusal::Reason;
 use quorate_protocols::push::state::ReceiverPhase;
 use quorate_protocols::push::terms::{Target, Trigger};
+use quorate_protocols::push::versions::modules_of;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,7 +80,7 @@ impl<'a> Stream<'a> {
             tokio::select! {
                 biased;
                 () = shutdown.requested() => {
-                    self.tell(StateChange::Suspended(Reason::InsufficientResources)).await;
+                    self.tell(StateChange::Suspended(Reason::MemberStopping)).await;
                     return Err(End::Restart);
                 }
                 _ = self.task.orders.changed() => self.follow_order(&mut served).await?,
@@ -95,22 +98,32 @@ impl<'a> Stream<'a> {
 
     /// Subscribes before it sends `subscription-started`, so that nothing after that is missed.
     async fn start(&mut self) -> Result<ServedSubscription<'a>, End> {
-        let terms = self.order.terms.clone();
+        let mut terms = self.order.terms.clone();
         let mut announced = terms.announced();
-        if let Target::Stream(request) = &terms.target
-            && let Some(start) = request.start
+        if let Target::Stream(request) = &mut terms.target
+            && let Some(start) = &mut request.start
         {
+            let log = self.session.service.events.replay_log();
+            *start = log.aged.unwrap_or(log.created).min(clock::event_time());
             announced = announced.with("replay-start-time", start.date_and_time());
+            if let Some(aged) = log.aged {
+                announced = announced.with("replay-previous-event-time", aged.date_and_time());
+            }
         }
 
         let mut out = self.outbox();
-        out.add_terms(STARTED, &announced);
+        out.add_versioned_terms(
+            STARTED,
+            &announced,
+            &announced_modules(self.session, &self.order).await,
+        );
         self.held = Some(std::mem::take(&mut out.messages));
 
         let place = self.session.subscription_place()?;
         let mut served = Box::pin(ServedSubscription::start(place, terms, &mut out)).await?;
-        if let Source::Stream(events) = &mut served.source {
-            events.omits_shared = self.order.share == Share::OwnData;
+        match &mut served.source {
+            Source::Stream(events) => events.omits_shared = self.order.share == Share::OwnData,
+            Source::Data(data) => data.patch_bytes_max = self.link.patch_bytes_max(),
         }
 
         self.send(&served, out).await?;
@@ -129,9 +142,12 @@ impl<'a> Stream<'a> {
             }
             Progress::Terminated(Reason::NoSuchSubscription) => Err(self.deny().await),
             // This member is cut off, or has missed events. Silence would mean that nothing happens.
-            Progress::Terminated(reason) => {
-                self.tell(StateChange::Suspended(Reason::InsufficientResources)).await;
-                Err(End::Suspended(format!("this member cannot go on: {}", reason.identity())))
+            Progress::Terminated(_) => {
+                self.tell(StateChange::Suspended(served.suspension)).await;
+                Err(End::Suspended(format!(
+                    "this member cannot go on: {}",
+                    served.suspension.identity()
+                )))
             }
         }
     }
@@ -148,7 +164,7 @@ impl<'a> Stream<'a> {
             // A former leader has no order for shared data. It cannot know whether it has a successor.
             let change = match self.session.service.publisher.configured.has_ended(&self.order) {
                 true => StateChange::Terminated(Reason::NoSuchSubscription),
-                false => StateChange::Suspended(Reason::InsufficientResources),
+                false => StateChange::Suspended(Reason::LeadershipLost),
             };
             self.tell(change).await;
             return Err(End::Restart);
@@ -156,7 +172,7 @@ impl<'a> Stream<'a> {
 
         // The receiver must not take its copy of the shared data from this member for current.
         if (self.order.share, new.share) == (Share::Everything, Share::OwnData) {
-            self.tell(StateChange::Suspended(Reason::InsufficientResources)).await;
+            self.tell(StateChange::Suspended(Reason::LeadershipLost)).await;
         }
         if self.held.is_some()
             || !new.has_stream_of(&self.order)
@@ -166,11 +182,16 @@ impl<'a> Stream<'a> {
         }
 
         let mut out = self.outbox();
-        out.add_terms(MODIFIED, &new.terms.announced());
+        out.add_versioned_terms(
+            MODIFIED,
+            &new.terms.announced(),
+            &announced_modules(self.session, &new).await,
+        );
         let modified = Box::pin(served.modify(new.terms.clone(), &mut out)).await;
         modified.map_err(|_refused| End::Restart)?;
 
         self.order = new;
+        self.link.long_message_bytes = None;
         self.send(served, out).await
     }
 
@@ -221,6 +242,12 @@ impl<'a> Stream<'a> {
         let state = &mut lock(&self.task.shared.status).state;
         state.sent += sent_records;
 
+        if let (None, Some(bytes)) = (state.long_message_bytes, self.link.long_message_bytes) {
+            let subscription = self.order.definition.id;
+            tracing::warn!(subscription, bytes, "sent a message that some collectors truncate");
+        }
+        state.long_message_bytes = self.link.long_message_bytes;
+
         let mut phase = ReceiverPhase::Active;
         match &served.source {
             Source::Stream(events) => state.excluded = self.excluded_before + events.excluded,
@@ -236,6 +263,17 @@ impl<'a> Stream<'a> {
     fn outbox(&self) -> Outbox<'a> {
         Outbox::new(self.session, self.order.definition.id, self.order.terms.encoding)
     }
+}
+
+/// Returns the modules for `module-version`, if the models have that list.
+async fn announced_modules(session: &ClientSession, order: &Arc<Order>) -> BTreeSet<ModuleId> {
+    if !session.schema().has_envelope() {
+        return BTreeSet::new();
+    }
+
+    let schema = Arc::clone(session.schema());
+    let order = Arc::clone(order);
+    session.work(move || modules_of(&schema, &order.terms.target)).await
 }
 
 /// Returns false if the orders are for different streams of events.

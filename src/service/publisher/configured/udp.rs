@@ -9,8 +9,6 @@ use quorate_protocols::push::pieces::Pieces;
 use quorate_protocols::push::udp_notif::{MessageHeader, Segmentation, Segmenter};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::io::Interest;
 use tokio::net::{UdpSocket, lookup_host};
@@ -22,7 +20,6 @@ pub(super) struct UdpLink {
     address: SocketAddr,
     segmentation: Segmentation,
     publisher_id: u32,
-    message_ids: Arc<AtomicU32>,
     /// The start of the current burst, and its datagrams so far.
     burst: (Instant, u32),
 }
@@ -30,8 +27,7 @@ pub(super) struct UdpLink {
 impl UdpLink {
     pub(super) async fn open(
         destination: &UdpDestination,
-        incarnation: u64,
-        message_ids: Arc<AtomicU32>,
+        publisher_id: u32,
     ) -> Result<Self, LinkError> {
         let (socket, address) = connect(destination).await.map_err(|error| {
             LinkError::Unreachable(format!("cannot send to {}: {error}", destination.host))
@@ -41,8 +37,7 @@ impl UdpLink {
             socket,
             address,
             segmentation: destination.segmentation,
-            publisher_id: u32::try_from(incarnation & u64::from(u32::MAX)).unwrap_or_default(),
-            message_ids,
+            publisher_id,
             burst: (Instant::now(), 0),
         })
     }
@@ -56,9 +51,9 @@ impl UdpLink {
         &mut self,
         session: &ClientSession,
         encoding: PushEncoding,
+        message_id: u32,
         mut pieces: Pieces,
     ) -> Result<(), LinkError> {
-        let message_id = self.message_ids.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let header = MessageHeader { encoding, publisher_id: self.publisher_id, message_id };
         let mut segmenter = Segmenter::new(header, self.segmentation, pieces.total_bytes());
 

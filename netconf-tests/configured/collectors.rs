@@ -1,0 +1,97 @@
+//! The properties of messages on which pmacct and NetGauze rely.
+
+use super::{STARTED, agent, change, changes_of_rack, configure, settings_for, takes_start};
+use crate::support::agent::Agent;
+use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::collector::Collector;
+use crate::support::push::{edit, terms};
+use crate::support::socket::Socket;
+use serde_json::{Value, json};
+
+#[test]
+fn the_publisher_id_differs_between_devices_and_outlives_a_restart() {
+    let [one, other] = [agent(), agent()].map(|mut agent| {
+        let mut collector = Collector::new();
+        configure(&agent, &collector.subscription(1, &changes_of_rack()));
+        let id = collector.gets_a(STARTED).publisher_id;
+
+        agent.crash();
+        assert_eq!(collector.awaits(|it| it.is(STARTED)).publisher_id, id);
+        let state = agent
+            .session()
+            .request("<get><filter><cluster-state xmlns='urn:quorate:cluster'/></filter></get>");
+        let shown = state.element.child("data").child("cluster-state").value("publisher-id");
+        assert_eq!(shown, Some(id.to_string()));
+        id
+    });
+    assert_ne!(one, other);
+}
+
+#[test]
+fn long_changes_are_divided_and_a_long_snapshot_raises_an_alarm() {
+    let agent = Agent::start_with(settings_for("enveloped"));
+    let mut collector = Collector::new();
+    configure(&agent, &collector.subscription(1, &terms("running", "/a:rack/a:port", "on-change")));
+    takes_start(&mut collector);
+
+    let kind = "k".repeat(1000);
+    let ports = String::from_iter((0..70).map(|it| format!(" port{{name=p{it} kind={kind}}}")));
+    edit(&agent, &format!("rack{{{ports}}}"));
+
+    let counts = ["0", "1"].map(|patch_id| {
+        let message = collector.gets_a("push-change-update");
+        let patch = message.content.child("datastore-changes").child("yang-patch");
+        assert_eq!(patch.child("patch-id").text, patch_id);
+        assert!(message.raw.len() <= 65_500);
+        patch.all("edit").count()
+    });
+    assert_eq!(counts[0] + counts[1], 70);
+
+    change(&agent, "yp:datastore-xpath-filter=/a:rack");
+    assert_eq!(collector.awaits(|it| it.is("push-update")).raw.matches(&kind).count(), 70);
+    await_alarm(&agent, "message-too-long", "info subscriptions: * (subscription 1, *)\n*");
+
+    change(&agent, "yp:datastore-xpath-filter=/a:site");
+    await_no_alarm(&agent, "message-too-long");
+}
+
+#[test]
+fn the_envelope_counts_messages_and_the_start_names_the_modules() {
+    let agent = Agent::start_with(settings_for("enveloped"));
+    let mut collector = Collector::new();
+    configure(&agent, &collector.subscription(1, &(changes_of_rack() + " encoding=encode-json")));
+
+    let [started, update] = [1, 2].map(|number| {
+        let message: Value = collector.next().raw.parse().unwrap();
+        let envelope = &message["ietf-yp-notification:envelope"];
+        assert_eq!(envelope["sequence-number"], number);
+        assert!(envelope["event-time"].as_str().unwrap().starts_with("20"));
+        envelope["contents"].clone()
+    });
+    let started = &started["ietf-subscribed-notifications:subscription-started"];
+    assert_eq!(started["ietf-yang-push-revision:module-version"][0]["name"], "rack");
+    assert!(started["ietf-yang-push-revision:yang-library-content-id"].is_string());
+    assert_eq!(update["ietf-yang-push:push-update"]["id"], 1);
+
+    let off = "<subscriptions xmlns='urn:ietf:params:xml:ns:yang:ietf-subscribed-notifications'>
+        <enable-notification-envelope xmlns='urn:ietf:params:xml:ns:yang:ietf-yp-notification'
+        >false</enable-notification-envelope></subscriptions>";
+    configure(&agent, off);
+    assert!(collector.gets_a(STARTED).raw.contains("ietf-notification:notification"));
+}
+
+#[test]
+fn a_replay_has_the_events_from_before_a_restart() {
+    let mut agent = agent();
+    let event = json!({ "event": { "rack:bell": { "note": "early" } } });
+    Socket::attach(&agent, "bell", json!({})).request("notify", event).unwrap();
+    agent.terminate();
+    agent.run();
+
+    let mut collector = Collector::new();
+    let events = "stream=NETCONF stream-xpath-filter=/a:bell configured-replay";
+    configure(&agent, &collector.subscription(1, events));
+    collector.gets_a(STARTED);
+    collector.gets("bell{note=early}");
+    collector.gets_a("replay-completed");
+}

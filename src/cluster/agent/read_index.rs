@@ -21,11 +21,13 @@ pub(super) struct ReadIndex<T> {
     asked_at: Option<Timestamp>,
     /// The number of the last question that was answered.
     answered: u64,
+    /// The number of the last question that `ask_ahead` has promised.
+    ahead: u64,
 }
 
 impl<T> Default for ReadIndex<T> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), asked: 0, asked_at: None, answered: 0 }
+        Self { waiting: VecDeque::new(), asked: 0, asked_at: None, answered: 0, ahead: 0 }
     }
 }
 
@@ -35,12 +37,25 @@ impl<T> ReadIndex<T> {
         self.waiting.push_back((self.asked.saturating_add(1), request));
     }
 
+    /// Makes a question due for a request that has arrived, but is added later. Returns its number.
+    pub(super) fn ask_ahead(&mut self) -> u64 {
+        self.ahead = self.asked.saturating_add(1);
+        self.ahead
+    }
+
+    /// Adds a request with its question from `ask_ahead`. It overtakes no other request.
+    pub(super) fn add_asked_ahead(&mut self, question: u64, request: T) {
+        let of_last = self.waiting.back().map_or(0, |(question, _)| *question);
+        self.waiting.push_back((question.max(of_last), request));
+    }
+
     /// Returns the number of the question to ask now, if one is due: for new requests, or because
     /// no answer came to the last one.
     pub(super) fn question(&self, now: Timestamp) -> Option<u64> {
-        let (last, _) = self.waiting.back()?;
+        let ahead = (self.ahead > self.asked).then_some(self.ahead);
+        let last = ahead.or(self.waiting.back().map(|(question, _)| *question))?;
         let unanswered = self.asked.saturating_sub(self.answered);
-        let is_new = *last > self.asked && unanswered < READ_INDEX_QUESTIONS_MAX;
+        let is_new = last > self.asked && unanswered < READ_INDEX_QUESTIONS_MAX;
         let is_late = unanswered > 0 && self.again_at().is_none_or(|at| at <= now);
         (is_new || is_late).then_some(self.asked.saturating_add(1))
     }

@@ -62,6 +62,8 @@ pub(super) struct Decisions {
     /// lowest open request.
     floors: BTreeMap<(Incarnation, u64), u64>,
     barriers: ReadIndex<Barrier>,
+    /// The validations on which participants vote, each with the question for its read index.
+    asked_ahead: BTreeMap<TxId, u64>,
     /// Commits that wait until the members have applied them.
     acks: BTreeSet<Ack>,
     /// Commits that may confirm a pending confirmed commit. They wait until its age is known
@@ -88,6 +90,12 @@ impl Decisions {
     /// Forgets the request: its outcome is in the log, or another copy of it may be decided.
     pub(in crate::agent) fn forget(&mut self, txid: TxId) {
         self.known.remove(&txid);
+        self.asked_ahead.remove(&txid);
+    }
+
+    /// Lets the proof of leadership for a validation travel beside its vote (PROTOCOL L4).
+    pub(super) fn prove_beside_vote(&mut self, txid: TxId) {
+        self.asked_ahead.insert(txid, self.barriers.ask_ahead());
     }
 }
 
@@ -236,13 +244,18 @@ impl LeaderRole {
     /// Ends a request without a log entry. The conclusion is sent when nothing that it depends on
     /// can be lost any more.
     fn conclude(&mut self, around: &mut Surroundings, txid: TxId, conclusion: Conclusion) {
+        let question = self.decisions.asked_ahead.remove(&txid);
         let seen = around.head.last_index();
         let proven = around.rules.hold(Rule::ProvenConclusions);
         if (around.peers.alone || !proven) && seen.is_none() {
             return self.deliver(around, txid, conclusion);
         }
         let after = seen.unwrap_or(around.applied);
-        self.decisions.barriers.add_request(Barrier { txid, conclusion, after });
+        let barrier = Barrier { txid, conclusion, after };
+        let Some(question) = question else { return self.decisions.barriers.add_request(barrier) };
+
+        self.decisions.barriers.add_asked_ahead(question, barrier);
+        self.release_barriers(around);
     }
 
     /// Ends a request with errors. This leader does not write it to the log.

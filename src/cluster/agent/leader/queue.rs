@@ -107,6 +107,9 @@ impl LeaderRole {
         } else if voters.is_empty() {
             self.decide_change(around, attempt.asked, evaluated, step);
         } else {
+            if asked.test_only {
+                self.decisions.prove_beside_vote(asked.txid());
+            }
             match self.votes.place_vote(around, attempt, evaluated, Arc::new(voters)) {
                 Placement::Opened(end) => self.finish_vote(around, end),
                 Placement::Blocked(request) => self.block(around, *request),

@@ -4,6 +4,7 @@ use super::*;
 use crate::agent::question::Question;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
 use crate::replication::message::{PrepareAsk, Verdict};
+use quorate_model::management::request::ConfigSource;
 
 #[test]
 fn participants_of_several_members_amend_a_change_in_the_order_of_their_priority() {
@@ -106,4 +107,33 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
         cluster.answer_call(follower, HookAnswer::Yes);
     }
     assert!(gets_vote(&mut cluster));
+}
+
+#[test]
+fn a_validation_proves_leadership_during_its_vote_but_not_before_it() {
+    for is_cut_off_before in [false, true] {
+        let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);
+        let leader = cluster.leader();
+        let others = Vec::from_iter((1..=3).filter(|id| *id != leader));
+        let links = Vec::from_iter(others.iter().map(|id| [leader, *id]));
+        let at = cluster.open(leader);
+        cluster.ok(at, cluster.set(Datastore::Candidate, "a", Some("x")));
+
+        if is_cut_off_before {
+            cluster.cut.clone_from(&links);
+            let now = cluster.now();
+            let agent = &mut cluster.nodes.get_mut(&leader).unwrap().agent;
+            others.iter().for_each(|id| agent.peer_lost(now, Incarnation(*id)));
+        }
+        let source = ConfigSource::Datastore(Datastore::Candidate);
+        let reply = cluster.begin(at, Request::Validate { source });
+        if !is_cut_off_before {
+            others.iter().for_each(|id| cluster.answer_call(*id, HookAnswer::Yes));
+        }
+
+        // No message arrives after the last vote.
+        cluster.cut = links;
+        cluster.answer_call(leader, HookAnswer::Yes);
+        assert_eq!(cluster.answer(leader, reply), (!is_cut_off_before).then_some(Answer::Ok));
+    }
 }

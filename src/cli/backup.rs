@@ -18,7 +18,7 @@ use std::process::ExitCode;
 /// The priority of the copy. It must not take processor time from the agent.
 const NICENESS: i32 = 19;
 
-/// Write the data of a running agent to a file.
+/// Back up a running agent to a file.
 ///
 /// The backup has the configuration of all members, the YANG models, the history and the earlier
 /// revisions. Any member can make it, and clients are not interrupted. Run it as root or as the account
@@ -33,11 +33,11 @@ pub(super) struct BackupArguments {
     file: PathBuf,
 }
 
-/// Fill an empty data directory from a backup.
+/// Restore a backup into an empty data directory.
 ///
-/// The agent must not run. When it starts, it is the only member of its cluster, and other nodes can
+/// Stop the agent first. When it starts, it is the only member of its cluster, and other nodes can
 /// join with a token. Use this only if no member of the cluster is left: members that still run do not
-/// learn of it, and would go on as a second cluster.
+/// learn of it, and would continue as a second cluster.
 #[derive(Debug, Args)]
 pub(super) struct RestoreArguments {
     #[command(flatten)]
@@ -52,7 +52,7 @@ pub(super) struct RestoreArguments {
     #[arg(long, value_name = "NAME", env = "QUORATE_NODE_NAME", hide_env_values = true)]
     node_name: Option<NodeName>,
 
-    /// The file of `quorate backup`, or the data directory of a member that does not run.
+    /// A file from `quorate backup`, or the data directory of a stopped member.
     #[arg(value_name = "BACKUP|DIR")]
     source: PathBuf,
 }

@@ -26,11 +26,11 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct CompareArguments {
-    /// The earlier models: a module, a folder of modules, or a file of settings.
+    /// The earlier models: a module, a folder of modules, or a configuration file.
     old: PathBuf,
     /// The later ones.
     new: PathBuf,
-    /// A further folder with the modules that they import. Can be repeated.
+    /// An additional folder with imported modules. Can be repeated.
     #[arg(long, value_name = "DIR")]
     yang_dir: Vec<PathBuf>,
 }

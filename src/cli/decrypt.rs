@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Print a text file of an encrypted data directory.
+/// Print a text file from an encrypted data directory.
 ///
 /// This reads startup.xml, the other XML files, and the files with keys. The agent may be running. A
 /// text that is not encrypted is printed as it is.

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 
 /// Write the running configuration to a file, for `quorate import`.
 ///
-/// It contains what your account may read on this member, also secrets and node-local data. If
+/// It contains what your account may read on this member, including secrets and node-local data. If
 /// there are node-local data, it names this member.
 #[derive(Debug, Args)]
 #[command(

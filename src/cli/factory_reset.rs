@@ -32,7 +32,7 @@ pub(super) struct FactoryResetArguments {
     #[arg(long, value_name = "FILE", env = "QUORATE_CONFIG", hide_env_values = true)]
     config: Option<PathBuf>,
 
-    /// The data directory of an agent that does not run.
+    /// The data directory of a stopped agent.
     #[arg(long, value_name = "DIR", env = "QUORATE_DATA_DIR", hide_env_values = true)]
     data_dir: Option<PathBuf>,
 

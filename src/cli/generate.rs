@@ -20,7 +20,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct GenerateArguments {
-    /// A folder of modules, as for `quorate mock`, or the file with the settings of the device.
+    /// A folder of modules, as for `quorate mock`, or the device's configuration file.
     models: PathBuf,
     /// The language of the code.
     #[arg(long, value_enum)]

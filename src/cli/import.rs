@@ -16,10 +16,10 @@ use std::process::ExitCode;
 /// A shorter file is sent as it is, so that errors have the right column.
 const INDENTED_BYTES_MAX: usize = 1 << 20;
 
-/// Replace the running configuration by the content of files, in one commit.
+/// Replace the running configuration with the contents of files, in one commit.
 ///
 /// A file has XML, JSON, set commands or braces, as `quorate export` and other tools save them.
-/// Everything that the files lack is deleted, also access rules. After an error, nothing has changed.
+/// Everything that the files lack is deleted, including access rules. After an error, nothing has changed.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "Examples:\n  quorate import --dry-run lab.json\n  quorate import --merge interfaces.xml routing.xml"

@@ -66,7 +66,7 @@ quorate-split, quorate-new-key, quorate-upgrade and quorate-migrate.";
 /// A NETCONF/YANG management agent with active-active high availability.
 ///
 /// Quorate serves the configuration of a device or a service over NETCONF, RESTCONF and gNMI,
-/// based on YANG models (RFC 7950). When it confirms a change with ok, the change is on disk.
+/// based on YANG models (RFC 7950). When it acknowledges a change, the change is on disk.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = env!("QUORATE_VERSION"))]
 #[command(max_term_width = 100, after_help = AFTER_HELP)]

@@ -98,7 +98,7 @@ pub(super) struct ModelArguments {
     #[arg(long, value_name = "FILE", env = "QUORATE_KEY_FILE", hide_env_values = true)]
     key_file: Option<PathBuf>,
 
-    /// The file with the key that the data had before. Without a key-file, a start decrypts them.
+    /// The previous encryption key. Without a key-file, the agent decrypts the data at startup.
     #[arg(long, value_name = "FILE", env = "QUORATE_PREVIOUS_KEY_FILE", hide_env_values = true)]
     previous_key_file: Option<PathBuf>,
 }
@@ -152,7 +152,7 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true)]
     unix: Option<UnixListen>,
 
-    /// The path of the socket for applications, or off.
+    /// The path of the application socket, or off.
     ///
     /// The default is applications.sock beside netconf.sock, and NAME-applications.sock beside any
     /// other local socket NAME.sock.
@@ -179,7 +179,7 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "HOST:PORT", env = "QUORATE_ADVERTISE", hide_env_values = true)]
     advertise: Option<HostPort>,
 
-    /// The addresses of the voters, with commas, for a cluster that forms by itself.
+    /// The comma-separated addresses of the voters, for a cluster that forms automatically.
     ///
     /// Requires --secret-file. Both are the same on all nodes. Other nodes become learners.
     #[arg(
@@ -196,7 +196,7 @@ pub(super) struct RunArguments {
     #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE", hide_env_values = true)]
     secret_file: Option<PathBuf>,
 
-    /// The two seeds are control cards, either of which goes on without the other.
+    /// The two seeds are control cards, and either can run without the other.
     ///
     /// Both need this setting, and `quorate attend` with a fence.
     #[arg(long, value_name = "BOOL", env = "QUORATE_PAIR", hide_env_values = true)]

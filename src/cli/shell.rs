@@ -24,7 +24,7 @@ Examples:
 const NO_END: &str = "the agent has refused or ended the session: see its log. A commit without an \
     answer may have taken effect";
 
-/// Open the command line of the agent, as the account that runs this command.
+/// Open the agent's CLI as the current user.
 ///
 /// Without a terminal, the commands are read from standard input. The first error then ends them with
 /// the exit status 1, and changes that are not committed are discarded.
@@ -34,10 +34,10 @@ pub(super) struct ShellArguments {
     /// The agent's local socket.
     #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true, default_value = DEFAULT_SOCKET)]
     socket: PathBuf,
-    /// Commands to carry out, separated by semicolons.
+    /// Commands to run, separated by semicolons.
     #[arg(value_name = "COMMANDS")]
     commands: Vec<String>,
-    /// For a ForceCommand of OpenSSH: carry out the commands of its client, if there are any.
+    /// For OpenSSH's ForceCommand: run the client's commands, if any.
     #[arg(long, conflicts_with = "commands")]
     forced: bool,
 }

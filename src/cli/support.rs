@@ -14,7 +14,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Collect the facts about all members in one file, for support.
+/// Collect diagnostics from all members in one archive, for your vendor.
 ///
 /// The archive has a folder for each member that answers, with its version, status, alarms,
 /// applications, history, metrics, recent log lines and settings. It has no secrets. The cluster needs

@@ -49,7 +49,7 @@ pub(super) struct VerifyArguments {
     #[arg(long, value_name = "FILE.xml")]
     save: Option<PathBuf>,
 
-    /// The data directory, or the file of `quorate backup`.
+    /// The data directory, or a file from `quorate backup`.
     #[arg(value_name = "DIR|BACKUP")]
     directory: PathBuf,
 }

@@ -13,7 +13,7 @@ use quorate_model::attend::packets::VirtualAddress;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Hold virtual addresses while this member leads, and run hooks, a health check and the fence.
+/// Hold the virtual IPs while this member leads, and run hooks, a health check and the fence.
 ///
 /// Run it as root beside each agent that may lead, and set `attended = true` under `[cluster]` in the
 /// configuration files of these agents. It needs only the capabilities CAP_NET_ADMIN and CAP_NET_RAW.
@@ -24,7 +24,7 @@ pub(super) struct AttendArguments {
     /// The agent's local socket.
     #[arg(long, value_name = "PATH", env = "QUORATE_UNIX", hide_env_values = true, default_value = DEFAULT_SOCKET)]
     socket: PathBuf,
-    /// An address that follows the leader, such as 192.0.2.100/24. Separate several by commas.
+    /// An address that follows the leader, such as 192.0.2.100/24. Separate several with commas.
     #[arg(
         long,
         value_name = "ADDRESS/LENGTH",
@@ -45,7 +45,7 @@ pub(super) struct AttendArguments {
     /// status 0 only if that card was reset or is off.
     #[arg(long, value_name = "PROGRAM", env = "QUORATE_FENCE", hide_env_values = true)]
     fence: Option<PathBuf>,
-    /// The time after which the fence is killed, and has failed.
+    /// The time after which the fence is killed and counts as failed.
     #[arg(
         long,
         value_name = "SECONDS",

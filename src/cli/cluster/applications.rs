@@ -35,7 +35,7 @@ pub(in crate::cli) struct ApplicationsArguments {
     /// Show the messages of an application until Ctrl-C, without secrets.
     #[arg(long, value_name = "NAME", conflicts_with = "coverage")]
     trace: Option<String>,
-    /// The socket for applications, for these two flags. By default, it lies beside that for NETCONF.
+    /// The application socket, for these two flags. By default, it is next to the NETCONF socket.
     #[arg(long, value_name = "PATH")]
     applications: Option<PathBuf>,
     /// The agent's local socket for NETCONF.

@@ -24,7 +24,7 @@ Examples:
   Prepare a node for a planned stop:
     quorate cluster transfer-leadership
 
-  Remove a member that is lost for good:
+  Remove a permanently lost member:
     quorate cluster remove n3
 
   List the last changes, and return to an earlier revision:

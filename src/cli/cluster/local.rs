@@ -15,7 +15,7 @@ use quorate_protocols::shell::words::{printable, printable_xml};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
-/// Show or change which data each member has for itself.
+/// Show or change which data are node-local.
 ///
 /// All data are shared, unless the layout makes them node-local. Node-local data are stored on all
 /// members, too, but each member sees and uses only its own. The longest matching path decides. The
@@ -46,7 +46,7 @@ struct PathArguments {
 
 /// Show or change the node-local data of a member.
 ///
-/// This works on any member, also for a member that is away. On a member that has no leader, --edit changes
+/// This works on any member, even for an unreachable member. On a member that has no leader, --edit changes
 /// the data of this member provisionally: its applications use them at once, and the change is proposed as
 /// soon as there is a leader.
 #[derive(Debug, Args)]

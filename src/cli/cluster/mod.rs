@@ -55,7 +55,7 @@ pub(super) struct ClusterArguments {
 
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
-    /// Found a cluster on this node, so that other nodes can join.
+    /// Create a cluster on this node, so that other nodes can join.
     ///
     /// Run this once, on the first node. The node keeps its configuration. All other nodes join
     /// with a token. A pair needs it only in a new chassis whose other slot is empty.
@@ -135,7 +135,7 @@ enum ClusterCommand {
         #[arg(value_parser = PossibleValuesParser::new(Policy::ALL.map(Policy::name)))]
         preset: String,
     },
-    /// Use the new formats of a new version, after all members have been upgraded.
+    /// Enable the new version's formats, after all members have been upgraded.
     ///
     /// Before this command, each member can go back to the earlier version. After it, none can. If
     /// some members do not support the new formats yet, the command is refused.
@@ -145,7 +145,7 @@ enum ClusterCommand {
     FinishUpgrade,
     /// Switch to the new YANG modules that all connected members have in their files.
     ///
-    /// The switch ends all sessions. It does not wait for locks, or for members that are away. It is
+    /// The switch ends all sessions. It does not wait for locks, or for unreachable members. It is
     /// refused if configuration would be lost; `status` then names the paths.
     SwitchModels {
         /// Remove the configuration that does not fit, and save it to a file.
@@ -156,14 +156,14 @@ enum ClusterCommand {
     HostKeys(host_keys::HostKeyArguments),
     /// Replace the key that signs the cookies of the web page. All its users must sign in again.
     ///
-    /// Use it if a backup or a copy of a data directory is in the wrong hands. It also works on a
+    /// Use it if a backup or a copy of a data directory has leaked. It also works on a
     /// single node.
     ReplaceCookieKey,
     /// End the remote sessions, streams and cookies of a user, on all members.
     ///
-    /// Use it after you have deleted a user in RADIUS or in an application. It prevents no new login.
+    /// Use it after you have deleted a user in RADIUS or in an application. It does not prevent new logins.
     EndLogins {
-        /// The name with which the user has logged in.
+        /// The user's login name.
         user: String,
     },
     /// Set the role of members.
@@ -187,7 +187,7 @@ enum ClusterCommand {
         #[arg(long, value_name = "SITE")]
         to: String,
     },
-    /// Refuse changes of the configuration on all members, or accept them again.
+    /// Refuse configuration changes on all members, or accept them again.
     ///
     /// Reads, locks, the candidate, `rollback` and the commands for members still work.
     ReadOnly {

@@ -22,7 +22,7 @@ pub(in crate::cli) struct PairStatus {
 
 /// Test the fence of this card. This really resets its partner.
 ///
-/// The partner first gives up its vote, so this card becomes active and goes on accepting changes.
+/// The partner first gives up its vote, so this card becomes active and keeps accepting changes.
 /// The test fails if the fence fails, or if the partner keeps running. Without --yes, the command
 /// only says what would happen.
 #[derive(Debug, Args)]

@@ -18,10 +18,10 @@ const POLL: Duration = Duration::from_millis(20);
 pub(in crate::cli) const MAY_BE_STORED: &str = "the outcome is unknown: if the agent has stored the request, its \
      next start carries it out. `quorate verify DIRECTORY` shows whether it has";
 
-/// Let this node go on alone, because a majority of the members is lost for good.
+/// Continue with this node alone after a permanent loss of quorum.
 ///
 /// This node becomes the only member, with everything in its log. Changes that only the lost members
-/// had are missing. The members that are connected to this node join it again by themselves. Without
+/// had are missing. The members that are connected to this node rejoin it automatically. Without
 /// --yes, the command only says what would happen. See `man quorate-lost-majority`.
 #[derive(Debug, Args)]
 pub(super) struct TakeoverArguments {
@@ -93,7 +93,7 @@ impl TakeoverArguments {
     }
 }
 
-/// Give up the data of this node, and join the other side of a split brain.
+/// Discard this node's data, and join the other side of a split brain.
 ///
 /// Use it if this node has seeds, and the alarm second-cluster or quarantined. The node saves its
 /// configuration to a file first. Without --yes, the command only says what would happen. See

@@ -37,6 +37,8 @@ pub(super) fn change_version(cluster: &mut Cluster, node: usize, runner: Vec<Str
 #[ignore = "tools/check --long builds the earlier program, and names it in QUORATE_TEST_EARLIER"]
 fn members_are_upgraded_one_after_the_other_while_clients_write() {
     let earlier = std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER");
+    let output = std::process::Command::new(&earlier).arg("--version").output().unwrap();
+    let earlier_version = str::from_utf8(&output.stdout).unwrap().split_whitespace().nth(1);
     let newest = Cluster::start(1).nodes[0].status()["feature-level"].clone();
     assert!(newest.is_number(), "{newest}");
 
@@ -46,7 +48,7 @@ fn members_are_upgraded_one_after_the_other_while_clients_write() {
     let ledgers = under_load(&mut cluster, |cluster| {
         change_version(cluster, 0, Vec::new());
         change_version(cluster, 1, Vec::new());
-        await_versions(cluster, [Some(VERSION), Some(VERSION), Some("0.1.0")]);
+        await_versions(cluster, [Some(VERSION), Some(VERSION), earlier_version]);
         change_version(cluster, 0, instead(&earlier));
         change_version(cluster, 0, Vec::new());
 

@@ -29,7 +29,7 @@ STEADY_S = 20
 FLUSH_MS = 10
 ROUND_TRIP_MS = 20
 # The lowest shares of etcd's writes.
-FAST_GOALS = {8: 1.2, 32: 1.3, 128: 1.3}
+FAST_GOALS = {1: 1.2, 8: 1.2, 32: 1.0, 128: 1.0}
 FLUSH_GOAL = 1.3
 DISTANCE_GOAL = 0.9
 

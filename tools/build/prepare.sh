@@ -112,3 +112,14 @@ need_rust_program() {
     need_cargo
     cargo install --quiet --locked --debug --root "$place" "$name@$version"
 }
+
+# Puts program $1 on the PATH. If it is missing, installs conda-forge's package $2 in the target directory.
+need_conda_program() {
+    local name=$1 package=$2 place
+    place=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$root/target}/${package/=/-}")
+    PATH=$PATH:$place/bin
+    ! command -v "$name" >/dev/null || return 0
+
+    command -v micromamba >/dev/null || die "this needs $name, or micromamba to install it"
+    micromamba create --quiet --yes --prefix "$place" --channel conda-forge "$package"
+}

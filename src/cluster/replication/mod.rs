@@ -14,6 +14,7 @@ pub mod limits;
 pub mod message;
 pub mod models;
 pub(crate) mod names;
+pub mod outcomes;
 pub(crate) mod pair;
 pub mod revisions;
 mod room;

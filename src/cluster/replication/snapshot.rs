@@ -162,7 +162,7 @@ pub fn encode(
         members: state.members.clone(),
         locks: state.locks.clone(),
         confirmed,
-        outcomes: state.outcomes.iter().map(|(txid, revision)| (*txid, *revision)).collect(),
+        outcomes: state.outcomes.sorted(),
         applied_requests: state.applied_requests.iter().copied().collect(),
         kept: state.kept.facts().map(|kept| (kept.revision, kept.cost)).collect(),
         history: state.history.iter().cloned().collect(),

@@ -2,6 +2,7 @@
 
 use super::candidate::SharedCandidate;
 use super::names::Names;
+use super::outcomes::Outcomes;
 use super::revisions::{EarlierRevisions, Recall};
 use super::window::Window;
 use crate::level::{FeatureLevel, HOLDERS};
@@ -235,7 +236,7 @@ pub struct State {
     /// The transaction ids. Below the feature level `PARTIAL_LOCKS`, all of them are `revision`.
     pub ages: Ages,
     pub confirmed: Option<ConfirmedCommit>,
-    pub outcomes: imbl::OrdMap<TxId, Revision>,
+    pub outcomes: Outcomes,
     /// The ids of requests that took effect and are not closed by the floor of their origin yet.
     pub applied_requests: imbl::OrdSet<TxId>,
     pub kept: EarlierRevisions,
@@ -357,7 +358,7 @@ impl State {
             partial_locks: PartialLocks::default(),
             ages: Ages::default(),
             confirmed: None,
-            outcomes: imbl::OrdMap::new(),
+            outcomes: Outcomes::default(),
             applied_requests: imbl::OrdSet::new(),
             kept: EarlierRevisions::default(),
             memory_bound: 0,

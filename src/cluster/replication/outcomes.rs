@@ -1,0 +1,115 @@
+//! The revisions that the transactions of the commit history have made.
+
+use super::window::Window;
+use quorate_model::base::ids::{Revision, TxId};
+
+/// The origins share this many upper bounds. Sharing one only costs a search.
+const BOUNDS: usize = 8;
+
+/// A map in the order of insertion. `apply` copies the state for each entry, and a persistent tree would then
+/// copy two paths. Almost all lookups are for a new transaction, which lies above the bound of its origin.
+///
+/// Invariant: no transaction occurs twice, and none is above its bound.
+#[derive(Debug, Clone, Default)]
+pub struct Outcomes {
+    oldest_first: Window<(TxId, Revision)>,
+    bounds: [Option<TxId>; BOUNDS],
+}
+
+impl Outcomes {
+    pub(crate) fn get(&self, txid: &TxId) -> Option<&Revision> {
+        self.bounds.get(bound_of(txid))?.filter(|bound| txid <= bound)?;
+        self.oldest_first
+            .iter()
+            .rev()
+            .find(|(known, _)| known == txid)
+            .map(|(_, revision)| revision)
+    }
+
+    pub(crate) fn contains_key(&self, txid: &TxId) -> bool {
+        self.get(txid).is_some()
+    }
+
+    pub(crate) fn insert(&mut self, txid: TxId, revision: Revision) {
+        self.remove(&txid);
+        self.oldest_first.push_back((txid, revision));
+
+        if let Some(bound) = self.bounds.get_mut(bound_of(&txid)) {
+            *bound = Some(txid).max(*bound);
+        }
+    }
+
+    /// Removes an outcome. That is quick for the oldest one.
+    pub(crate) fn remove(&mut self, txid: &TxId) {
+        if self.oldest_first.front().is_some_and(|(oldest, _)| oldest == txid) {
+            self.oldest_first.pop_front();
+        } else if self.contains_key(txid) {
+            let others = self.oldest_first.iter().filter(|(known, _)| known != txid);
+            self.oldest_first = others.copied().collect();
+        }
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    pub(crate) fn len(&self) -> usize {
+        self.oldest_first.len()
+    }
+
+    /// Returns all outcomes in the order of their transactions, as a snapshot has them.
+    pub(crate) fn sorted(&self) -> Vec<(TxId, Revision)> {
+        let mut all = Vec::from_iter(self.oldest_first.iter().copied());
+        all.sort_unstable();
+        all
+    }
+}
+
+fn bound_of(txid: &TxId) -> usize {
+    usize::try_from(txid.incarnation.0).unwrap_or_default() % BOUNDS
+}
+
+impl FromIterator<(TxId, Revision)> for Outcomes {
+    fn from_iter<I: IntoIterator<Item = (TxId, Revision)>>(items: I) -> Self {
+        let mut all = Vec::from_iter(items);
+        all.sort_by_key(|(_, revision)| *revision);
+
+        let mut outcomes = Self::default();
+        for (txid, revision) in all {
+            outcomes.insert(txid, revision);
+        }
+        outcomes
+    }
+}
+
+impl PartialEq for Outcomes {
+    fn eq(&self, other: &Self) -> bool {
+        self.oldest_first == other.oldest_first || self.sorted() == other.sorted()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_model::base::ids::Incarnation;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn it_behaves_like_a_map_for_transactions_in_any_order() {
+        let mut outcomes = Outcomes::default();
+        let mut map = BTreeMap::new();
+        for step in 0..2000 {
+            let txid =
+                TxId { incarnation: Incarnation(step % 11), boot: step % 2, seq: step * 3 % 7 };
+            assert_eq!(outcomes.get(&txid), map.get(&txid));
+
+            if step % 3 == 0 {
+                outcomes.remove(&txid);
+                map.remove(&txid);
+            } else {
+                outcomes.insert(txid, Revision(step));
+                map.insert(txid, Revision(step));
+            }
+        }
+
+        assert_eq!(outcomes.sorted(), Vec::from_iter(map.clone()));
+        assert_eq!(outcomes, Outcomes::from_iter(map));
+    }
+}

@@ -1,10 +1,11 @@
 //! The properties of messages on which pmacct and NetGauze rely.
 
 use super::{STARTED, agent, change, changes_of_rack, configure, settings_for, takes_start};
-use crate::support::agent::Agent;
+use crate::support::agent::{Agent, Settings};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::collector::Collector;
 use crate::support::push::{edit, terms};
+use crate::support::small_disk::SmallDisk;
 use crate::support::socket::Socket;
 use serde_json::{Value, json};
 
@@ -94,4 +95,37 @@ fn a_replay_has_the_events_from_before_a_restart() {
     collector.gets_a(STARTED);
     collector.gets("bell{note=early}");
     collector.gets_a("replay-completed");
+}
+
+#[test]
+fn the_start_of_a_replay_names_the_last_event_that_has_aged() {
+    let Some(disk) = SmallDisk::mount() else { return };
+    let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
+    let agent = Agent::start_with(Settings { arguments, ..super::settings() });
+    let mut bell = Socket::attach(&agent, "bell", json!({}));
+    for _ in 0..80 {
+        let event = json!({ "rack:bell": { "note": "n".repeat(10_000) } });
+        bell.request("notify", json!({ "event": event })).unwrap();
+    }
+
+    let mut collector = Collector::new();
+    configure(&agent, &collector.subscription(1, "stream=NETCONF configured-replay"));
+    let started = collector.gets_a(STARTED);
+    assert!(started.content.find("replay-previous-event-time").is_some(), "{}", started.raw);
+}
+
+#[test]
+fn a_restored_copy_of_a_device_has_another_publisher_id() {
+    let [mut original, mut copy] = [agent(), agent()];
+    let mut collector = Collector::new();
+    configure(&original, &collector.subscription(1, &changes_of_rack()));
+    let id = collector.gets_a(STARTED).publisher_id;
+    original.terminate();
+    copy.terminate();
+
+    std::fs::remove_dir_all(copy.path("data")).unwrap();
+    let restored = copy.restore(&original.path("data"), &[]);
+    assert!(restored.status.success(), "{restored:?}");
+    copy.run();
+    assert_ne!(collector.awaits(|it| it.is(STARTED)).publisher_id, id);
 }

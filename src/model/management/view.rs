@@ -255,10 +255,10 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
-    /// Returns the id by which collectors of UDP-notif join segments. The cluster id is random, so it
-    /// differs between devices, and the incarnation makes it differ between their members.
+    /// Returns the id by which collectors of UDP-notif join segments. The lineage is random, even for
+    /// devices that were restored from one backup. The incarnation tells their members apart.
     pub fn publisher_id(&self) -> u32 {
-        let sum = self.cluster_id.wrapping_add(self.incarnation.into());
+        let sum = self.lineage.wrapping_add(self.incarnation.into());
         u32::try_from(sum & u128::from(u32::MAX)).unwrap_or_default()
     }
 

@@ -3,11 +3,10 @@
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use quorate_model::base::time::EventTime;
-use quorate_model::yang::schema::{ModuleId, SUBSCRIPTIONS};
+use quorate_model::yang::schema::SUBSCRIPTIONS;
 use quorate_protocols::push::messages::{PushEncoding, PushMessage};
 use quorate_protocols::push::parameters::Parameters;
 use quorate_protocols::push::refusal::Reason;
-use std::collections::BTreeSet;
 
 pub(super) const STARTED: &str = "subscription-started";
 pub(super) const MODIFIED: &str = "subscription-modified";
@@ -51,19 +50,18 @@ impl<'a> Outbox<'a> {
 
     /// Adds `subscription-started` or `subscription-modified`, with the terms that it announces.
     pub(super) fn add_terms(&mut self, name: &str, terms: &Parameters) {
-        self.add_versioned_terms(name, terms, &BTreeSet::new());
+        self.add_terms_with(name, terms, |notice| notice);
     }
 
-    /// Adds a notification with the terms and the versions of these modules.
-    pub(super) fn add_versioned_terms(
+    /// Adds a notification with the terms, and with the nodes that only the notification has.
+    pub(super) fn add_terms_with(
         &mut self,
         name: &str,
         terms: &Parameters,
-        modules: &BTreeSet<ModuleId>,
+        more: impl FnOnce(Parameters) -> Parameters,
     ) {
         let path = format!("/{SUBSCRIPTIONS}:{name}");
-        let fill =
-            |notice: Parameters| notice.merged(terms).with("id", self.id).with_versions(modules);
+        let fill = |notice: Parameters| more(notice.merged(terms).with("id", self.id));
         let message = self.encoding.notice(self.session.schema(), clock::event_time(), &path, fill);
         self.messages.extend(message);
     }

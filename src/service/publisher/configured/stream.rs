@@ -99,24 +99,24 @@ impl<'a> Stream<'a> {
     /// Subscribes before it sends `subscription-started`, so that nothing after that is missed.
     async fn start(&mut self) -> Result<ServedSubscription<'a>, End> {
         let mut terms = self.order.terms.clone();
-        let mut announced = terms.announced();
+        let mut times = Vec::new();
         if let Target::Stream(request) = &mut terms.target
             && let Some(start) = &mut request.start
         {
             let log = self.session.service.events.replay_log();
             *start = log.aged.unwrap_or(log.created).min(clock::event_time());
-            announced = announced.with("replay-start-time", start.date_and_time());
-            if let Some(aged) = log.aged {
-                announced = announced.with("replay-previous-event-time", aged.date_and_time());
-            }
+            times.push(("replay-start-time", *start));
+            times.extend(log.aged.map(|aged| ("replay-previous-event-time", aged)));
         }
 
+        let modules = announced_modules(self.session, &self.order).await;
         let mut out = self.outbox();
-        out.add_versioned_terms(
-            STARTED,
-            &announced,
-            &announced_modules(self.session, &self.order).await,
-        );
+        out.add_terms_with(STARTED, &terms.announced(), |mut notice| {
+            for (name, time) in times {
+                notice = notice.with(name, time.date_and_time());
+            }
+            notice.with_versions(&modules)
+        });
         self.held = Some(std::mem::take(&mut out.messages));
 
         let place = self.session.subscription_place()?;
@@ -182,11 +182,10 @@ impl<'a> Stream<'a> {
         }
 
         let mut out = self.outbox();
-        out.add_versioned_terms(
-            MODIFIED,
-            &new.terms.announced(),
-            &announced_modules(self.session, &new).await,
-        );
+        let modules = announced_modules(self.session, &new).await;
+        out.add_terms_with(MODIFIED, &new.terms.announced(), |notice| {
+            notice.with_versions(&modules)
+        });
         let modified = Box::pin(served.modify(new.terms.clone(), &mut out)).await;
         modified.map_err(|_refused| End::Restart)?;
 

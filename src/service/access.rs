@@ -149,7 +149,9 @@ impl ClientSession {
 
         let access = self.authorize(&view, module_of(request), request.name()).await?;
 
-        let owner = view.cluster.confirmed.as_ref().map(|pending| &*pending.owner.user);
+        // The state of the cluster is computed on demand, which costs more than most requests.
+        let pending = request.persist_id().and_then(|_| view.cluster.confirmed.as_ref());
+        let owner = pending.map(|pending| &*pending.owner.user);
         let reader = access.is_read_only().then_some(&*self.user);
         if !may_use_persist_id(request, reader, owner) {
             let denial = WriteDenied { path: InstancePath::default() };

@@ -39,7 +39,7 @@ impl ClientSession {
             effect,
             save,
             changes_running: changes_running(&event),
-            has_leader: view.cluster.leader.is_some(),
+            has_leader: view.leads || view.leader_term.is_some(),
         };
         if facts.needs_unlocked_startup() {
             self.check_startup_lock(&view)?;

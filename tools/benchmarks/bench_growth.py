@@ -18,12 +18,6 @@ YUMA123_ENTRIES_MAX, YUMA123_PATIENCE_S = 10_000, 120
 # One session in ten never gets an answer, so another one is opened. For small lists, this happens
 # sooner.
 YUMA123_SMALL, YUMA123_SMALL_PATIENCE_S, YUMA123_TRIES = 1000, 15, 4
-# Milliseconds by number of entries. They were measured in 2026 with a similar load generator, on a
-# machine with 2 cores.
-FIELD = {("netopeer2", "edit"): {1000: 3.8, 100_000: 717, 1_000_000: 6100},
-         ("netopeer2", "commit"): {1000: 11.6, 100_000: 2100, 1_000_000: 26_600},
-         ("clixon", "commit"): {1000: 28, 100_000: 1900, 1_000_000: 24_000}}
-
 
 KINDS = {"edit": "edit of running", "commit": "candidate edit and commit"}
 
@@ -168,8 +162,6 @@ class GrowthBench(Rows):
             curves = [Series(write.short, self.points.get(("Quorate", write.task), {}))
                       for write in WRITES if write.kind == kind]
             curves.append(Series("yuma123", self.points.get(("yuma123", kind), {})))
-            curves += [Series(f"{system} (measured earlier)", points, is_given=True)
-                       for (system, task), points in FIELD.items() if task == kind]
             panels.append((KINDS[kind], [curve for curve in curves if curve.points]))
         return panels
 
@@ -181,7 +173,6 @@ class GrowthBench(Rows):
         rows = [(f"**Quorate**, {write.name}", self.points.get(("Quorate", write.task), {})) for write in WRITES]
         rows += [(f"yuma123, {KINDS[task]}", points) for (name, task), points in self.points.items()
                  if name == "yuma123"]
-        rows += [(f"{system}, {KINDS[task]} ¹", points) for (system, task), points in FIELD.items()]
         for name, points in rows:
             cells = [duration(points[size]) if size in points else "" for size in sizes]
             lines.append(f"| {name} | " + " | ".join(cells) + " |")

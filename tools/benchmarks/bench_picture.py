@@ -9,8 +9,7 @@ LEFT, RIGHT, TOP, AXIS = 66, 38, 52, 46
 LEGEND_LINE = 20
 # The range of the vertical axis: 10 us to 100 s.
 MS_MIN, MS_MAX = 0.01, 100_000
-COLORS = {"Quorate": ("#0969da", "#1a7f37", "#8250df"), "yuma123": ("#bf8700",), "netopeer2": ("#cf222e",),
-          "clixon": ("#bf3989",)}
+COLORS = {"Quorate": ("#0969da", "#1a7f37", "#8250df"), "yuma123": ("#bf8700",)}
 DARK = {"#0969da": "#58a6ff", "#1a7f37": "#56d364", "#8250df": "#bc8cff", "#bf8700": "#e3b341", "#cf222e": "#ff7b72",
         "#bf3989": "#f778ba"}
 STYLE = """
@@ -20,20 +19,15 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328; }
 .ground { fill: #ffffff; }
 .grid { stroke: #d1d9e0; stroke-width: 1; }
 .curve { fill: none; stroke-width: 2.5; stroke-linejoin: round; }
-.given { stroke-dasharray: 6 4; stroke-width: 1.75; }
 """
 STYLE_DARK = "text { fill: #f0f6fc; } .small { fill: #9198a1; } .ground { fill: #0d1117; } .grid { stroke: #3d444d; }"
 
 
 class Series(NamedTuple):
-    """A curve: milliseconds by number of entries.
-
-    `is_given` means that it was not measured in this run.
-    """
+    """A curve: milliseconds by number of entries."""
 
     name: str
     points: dict
-    is_given: bool = False
 
 
 def picture(panels):
@@ -100,11 +94,10 @@ def color(curve, used):
 
 def drawn(curve, shade, points, legend_y):
     """Draws a curve with its points, and its line in the legend."""
-    given = " given" if curve.is_given else ""
     path = " ".join(f"{'L' if number else 'M'}{x:.1f} {y:.1f}" for number, (x, y) in enumerate(points))
-    lines = [f'<path class="curve c{shade}{given}" d="{path}"/>']
+    lines = [f'<path class="curve c{shade}" d="{path}"/>']
     lines += [f'<circle class="d{shade}" cx="{x:.1f}" cy="{y:.1f}" r="3.5"/>' for x, y in points]
-    lines.append(f'<path class="curve c{shade}{given}" d="M{LEFT} {legend_y} h30"/>')
+    lines.append(f'<path class="curve c{shade}" d="M{LEFT} {legend_y} h30"/>')
     lines.append(f'<circle class="d{shade}" cx="{LEFT + 15}" cy="{legend_y}" r="3.5"/>')
     lines.append(f'<text x="{LEFT + 40}" y="{legend_y + 4}">{escape(curve.name)}</text>')
     return lines

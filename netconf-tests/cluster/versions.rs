@@ -30,6 +30,10 @@ pub(super) fn change_version(cluster: &mut Cluster, node: usize, runner: Vec<Str
     cluster.nodes[leader].agent.kill();
     await_changes(cluster);
     cluster.nodes[leader].agent.run();
+
+    // The form in which a member forwards this depends on the version of its leader.
+    let validate = "<validate><source><running/></source></validate>";
+    eventually("a validation", || cluster.session(node).request(validate).is_ok().then_some(()));
 }
 
 /// Until the upgrade is finished, each member can go back to the earlier version.

@@ -83,6 +83,8 @@ pub(crate) enum Rule {
     ReceiptHoldsReads,
     /// A member gives no receipt for a step of a confirmed commit (ACK).
     TimerBeforeOk,
+    /// The difference in a forwarded validation applies to the revision that it names (L3).
+    ValidatesOnBase,
     /// A member aborts what participants have prepared for an earlier leader (M1).
     PreparedEnds,
     /// Participants that register while a vote is open are asked too, before the change is decided
@@ -340,6 +342,7 @@ impl Rule {
         (Rule::LeaderShowsToo, "leader-shows-too"),
         (Rule::ReceiptHoldsReads, "receipt-holds-reads"),
         (Rule::TimerBeforeOk, "timer-before-ok"),
+        (Rule::ValidatesOnBase, "validates-on-base"),
         (Rule::PreparedEnds, "prepared-ends"),
         (Rule::RegistrationsCompared, "registrations-compared"),
         (Rule::NewcomersWait, "newcomers-wait"),

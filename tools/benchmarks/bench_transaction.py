@@ -15,7 +15,7 @@ from functools import partial
 from typing import Any
 from unittest import mock
 
-from bench_etcd import ROUND_TRIP_MS, Proxies, followers, with_slow_flushes
+from bench_etcd import ENTRIES, ROUND_TRIP_MS, Proxies, followers, with_slow_flushes
 from bench_members import ROOT, Node, Nodes, Process, ssh_command
 from bench_rows import Failed, Rows, free_port
 
@@ -24,7 +24,7 @@ CAPABILITY = "<capability>urn:ietf:params:netconf:base:1.0</capability>"
 END = b"]]>]]>"
 # Slow transactions hardly vary.
 SLOW_REPS = 11
-REFUSED_KEY = 0
+REFUSED_KEY = 2 * ENTRIES
 HOOKS = f"""
 import quorate
 app = quorate.Application("hooks")
@@ -121,7 +121,7 @@ class TransactionBench(Rows):
                 median = statistics.median(times)
                 trips = f"the time of {median / ROUND_TRIP_MS:.1f} round trips"
                 note = trips if condition == "distance" else ""
-                self.row(None, f"{condition}, {place}, {way}, {label}", median, "ms", note=note)
+                self.row(ENTRIES, f"{condition}, {place}, {way}, {label}", median, "ms", note=note)
 
     def start(self, program: pathlib.Path, condition: str) -> Nodes:
         """Starts three members, each with the hooks and an idle session."""
@@ -141,6 +141,7 @@ class TransactionBench(Rows):
 
         with mock.patch.object(Process, "spawn", spawn_member):
             nodes.start()
+        self.load(nodes.leader().target, "fill-running", entries=ENTRIES)
 
         for member in nodes.members:
             self.attach_hooks(member)

@@ -287,7 +287,7 @@ impl LeaderRequest {
     ) -> Result<ForLeader, Stopped> {
         let body = match &self.content {
             RequestContent::Change(change) => {
-                match change_to_wire(change, schema, here, on_way.is_new, steps)? {
+                match change_to_wire(change, schema, here, on_way, steps)? {
                     Ok(Some(body)) => body,
                     Ok(None) => return Ok(ForLeader::Nothing),
                     Err(errors) => return Ok(ForLeader::Errors(errors)),
@@ -369,6 +369,8 @@ pub(super) struct OnWay {
     pub(super) is_new: bool,
     /// The memory that the leader has for running, if it is known.
     pub(super) capacity: Option<usize>,
+    /// True if the leader reads `RequestBody::ValidateChange`.
+    pub(super) validates_changes: bool,
 }
 
 /// Running on the origin of a request.
@@ -423,6 +425,12 @@ pub(super) fn read_body(
             let tree = decode_tree(&bytes, schema, seed)?;
             RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, stated)))
         }
+        RequestBody::ValidateChange(_, diff, stated) => {
+            let Some(base) = base else { return Ok(None) };
+            let stated = decode_stated(stated, schema, seed)?;
+            let tree = apply_encoded(&diff, schema, &base).map_err(|error| error.to_string())?;
+            RequestContent::of(RequestedChange::Validate(ValidatedContent::Tree(tree, stated)))
+        }
         RequestBody::Candidate(change) => {
             let CandidateChange { base: revision, diff, footprint, stated, .. } = *change;
             let (parameters, confirms) = (change.parameters, change.confirms);
@@ -452,7 +460,7 @@ fn change_to_wire(
     change: &RequestedChange,
     schema: &Schema,
     LocalRunning { revision, tree: running }: LocalRunning<'_>,
-    is_new: bool,
+    OnWay { is_new, validates_changes, .. }: OnWay,
     steps: &Steps<'_>,
 ) -> Result<ChangeToWire, Stopped> {
     Ok(Ok(Some(match change {
@@ -469,6 +477,11 @@ fn change_to_wire(
             encode_stated(stated, schema, steps)?,
         ),
         RequestedChange::Validate(content) => match content.tree(schema, running, steps)? {
+            Ok(tree) if validates_changes => RequestBody::ValidateChange(
+                revision,
+                encode_difference_within(running, &tree, schema, steps)?,
+                encode_stated(&content.stated(), schema, steps)?,
+            ),
             Ok(tree) => RequestBody::Validate(
                 encode_tree_within(&tree, schema, steps)?,
                 encode_stated(&content.stated(), schema, steps)?,

@@ -57,7 +57,10 @@ pub(super) fn forwarded_bytes(body: &RequestBody) -> usize {
         edit.forwarded_bytes()
     } else if let RequestBody::Candidate(change) = body {
         change.diff.len().saturating_mul(DECODED_PER_BYTE)
-    } else if let RequestBody::Replace(tree, _) | RequestBody::Validate(tree, _) = body {
+    } else if let RequestBody::Replace(tree, _)
+    | RequestBody::Validate(tree, _)
+    | RequestBody::ValidateChange(_, tree, _) = body
+    {
         tree.len().saturating_mul(DECODED_PER_BYTE)
     } else {
         0

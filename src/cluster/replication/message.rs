@@ -254,12 +254,22 @@ pub(crate) enum RequestBody {
     Control(Box<Control>),
     /// From the feature level `ONE_DEVICE` on.
     Shared(SharedRequest),
+    /// Like `Validate`, as the difference from a revision. Only leaders from 0.1.6 on read it.
+    ValidateChange(Revision, #[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
 }
 
 impl RequestBody {
     /// Returns the commit of a candidate, if this is one.
     pub(crate) fn candidate(&self) -> Option<&CandidateChange> {
         if let Self::Candidate(change) = self { Some(change) } else { None }
+    }
+
+    /// Returns the revision that its difference refers to, if it has one.
+    pub(crate) fn base(&self) -> Option<Revision> {
+        if let Self::ValidateChange(base, ..) = self {
+            return Some(*base);
+        }
+        self.candidate().map(|change| change.base)
     }
 
     /// Returns the size of the encoded data, which must be decoded to use the request.
@@ -269,9 +279,9 @@ impl RequestBody {
             StatedNodes::Nodes(bytes) => bytes.len(),
         };
         match self {
-            Self::Replace(bytes, stated) | Self::Validate(bytes, stated) => {
-                bytes.len().saturating_add(of(stated))
-            }
+            Self::Replace(bytes, stated)
+            | Self::Validate(bytes, stated)
+            | Self::ValidateChange(_, bytes, stated) => bytes.len().saturating_add(of(stated)),
             Self::Candidate(change) => change.diff.len().saturating_add(of(&change.stated)),
             Self::Edit(_)
             | Self::Initial(_)

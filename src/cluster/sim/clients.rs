@@ -16,7 +16,7 @@ use quorate_model::base::time::WallTime;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::request::ViewScope;
 use quorate_model::management::request::{
-    ClientName, ClusterRequest, Commit, Confirmed, Request, TestOption,
+    ClientName, ClusterRequest, Commit, ConfigSource, Confirmed, Request, TestOption,
 };
 use quorate_model::management::view::{Counters, Transport};
 use std::collections::VecDeque;
@@ -207,6 +207,9 @@ impl World {
                 edit(Datastore::Running, self.model.set(sent.spot, &sent.value))
             }
             Action::Invalid => edit(Datastore::Running, self.model.invalid()),
+            Action::Validate => {
+                Request::Validate { source: ConfigSource::Datastore(Datastore::Candidate) }
+            }
             Action::Discard => Request::DiscardChanges,
             Action::Commit => commit(None, None),
             Action::CommitConfirmed { timeout_s, persist } => {

@@ -204,7 +204,8 @@ impl Life {
             NodeInput::Peer(from, message) => agent.peer(now, from, message),
             NodeInput::Connected(peer) => {
                 self.new_peers.insert(peer);
-                agent.peer_connected(now, peer);
+                let version = env!("CARGO_PKG_VERSION").to_owned();
+                agent.take_in(now, Input::PeerConnected { peer, version });
             }
             NodeInput::Lost(peer) => agent.peer_lost(now, peer),
             NodeInput::Hook(call, answer) => agent.hook_answered(now, call, answer),

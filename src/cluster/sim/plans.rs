@@ -17,6 +17,7 @@ pub(super) enum Action {
     /// Sends an edit that validation rejects.
     Invalid,
     Stage(Spot),
+    Validate,
     Discard,
     Commit,
     CommitConfirmed {

@@ -47,6 +47,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::CatchUpFirst, nodes: 3, script: World::read_at_lagging_member },
     Scenario { rule: Rule::ReceiptHoldsReads, nodes: 3, script: World::read_after_receipt },
     Scenario { rule: Rule::TimerBeforeOk, nodes: 3, script: World::confirm_after_timeout },
+    Scenario { rule: Rule::ValidatesOnBase, nodes: 3, script: World::overtake_validation },
     Scenario { rule: Rule::LeaseIsProven, nodes: 5, script: World::read_beside_stale_leader },
     Scenario { rule: Rule::ProvenConclusions, nodes: 3, script: World::remove_at_stale_leader },
     Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
@@ -139,6 +140,26 @@ impl World {
         self.run_until(self.time + 4 * DELAY_US)?;
         ensure("S11", self.oracle.history.last_state().running != unconfirmed, || {
             "a confirmation counts, although it was sent after the timeout".to_owned()
+        })
+    }
+
+    /// Removes an entry while the validation of a change inside it travels to the leader (L3).
+    fn overtake_validation(&mut self, leader: usize) -> Result<(), Violation> {
+        let origin = self.node_after(leader);
+        let entry = Spot::Entry(0);
+        self.complete(leader, Action::Edit(entry))?;
+        self.complete(leader, Action::Edit(Spot::Entry(1)))?;
+        let refused = self.oracle.counts.refused;
+
+        self.delay_bulk(origin, leader, self.time + DELAY_US);
+        let plan = vec![Action::Stage(entry), Action::Validate, Action::Discard];
+        self.send_client(BACKGROUND_CLIENT, origin, plan);
+        self.run_until(self.time + EXCHANGE_US)?;
+        self.complete(leader, Action::Remove(entry))?;
+
+        self.wait_for_clients()?;
+        ensure("V2", self.oracle.counts.refused == refused, || {
+            "a valid candidate is refused".to_owned()
         })
     }
 

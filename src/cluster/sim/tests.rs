@@ -152,6 +152,7 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("catch-up-first", "S8"),
         ("receipt-holds-reads", "S8"),
         ("timer-before-ok", "S11"),
+        ("validates-on-base", "V2"),
         ("lease-is-proven", "S8"),
         ("proven-conclusions", "S7"),
         ("to-one-term", "S12"),

@@ -133,12 +133,12 @@ impl LeaderRole {
             return self.deliver(around, txid, conclusion);
         }
         let (asked, body) = LeaderRequest::from_wire(around.now, &around.head, request, view);
-        let (base, conflicts) = match body.candidate() {
-            Some(change) => {
-                (view_at(around, change.base, &asked, Rule::ConflictsInOwnView), change.conflicts)
-            }
-            None => (None, false),
+        let base = match asked.test_only && !around.rules.hold(Rule::ValidatesOnBase) {
+            true => Some(around.head.deciding().revision),
+            false => body.base(),
         };
+        let base = base.and_then(|base| view_at(around, base, &asked, Rule::ConflictsInOwnView));
+        let conflicts = body.candidate().is_some_and(|change| change.conflicts);
         if body.encoded_bytes() >= RAFT_LARGE_BYTES {
             self.decisions.known.insert(txid, Known::Working);
             return self.read_request_beside(

@@ -111,7 +111,7 @@ fn users_of_radius_get_their_groups_on_every_interface() {
 fn users_of_ldap_log_in_beside_a_group_of_40000() {
     let agent = agent();
     let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
-    let groups = "groups.admin.unix-groups = ['staff']\ngroups.readers.unix-groups = ['audit']";
+    let groups = "groups.admin.unix-groups = ['employees']\ngroups.readers.unix-groups = ['audit']";
     let pam = LoginServer::pam_with_ldap(&agent, groups);
 
     for (user, expected) in [

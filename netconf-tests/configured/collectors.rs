@@ -1,7 +1,7 @@
 //! The properties of messages on which pmacct and NetGauze rely.
 
 use super::{STARTED, agent, change, changes_of_rack, configure, settings_for, takes_start};
-use crate::support::agent::{Agent, Settings};
+use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::collector::Collector;
 use crate::support::push::{edit, terms};
@@ -100,8 +100,9 @@ fn a_replay_has_the_events_from_before_a_restart() {
 #[test]
 fn the_start_of_a_replay_names_the_last_event_that_has_aged() {
     let Some(disk) = SmallDisk::mount() else { return };
-    let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
-    let agent = Agent::start_with(Settings { arguments, ..super::settings() });
+    let mut settings = super::settings();
+    settings.arguments.extend(["--data-dir".to_owned(), disk.data().display().to_string()]);
+    let agent = Agent::start_with(settings);
     let mut bell = Socket::attach(&agent, "bell", json!({}));
     for _ in 0..80 {
         let event = json!({ "rack:bell": { "note": "n".repeat(10_000) } });
@@ -124,7 +125,9 @@ fn a_restored_copy_of_a_device_has_another_publisher_id() {
     copy.terminate();
 
     std::fs::remove_dir_all(copy.path("data")).unwrap();
-    let restored = copy.restore(&original.path("data"), &[]);
+    let flags = super::settings().arguments;
+    let restored =
+        copy.restore(&original.path("data"), &Vec::from_iter(flags.iter().map(String::as_str)));
     assert!(restored.status.success(), "{restored:?}");
     copy.run();
     assert_ne!(collector.awaits(|it| it.is(STARTED)).publisher_id, id);

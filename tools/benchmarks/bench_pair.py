@@ -147,6 +147,10 @@ class PairBench(Rows):
         if reset:
             self.times["the fence"].append(reset.ended - reset.began)
 
+            # Otherwise the survivor would count the stalls of its partner, and delay its vote for minutes.
+            self.inflict(Failure.STOP, survivor)
+            self.recover()
+
     def inflict(self, failure: Failure, card: Card) -> None:
         with self.chassis.power:
             match failure:

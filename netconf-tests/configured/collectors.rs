@@ -4,7 +4,8 @@ use super::{STARTED, agent, change, changes_of_rack, configure, settings_for, ta
 use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::collector::Collector;
-use crate::support::push::{edit, terms};
+use crate::support::eventually;
+use crate::support::push::{Subscriber, content, edit, terms};
 use crate::support::small_disk::SmallDisk;
 use crate::support::socket::Socket;
 use serde_json::{Value, json};
@@ -104,10 +105,12 @@ fn the_start_of_a_replay_names_the_last_event_that_has_aged() {
     settings.arguments.extend(["--data-dir".to_owned(), disk.data().display().to_string()]);
     let agent = Agent::start_with(settings);
     let mut bell = Socket::attach(&agent, "bell", json!({}));
-    for _ in 0..80 {
+    let mut reader = Subscriber::at(&agent);
+    eventually("an aged event", || {
         let event = json!({ "rack:bell": { "note": "n".repeat(10_000) } });
         bell.request("notify", json!({ "event": event })).unwrap();
-    }
+        content(&reader.read("operational", "sn:streams")).contains("aged-time").then_some(())
+    });
 
     let mut collector = Collector::new();
     configure(&agent, &collector.subscription(1, "stream=NETCONF configured-replay"));

@@ -171,7 +171,8 @@ fn a_leader_shows_everything() {
         "<cluster-state xmlns=\"urn:quorate:cluster\"><cluster-name>lab</cluster-name>\
          <cluster-id>000000000000000000000000000000c1</cluster-id>\
          <lineage>00000000000000000000000000000011</lineage><policy>majority</policy>\
-         <member-name>n1</member-name><incarnation>1</incarnation><boot>4</boot>\
+         <member-name>n1</member-name><incarnation>1</incarnation>\
+         <publisher-id>18</publisher-id><boot>4</boot>\
          <phase>ready</phase><in-sync>true</in-sync><role>leader</role><voting>true</voting>\
          <leader>n1</leader><term>3</term><voted-for>n1</voted-for>\
          <leadership-changes>1</leadership-changes>\

@@ -199,6 +199,7 @@ impl World {
         let edit =
             |target, edit| Request::EditConfig { target, test_option: TestOption::Unstated, edit };
         let commit = |confirmed, persist_id| Request::Commit(Commit { confirmed, persist_id });
+        let source = ConfigSource::Datastore(Datastore::Candidate);
         let request = match action.clone() {
             Action::Edit(spot) => edit(Datastore::Running, self.model.set(spot, &written)),
             Action::Stage(spot) => edit(Datastore::Candidate, self.model.set(spot, &written)),
@@ -207,9 +208,7 @@ impl World {
                 edit(Datastore::Running, self.model.set(sent.spot, &sent.value))
             }
             Action::Invalid => edit(Datastore::Running, self.model.invalid()),
-            Action::Validate => {
-                Request::Validate { source: ConfigSource::Datastore(Datastore::Candidate) }
-            }
+            Action::Validate => Request::Validate { source },
             Action::Discard => Request::DiscardChanges,
             Action::Commit => commit(None, None),
             Action::CommitConfirmed { timeout_s, persist } => {

@@ -107,8 +107,7 @@ need_packages() {
     ((${#missing[@]} > 0)) || return 0
 
     echo "missing packages: ${missing[*]}"
-    if can_install; then
-        install_packages "${missing[@]}"
+    if can_install && install_packages "${missing[@]}"; then
         return
     fi
 

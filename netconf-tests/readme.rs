@@ -11,7 +11,7 @@ use crate::support::eventually;
 use crate::support::transcript::is_as_shown;
 use regex::Regex;
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -90,13 +90,13 @@ fn the_table_of_releases_has_this_version() {
 }
 
 #[test]
-fn a_hook_vetoes_and_then_ncclient_commits_on_one_member_and_reads_on_another() {
+fn a_hook_vetoes_and_then_a_confirmed_commit_outlives_its_member() {
     let Some(python) = interop::program("python") else { return };
     let modules = Some(["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec());
     let file =
         format!("[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n");
-    let cluster =
-        Cluster::start_like(2, &Settings { modules, file, ssh: Ssh::On, ..Settings::default() });
+    let mut cluster =
+        Cluster::start_like(3, &Settings { modules, file, ssh: Ssh::On, ..Settings::default() });
     let [first, second] = [0, 1].map(|node| &cluster.nodes[node].agent);
     script(first, "configure; set interfaces interface eth0 type ethernetCsmacd; commit").ok();
 
@@ -115,11 +115,20 @@ fn a_hook_vetoes_and_then_ncclient_commits_on_one_member_and_reads_on_another() 
     first.session().edit("candidate", disabled).ok();
     first.session().request("<commit/>").error();
 
-    let example = part("README.md", "on another:\n\n```python\n", "```")
+    let example = part("README.md", "confirm on n2:\n\n```python\n", "```")
         .replace("=8301,", &format!("={},", first.ssh_port()))
         .replace("=8302,", &format!("={},", second.ssh_port()))
         .replace("input(\"Password: \")", &format!("{PASSWORD:?}"));
-    let output = interop::without_keys(&python).args(["-c", &example]).output().unwrap();
+    let mut command = interop::without_keys(&python);
+    command.args(["-c", &example]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut client = command.spawn().unwrap();
+
+    // Its first output asks for the crash.
+    client.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    cluster.nodes[0].agent.kill();
+    cluster.leader();
+    writeln!(client.stdin.take().unwrap()).unwrap();
+    let output = client.wait_with_output().unwrap();
 
     let is_read = String::from_utf8_lossy(&output.stdout).contains("set on n1");
     assert!(output.status.success() && is_read, "{output:?}");

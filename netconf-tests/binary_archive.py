@@ -13,7 +13,8 @@ from subprocess import PIPE, STDOUT
 
 archive, system = (Path(it).resolve(strict=True) for it in sys.argv[1:])
 assert not (system / "usr/bin/cc").exists()
-HOME = "/srv/" + archive.name.removesuffix(".tar.gz")
+DOWNLOADS = "srv/a directory whose name leaves no room for the path of a socket"
+HOME = f"/{DOWNLOADS}/" + archive.name.removesuffix(".tar.gz")
 FILES = system / HOME[1:]
 ENTER = ["chroot", system, "env", "-i", "-C", HOME, "PATH=/usr/local/bin:/usr/sbin:/usr/bin"]
 
@@ -38,10 +39,18 @@ def await_text(pattern, read):
 def unpack():
     run("ip", "link", "set", "lo", "up")
     run("mount", "-t", "proc", "proc", system / "proc")
-    for directory in ("srv", "usr/local"):
+    for directory in ("root", "srv", "usr/local"):
         run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", system / directory)
 
-    run("tar", "--extract", "--file", archive, "--directory", system / "srv")
+    (system / DOWNLOADS).mkdir()
+    run("tar", "--extract", "--file", archive, "--directory", system / DOWNLOADS)
+
+
+def check_links():
+    for page in [FILES / "README.md", *FILES.glob("src/docs/**/*.md")]:
+        prose = "".join(page.read_text().split("```")[::2])
+        for link in re.findall(r"\]\(([^):#\s]+)[#)]", prose):
+            assert (page.parent / link).exists(), f"{page}: {link}"
 
 
 def start_cluster():
@@ -86,6 +95,7 @@ def install():
 
 
 unpack()
+check_links()
 password = start_cluster()
 get_veto()
 confirm_after_crash(password)

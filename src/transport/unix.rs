@@ -21,6 +21,12 @@ use tokio::net::{UnixListener, UnixStream};
 /// and the node work at the same time and wake each other less often.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
 
+/// The suffix of a socket's name until its mode is set.
+const TEMPORARY_SUFFIX: &str = ".new";
+
+/// Linux allows 107 bytes in the path of a socket, and the temporary name must also fit.
+const PATH_BYTES_MAX: usize = 107 - TEMPORARY_SUFFIX.len();
+
 /// The reason why there is no socket. An existing file at its path is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UnixError {
@@ -28,6 +34,12 @@ pub(crate) enum UnixError {
     InUse { path: PathBuf },
     #[error("{} exists and is not a socket: remove it, or configure another path", path.display())]
     NotASocket { path: PathBuf },
+    #[error(
+        "cannot listen on the socket {}: its path is longer than {PATH_BYTES_MAX} bytes; \
+         configure a shorter or a relative path",
+        path.display()
+    )]
+    TooLong { path: PathBuf },
     #[error("cannot listen on the socket {}: {source}", path.display())]
     Listen { path: PathBuf, source: io::Error },
 }
@@ -55,6 +67,10 @@ impl<S: Service> UnixServer<S> {
         service: S,
         admission: AdmissionControl,
     ) -> Result<Self, UnixError> {
+        if path.as_os_str().len() > PATH_BYTES_MAX {
+            return Err(UnixError::TooLong { path: path.to_owned() });
+        }
+
         let fail = |source| UnixError::Listen { path: path.to_owned(), source };
         match fs::symlink_metadata(path) {
             Ok(metadata) => check_is_stale(path, &metadata).await?,
@@ -201,9 +217,8 @@ fn identity(metadata: &Metadata) -> (u64, u64) {
 }
 
 fn temporary_path(path: &Path) -> PathBuf {
-    // The suffix is short, because the path of a socket can have at most 107 bytes.
     let mut name = path.as_os_str().to_owned();
-    name.push(".new");
+    name.push(TEMPORARY_SUFFIX);
     PathBuf::from(name)
 }
 
@@ -313,15 +328,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_path_that_is_too_long_is_reported_in_one_line() {
+    async fn a_path_that_is_too_long_is_refused_with_the_limit() {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("x".repeat(200));
+        let name = "x".repeat(102 - directory.path().as_os_str().len());
+        let longest = directory.path().join(&name);
+        let _server =
+            UnixServer::open(&longest, 0o600, Echo::default(), AdmissionControl::default())
+                .await
+                .unwrap();
+        UnixStream::connect(&longest).await.unwrap();
+
+        let path = directory.path().join(name + "x");
         let Err(error) =
             UnixServer::open(&path, 0o600, Echo::default(), AdmissionControl::default()).await
         else {
             panic!("a path that is too long was accepted")
         };
-        assert!(matches!(error, UnixError::Listen { .. }));
+        assert!(error.to_string().contains("longer than 103 bytes"), "{error}");
         assert!(!error.to_string().contains('\n'));
     }
 }

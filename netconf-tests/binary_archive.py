@@ -1,4 +1,4 @@
-"""Follows README from the binary archive, in a Debian without a compiler or a network.
+"""Follows README from the binary archive, as an ordinary user of a Debian without compiler or network.
 
 The arguments are the archive and the root of that Debian. Only the Python clients run outside it.
 `tools/check release` starts this test in new network, process and mount namespaces.
@@ -16,7 +16,10 @@ assert not (system / "usr/bin/cc").exists()
 DOWNLOADS = "srv/a directory whose name leaves no room for the path of a socket"
 HOME = f"/{DOWNLOADS}/" + archive.name.removesuffix(".tar.gz")
 FILES = system / HOME[1:]
-ENTER = ["chroot", system, "env", "-i", "-C", HOME, "PATH=/usr/local/bin:/usr/sbin:/usr/bin"]
+NOBODY = "65534:65534"
+ENVIRONMENT = ["env", "-i", "-C", HOME, "HOME=/home", "PATH=/usr/local/bin:/usr/sbin:/usr/bin"]
+AS_USER = ["chroot", f"--userspec={NOBODY}", system, *ENVIRONMENT]
+AS_ROOT = ["chroot", system, *ENVIRONMENT]
 
 
 def run(*command):
@@ -24,7 +27,7 @@ def run(*command):
 
 
 def on_n2(*words):
-    command = [*ENTER, "QUORATE_UNIX=quickstart-data/cluster/n2/netconf.sock", "bin/quorate"]
+    command = [*AS_USER, "QUORATE_UNIX=quickstart-data/cluster/n2/netconf.sock", "bin/quorate"]
     ended = subprocess.run([*command, *words], stdout=PIPE, stderr=STDOUT, timeout=60, check=False)
     return ended.stdout.decode()
 
@@ -39,11 +42,12 @@ def await_text(pattern, read):
 def unpack():
     run("ip", "link", "set", "lo", "up")
     run("mount", "-t", "proc", "proc", system / "proc")
-    for directory in ("root", "srv", "usr/local"):
+    for directory in ("home", "srv", "usr/local"):
         run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", system / directory)
 
     (system / DOWNLOADS).mkdir()
     run("tar", "--extract", "--file", archive, "--directory", system / DOWNLOADS)
+    run("chown", "--recursive", NOBODY, system / "home", FILES)
 
 
 def check_links():
@@ -55,9 +59,15 @@ def check_links():
 
 def start_cluster():
     log = FILES / "log"
-    subprocess.Popen([*ENTER, "tools/quickstart", "--cluster"], stdout=log.open("w"), stderr=STDOUT)
+    subprocess.Popen([*AS_USER, "tools/quickstart", "--cluster"], stdout=log.open("w"), stderr=STDOUT)
     await_text("The cluster is ready", log.read_text)
     return re.search(r"Password: (\S+)", log.read_text())[1]
+
+
+def use_printed_exports():
+    exports = re.search(r"commands on n1:\n\n(.*?)\n\n", (FILES / "log").read_text(), re.DOTALL)[1]
+    status = run(*AS_USER, "bash", "-ec", f"{exports}\ncd /\nquorate cluster status")
+    assert re.search("Leader +n1", status), status
 
 
 def get_veto():
@@ -80,23 +90,24 @@ def confirm_after_crash(password):
     assert b"--crash n1" in client.stdout.read(100)
 
     assert re.search("Leader +n1", on_n2("cluster", "status"))
-    run(*ENTER, "tools/quickstart", "--crash", "n1")
+    run(*AS_USER, "tools/quickstart", "--crash", "n1")
     output, _ = client.communicate(b"\n", timeout=60)
     assert client.returncode == 0 and b"set on n1" in output, output
 
-    run(*ENTER, "tools/quickstart", "--start", "n1")
+    run(*AS_USER, "tools/quickstart", "--start", "n1")
 
 
 def install():
-    run(*ENTER, "cp", "-r", "bin", "share", "/usr/local")
-    run(*ENTER, "quorate", "run", "--check", "--data-dir", "data", "--module", "ietf-interfaces")
-    run(*ENTER, "quorate-linux", "--version")
-    run(*ENTER, "quorate-pam", "--version")
+    run(*AS_ROOT, "cp", "-r", "bin", "share", "/usr/local")
+    run(*AS_USER, "quorate", "run", "--check", "--data-dir", "data", "--module", "ietf-interfaces")
+    run(*AS_USER, "quorate-linux", "--version")
+    run(*AS_USER, "quorate-pam", "--version")
 
 
 unpack()
 check_links()
 password = start_cluster()
+use_printed_exports()
 get_veto()
 confirm_after_crash(password)
 install()

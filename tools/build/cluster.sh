@@ -151,6 +151,7 @@ NETCONF uses the SSH port. RESTCONF and gNMI use the HTTPS port. Try a failover 
   $command --start n1
 HINTS
     [[ $device == yes ]] || explain_hook
+    explain_environment "$data/n1" n1
     explain_clients $((port + 1))
     printf '\nThe settings, the log and the certificate (data/https.crt) of n1 are in %s.\n' "$data/n1"
 }

@@ -59,7 +59,8 @@ def check_links():
 
 def start_cluster():
     log = FILES / "log"
-    subprocess.Popen([*AS_USER, "tools/quickstart", "--cluster"], stdout=log.open("w"), stderr=STDOUT)
+    command = [*AS_USER, "tools/quickstart", "--cluster"]
+    subprocess.Popen(command, stdout=log.open("w"), stderr=STDOUT)
     await_text("The cluster is ready", log.read_text)
     return re.search(r"Password: (\S+)", log.read_text())[1]
 

@@ -36,7 +36,7 @@ pub(crate) enum UnixError {
     NotASocket { path: PathBuf },
     #[error(
         "cannot listen on the socket {}: its path is longer than {PATH_BYTES_MAX} bytes; \
-         configure a shorter or a relative path",
+         configure a shorter path",
         path.display()
     )]
     TooLong { path: PathBuf },

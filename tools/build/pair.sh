@@ -163,6 +163,7 @@ A crash. The partner resets the card, and goes on alone until it has started aga
   $command --crash card-b
 A test of the fence of card-a, which resets card-b:
   $(quoted "$binary") cluster test-fence --yes --socket $(quoted "$data/card-a/netconf.sock")
+$(explain_environment "$data/card-a" card-a)
 
 The fence, the settings and the logs are in $data.
 This quickstart gives the cards no virtual IP.

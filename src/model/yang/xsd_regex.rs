@@ -17,6 +17,8 @@ const NAME_START: &str = concat!(
 );
 /// The other characters that a name can contain (`\c` is both).
 const NAME_REST: &str = r"\-.0-9\x{B7}\x{300}-\x{36F}\x{203F}-\x{2040}";
+/// Classes that are subtracted from each other. `regex` accepts fewer.
+const SUBTRACTIONS_MAX: usize = 128;
 /// The blocks of Unicode in XML Schema, with their first and last characters.
 #[rustfmt::skip]
 const BLOCKS: &[(&str, u32, u32)] = &[
@@ -117,7 +119,8 @@ pub(super) fn translate_atoms(
     source: &str,
     atom: &mut dyn FnMut(String) -> String,
 ) -> Option<String> {
-    let mut translator = Translator { rest: source.chars().peekable(), out: String::new() };
+    let mut translator =
+        Translator { rest: source.chars().peekable(), out: String::new(), subtractions: 0 };
     translator.expression(atom)?;
     Some(format!(r"\A(?:{})\z", translator.out))
 }
@@ -125,6 +128,8 @@ pub(super) fn translate_atoms(
 struct Translator<'a> {
     rest: Peekable<Chars<'a>>,
     out: String,
+    /// The subtractions that are open. Each is a level of recursion.
+    subtractions: usize,
 }
 
 impl Translator<'_> {
@@ -255,8 +260,14 @@ impl Translator<'_> {
     /// Translates a subtracted class, whose `[` has been read. It is the last part of the class around
     /// it.
     fn subtrahend(&mut self) -> Option<()> {
+        if self.subtractions >= SUBTRACTIONS_MAX {
+            return None;
+        }
+
         self.out.push_str("]--");
+        self.subtractions += 1;
         self.class()?;
+        self.subtractions -= 1;
         (self.rest.next()? == ']').then_some(())
     }
 
@@ -462,5 +473,15 @@ mod tests {
         ] {
             assert!(translate(pattern).is_none(), "{pattern}");
         }
+    }
+
+    #[test]
+    fn deep_subtractions_are_refused_without_much_stack() {
+        let nested = |depth| format!("{}[b]{}", "[a-".repeat(depth), "]".repeat(depth));
+        check(&nested(20), &[], &["b"]);
+
+        let thread = std::thread::Builder::new().stack_size(256 << 10);
+        let deep = thread.spawn(move || translate(&nested(21_000)).is_none()).unwrap();
+        assert!(deep.join().unwrap());
     }
 }

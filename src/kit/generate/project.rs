@@ -27,6 +27,7 @@ const LIBRARY: &[(&str, &str)] = library![
     "rust/src/applied.rs",
     "rust/src/attach.rs",
     "rust/src/client.rs",
+    "rust/src/commit.rs",
     "rust/src/connection.rs",
     "rust/src/edit.rs",
     "rust/src/entry.rs",

@@ -23,11 +23,14 @@ enum {
     PART_BYTES = 64 * 1024,
     ERROR_BYTES = 1024,
     VALUE_BYTES_MAX = 4 * 1024 * 1024 - 4096, /* The agent ends a connection at a longer line. */
+    NAMED_MAX = 1000, /* The failed paths that one error names, and their bytes. */
+    NAMED_BYTES_MAX = 1024 * 1024,
     RETRY_MIN_MS = 20,
     RETRY_MAX_MS = 1000
 };
 enum { REFUSED = 1, FAILED = 2, UNKNOWN_METHOD = -32601 };
 enum { ATTACH_ID = 1, NO_ID = -1 };
+enum { COMMITTING = -2 }; /* The question of the prepared entries whose commit has begun. */
 
 /* ---- Writing JSON ---- */
 
@@ -385,6 +388,9 @@ typedef struct applied {
     unsigned placement, anchor;
     int has_failed;             /* The callback failed for a later version. */
     document *retry;            /* That version, for the next commit. */
+    /* Retries keep the order of the failures. `placed_in` is the request in which the "previous" of the
+     * retry was true. */
+    unsigned long long failure, placed_in;
     char *deletion;             /* The entry that would delete it, as JSON, after the path. */
     char path[];
 } applied;
@@ -398,6 +404,8 @@ typedef struct registration {
     int is_followed;    /* Its items are collected for the callbacks of quorate_changes. */
     buffer known_names; /* The names that quorate_field has checked, each as "/name ". */
     unsigned placements;
+    unsigned long long reordered_in; /* The last request that has placed or deleted an entry. */
+    unsigned long long deferred_in;  /* The last one in which an entry with a place had to wait. */
     quorate_change *amend, *prepare, *commit;
     quorate_callback *answer, *unsubscribed;
     document *subscribers; /* The parameters of each "subscribed" that has not ended. */
@@ -437,6 +445,22 @@ struct quorate_call {
     buffer closers; /* The closing brackets of the open objects and arrays. */
 };
 
+/* An entry or item of the whole content that waits until the deletions are known. */
+typedef struct deferred {
+    struct deferred *next;
+    registration *subscription;
+    char source[];
+} deferred;
+
+/* The progress of the commit that has begun to arrive. */
+typedef struct {
+    int defers, has_deleted;
+    deferred *first_deferred, *last_deferred;
+    buffer failed; /* The paths at which it has failed, without the brackets of the array. */
+    int failed_count, has_more;
+    int has_unnamed_failure; /* A callback has failed that belongs to no path. */
+} commit_progress;
+
 struct quorate {
     struct sockaddr_un address;
     quorate_settings settings;
@@ -452,7 +476,13 @@ struct quorate {
     waiter *waiters;
     prepared *prepared; /* The newest is the first. */
     quorate_call change; /* The request about a change that has begun to arrive. */
-    unsigned long long change_count;
+    commit_progress commit;
+    unsigned long long change_count, failure_count;
+    int accepts_retries, has_repairs;
+    quorate_leftovers_policy leftovers;
+    quorate_callback *sweep;
+    void *sweep_data;
+    char instance[64]; /* The name of the memory of applied entries. */
     char error[ERROR_BYTES];
     char name[];
 };
@@ -890,23 +920,82 @@ static int deliver(quorate_call *call, registration *to, quorate_change *callbac
                                     quorate_member(entry, to->has_items ? "new" : "after")));
 }
 
+static int is_deletion(const quorate_value *entry)
+{
+    if (!quorate_member(entry, "op"))
+        return !quorate_member(entry, "after");
+    return has_text(entry, "op", "deleted") || (has_text(entry, "op", "default") && !quorate_member(entry, "new"));
+}
+
+/* Runs the commit callback for an entry or item, and names its path if it fails. */
+static int commit_with(quorate_call *call, registration *to, const quorate_value *entry,
+                       const quorate_value *before, const quorate_value *after)
+{
+    /* Each failure has its own message, but the first one is that of the commit. */
+    char first_message[ERROR_BYTES];
+    int first_code = call->code;
+    if (first_code)
+        memcpy(first_message, call->message, sizeof first_message);
+    call->code = 0;
+    call->data = to->options.data;
+    call->subscription = to;
+    call->entry = entry;
+    int is_applied = succeeded(call, to->commit(call, before, after));
+
+    commit_progress *commit = &call->agent->commit;
+    int is_new = to->has_items ? has_text(entry, "op", "created") : !before;
+    if (call->code && (commit->failed_count >= NAMED_MAX || commit->failed.length >= NAMED_BYTES_MAX)) {
+        commit->has_more = 1;
+    } else if (call->code) {
+        commit->failed_count++;
+        add_json_if_set(&commit->failed, NULL, "{");
+        add_text_if_set(&commit->failed, "path", quorate_text(entry, "path"));
+        add_text_if_set(&commit->failed, "change", is_deletion(entry) ? "delete" : is_new ? "create" : "modify");
+        add_text_if_set(&commit->failed, "message", call->message);
+        add(&commit->failed, "}");
+    }
+
+    if (first_code) {
+        call->code = first_code;
+        memcpy(call->message, first_message, sizeof first_message);
+    }
+    return is_applied;
+}
+
+/* Ends the prepare of an entry for which the commit callback is not needed. */
+static void release_entry(quorate *agent, registration *list, const char *path)
+{
+    for (const prepared *record = agent->prepared; record; record = record->next) {
+        if (record->question != COMMITTING || record->subscription != list ||
+            !has_text(record->entry->values, "path", path))
+            continue;
+        quorate_call call = {.agent = agent, .id = NO_ID};
+        deliver(&call, list, list->options.abort, record->entry->values);
+        reset_call(&call);
+    }
+}
+
 /* Runs the commit callback for an entry, with the applied version as the one before. */
 static int deliver_again(quorate_call *call, registration *list, const applied *known,
                          const quorate_value *entry)
 {
     document *deletion = parse(known->deletion, strlen(known->deletion));
     if (!deletion) {
-        fail_call(call, FAILED, "the application is out of memory");
+        fail_for_good(call->agent, "out of memory");
         return 0;
     }
-    call->data = list->options.data;
-    call->subscription = list;
-    call->entry = entry ? entry : deletion->values;
     const quorate_value *before = quorate_member(deletion->values, "before");
     const quorate_value *after = quorate_member(entry, "after");
-    int result = before || after ? list->commit(call, before, after) : 0;
+    /* An earlier process may have applied an entry that has always failed in this one. */
+    if (!before && !after && call->agent->leftovers == QUORATE_LEFTOVERS_SEND)
+        before = quorate_member(entry, "before");
+    int is_applied = 1;
+    if (before || after)
+        is_applied = commit_with(call, list, entry ? entry : deletion->values, before, after);
+    else
+        release_entry(call->agent, list, known->path);
     free_document(deletion);
-    return succeeded(call, result);
+    return is_applied;
 }
 
 /* Compares two values. The members of an object can have any order. */
@@ -938,12 +1027,31 @@ static void note_failure(quorate *agent, registration *list, applied *known, con
     free_document(known->retry);
     known->has_failed = list->has_retries = 1;
     known->seen_in = agent->change_count;
+    known->failure = ++agent->failure_count;
     if (!(known->retry = parse(entry, length)))
         fail_for_good(agent, "out of memory");
 }
 
-/* Runs the commit callback, unless it has applied the same entry before. */
-static void commit_entry(quorate_call *call, registration *list, const quorate_value *entry)
+/* Returns the placement of the entry before this one, or 0. */
+static unsigned anchor_of(registration *list, const quorate_value *entry)
+{
+    const quorate_value *previous = quorate_member(entry, "previous");
+    const applied *neighbour = previous ? *find_applied(list, previous->text) : NULL;
+    return neighbour ? neighbour->placement : 0;
+}
+
+/* Returns whether an entry of the whole content needs no call. */
+static int has_applied(registration *list, const applied *known, const quorate_value *entry)
+{
+    unsigned anchor = anchor_of(list, entry);
+    return known && !known->has_failed && (!anchor || anchor == known->anchor) &&
+           has_version(known, quorate_member(entry, "after"));
+}
+
+/* Runs the commit callback, unless it has applied the same entry before. `placed_in` is the request in
+ * which its "previous" was true. */
+static void commit_entry(quorate_call *call, registration *list, const quorate_value *entry,
+                         unsigned long long placed_in)
 {
     const quorate_value *before = quorate_member(entry, "before"), *after = quorate_member(entry, "after");
     applied *record = NULL;
@@ -953,10 +1061,8 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
     }
     applied **link = find_applied(list, quorate_text(entry, "path")), *known = *link;
     const quorate_value *previous = quorate_member(entry, "previous");
-    const applied *neighbour = previous ? *find_applied(list, previous->text) : NULL;
-    unsigned anchor = neighbour ? neighbour->placement : 0;
-    int is_applied, is_same = known && !known->has_failed && record && !before &&
-                              (!anchor || anchor == known->anchor) && has_version(known, after);
+    unsigned anchor = anchor_of(list, entry);
+    int is_applied, is_same = record && !before && has_applied(list, known, entry);
     if (record && previous && !is_same) {
         record->placement = ++list->placements;
         record->anchor = anchor;
@@ -967,14 +1073,18 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
     if (known && (known->has_failed || (record && !before)))
         is_applied = is_same || deliver_again(call, list, known, entry);
     else
-        is_applied = !(after || before) || deliver(call, list, list->commit, entry);
+        is_applied = !(after || before) || commit_with(call, list, entry, before, after);
     if (!is_applied) {
         free(record);
-        record = known ? NULL : new_applied(entry, NULL);
-        if (known || record)
-            note_failure(call->agent, list, known ? known : record, entry->source, entry->source_length);
-        else
+        /* The retry of a deletion needs the version before. */
+        record = known ? NULL : new_applied(entry, after ? NULL : before);
+        applied *failed = known ? known : record;
+        if (failed) {
+            note_failure(call->agent, list, failed, entry->source, entry->source_length);
+            failed->placed_in = placed_in;
+        } else {
             fail_for_good(call->agent, "out of memory");
+        }
     } else if (known) {
         forget_applied(list, link);
     }
@@ -986,37 +1096,198 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
     }
 }
 
-/* Handles the entries that a commit has not mentioned, in the later subscriptions first. After the
- * whole content, they are deleted. Otherwise those that have failed are tried again. */
-static void commit_unseen(quorate_call *call, registration *list, int is_first)
+/* Commits an entry or item that the agent has sent. An entry gets the place that it has failed to get. */
+static void commit_sent(quorate_call *call, registration *list, const quorate_value *entry)
 {
-    if (!list)
+    if (list->has_items) {
+        commit_with(call, list, entry, quorate_member(entry, "old"), quorate_member(entry, "new"));
         return;
-    commit_unseen(call, list->next, is_first);
-    document *retries = NULL;
-    size_t count = is_first || list->has_retries ? list->bucket_count : 0;
-    list->has_retries = 0;
-    for (size_t i = 0; i < count; i++)
+    }
+
+    const applied *known = list->bucket_count ? *find_applied(list, quorate_text(entry, "path")) : NULL;
+    const quorate_value *place = known && known->retry ? quorate_member(known->retry->values, "previous") : NULL;
+    if (is_deletion(entry) || quorate_member(entry, "previous")) {
+        list->reordered_in = call->agent->change_count;
+        place = NULL;
+    }
+    if (!place) {
+        commit_entry(call, list, entry, call->agent->change_count);
+        return;
+    }
+
+    buffer json = {0};
+    add_bytes(&json, entry->source, entry->source_length - 1);
+    add_value_if_set(&json, "previous", place);
+    add_value_if_set(&json, "moved", quorate_member(known->retry->values, "moved"));
+    add(&json, "}");
+    document *placed = json.failed ? NULL : parse(json.bytes, json.length);
+    free(json.bytes);
+    if (placed)
+        commit_entry(call, list, placed->values, known->placed_in);
+    else
+        fail_for_good(call->agent, "out of memory");
+    free_document(placed);
+}
+
+/* Deletes the entries that the whole content lacks. */
+static void delete_unseen(quorate_call *call, registration *list)
+{
+    for (size_t i = 0; i < list->bucket_count; i++)
         for (applied **link = &list->buckets[i], *known; (known = *link);) {
             int is_seen = known->seen_in == call->agent->change_count;
-            if (!is_seen && is_first) {
-                if (deliver_again(call, list, known, NULL)) {
-                    forget_applied(list, link);
-                    continue;
-                }
+            if (!is_seen && deliver_again(call, list, known, NULL)) {
+                forget_applied(list, link);
+                continue;
+            }
+            if (!is_seen)
                 note_failure(call->agent, list, known, known->deletion, strlen(known->deletion));
-            } else if (!is_seen && known->retry) {
-                known->retry->next = retries;
-                retries = known->retry;
+            link = &known->next;
+        }
+}
+
+typedef enum { DELETIONS, OTHERS } retry_kind;
+
+typedef struct {
+    unsigned long long failure, placed_in;
+    document *entry;
+} retry;
+
+static int compare_retries(const void *one, const void *other)
+{
+    return ((const retry *)one)->failure < ((const retry *)other)->failure ? -1 : 1;
+}
+
+/* Returns whether a failed entry comes again now. If its place is outdated, only a repair knows the new one. */
+static int is_due(const quorate *agent, const registration *list, const applied *known, retry_kind wanted)
+{
+    if (known->seen_in == agent->change_count || is_deletion(known->retry->values) != (wanted == DELETIONS))
+        return 0;
+    return !agent->has_repairs || !quorate_member(known->retry->values, "previous") ||
+           known->placed_in >= list->reordered_in;
+}
+
+/* Tries the entries again that have failed in earlier commits. */
+static void retry_failed(quorate_call *call, registration *list, retry_kind wanted)
+{
+    buffer due = {0};
+    size_t count = list->has_retries ? list->bucket_count : 0;
+    list->has_retries = 0;
+    for (size_t i = 0; i < count; i++)
+        for (applied *known = list->buckets[i]; known; known = known->next) {
+            if (known->retry && is_due(call->agent, list, known, wanted) && reserve(&due, sizeof(retry))) {
+                retry one = {known->failure, known->placed_in, known->retry};
+                add_bytes(&due, (const char *)&one, sizeof one);
                 known->retry = NULL;
             }
             list->has_retries |= known->retry != NULL;
-            link = &known->next;
         }
-    for (document *entry; (entry = retries); free_document(entry)) {
-        retries = entry->next;
-        commit_entry(call, list, entry->values);
+
+    count = due.length / sizeof(retry);
+    if (count)
+        qsort(due.bytes, count, sizeof(retry), compare_retries);
+    for (size_t i = 0; i < count; i++) {
+        retry one;
+        memcpy(&one, due.bytes + i * sizeof one, sizeof one);
+        commit_entry(call, list, one.entry->values, one.placed_in);
+        free_document(one.entry);
     }
+    free(due.bytes);
+}
+
+/* Applies the deletions that a commit has not mentioned, in the later subscriptions first. */
+static void delete_backwards(quorate_call *call, registration *list)
+{
+    if (!list)
+        return;
+    delete_backwards(call, list->next);
+    if (quorate_true(call->parameters, "first"))
+        delete_unseen(call, list);
+    else
+        retry_failed(call, list, DELETIONS);
+}
+
+/* Runs a callback of a commit that belongs to no entry. */
+static void commit_unnamed(quorate_call *call, quorate_callback *callback, void *data)
+{
+    int code = call->code;
+    call->data = data;
+    call->subscription = NULL;
+    call->entry = NULL;
+    if (callback && (!succeeded(call, callback(call)) || call->code != code))
+        call->agent->commit.has_unnamed_failure = 1;
+}
+
+/* Does all that must precede the first entry or item that is no deletion. */
+static void end_deletions(quorate_call *call)
+{
+    quorate *agent = call->agent;
+    if (agent->commit.has_deleted)
+        return;
+    agent->commit.has_deleted = 1;
+    delete_backwards(call, agent->registrations);
+    if (quorate_true(call->parameters, "first") && !quorate_true(call->parameters, "stale"))
+        commit_unnamed(call, agent->sweep, agent->sweep_data);
+}
+
+/* Keeps an entry or item of the whole content for its end, unless it needs no call. */
+static void defer(quorate *agent, registration *list, const quorate_value *entry)
+{
+    applied *known = list->bucket_count ? *find_applied(list, quorate_text(entry, "path")) : NULL;
+    if (known)
+        known->seen_in = agent->change_count;
+    if (known && list->deferred_in != agent->change_count && has_applied(list, known, entry))
+        return;
+    if (quorate_member(entry, "previous"))
+        list->deferred_in = agent->change_count;
+
+    deferred *one = calloc(1, sizeof *one + entry->source_length + 1);
+    if (!one) {
+        fail_for_good(agent, "out of memory");
+        return;
+    }
+    one->subscription = list;
+    memcpy(one->source, entry->source, entry->source_length);
+    *(agent->commit.last_deferred ? &agent->commit.last_deferred->next : &agent->commit.first_deferred) = one;
+    agent->commit.last_deferred = one;
+}
+
+static void take_entry(quorate_call *call, registration *list, const quorate_value *entry)
+{
+    if (is_deletion(entry)) {
+        commit_sent(call, list, entry);
+    } else if (call->agent->commit.defers) {
+        defer(call->agent, list, entry);
+    } else {
+        end_deletions(call);
+        commit_sent(call, list, entry);
+    }
+}
+
+static void begin_commit(quorate *agent, const quorate_value *parameters)
+{
+    for (prepared *record = agent->prepared; record; record = record->next)
+        if (record->question == quorate_number(parameters, "question"))
+            record->question = COMMITTING;
+    /* Only the end of the whole content shows which of the known entries are deleted. */
+    for (const registration *one = agent->registrations; one; one = one->next)
+        agent->commit.defers |= one->applied_count && quorate_true(parameters, "first");
+}
+
+/* Applies the entries that have waited for the end of the commit. */
+static void complete_commit(quorate_call *call)
+{
+    quorate *agent = call->agent;
+    end_deletions(call);
+    for (const deferred *one = agent->commit.first_deferred; one && !agent->has_failed; one = one->next) {
+        document *entry = parse(one->source, strlen(one->source));
+        if (entry)
+            commit_sent(call, one->subscription, entry->values);
+        else
+            fail_for_good(agent, "out of memory");
+        free_document(entry);
+    }
+    for (registration *list = agent->registrations; list; list = list->next)
+        retry_failed(call, list, OTHERS);
 }
 
 static void prepare_entry(quorate_call *call, registration *to, const quorate_value *entry)
@@ -1063,6 +1334,16 @@ static void end_prepared(quorate *agent, long long question, outcome how)
     }
 }
 
+/* Ends a commit, whether or not it is complete. */
+static void end_commit(quorate *agent)
+{
+    end_prepared(agent, COMMITTING, COMMITTED);
+    for (deferred *one; (one = agent->commit.first_deferred); free(one))
+        agent->commit.first_deferred = one->next;
+    free(agent->commit.failed.bytes);
+    agent->commit = (commit_progress){0};
+}
+
 static registration *registration_at(quorate *agent, kind wanted, long long index)
 {
     registration *found = agent->registrations;
@@ -1082,10 +1363,11 @@ static void handle_part(quorate *agent, long long id, const char *phase,
         reset_call(call);
         call->id = id;
         agent->change_count++;
+        end_commit(agent);
+        if (is_commit)
+            begin_commit(agent, parameters);
     }
     call->parameters = parameters;
-    if (is_commit && quorate_member(parameters, "question"))
-        end_prepared(agent, quorate_number(parameters, "question"), COMMITTED);
     EACH(change, quorate_member(parameters, "changes")) {
         registration *to = registration_at(agent, SUBSCRIPTION, quorate_number(change, "subscription"));
         if (!to)
@@ -1093,10 +1375,8 @@ static void handle_part(quorate *agent, long long id, const char *phase,
         EACH(entry, quorate_member(change, to->has_items ? "items" : "entries")) {
             if (to->is_followed)
                 add_value_if_set(&call->items, NULL, entry);
-            else if (is_commit && to->commit && to->has_items)
-                deliver(call, to, to->commit, entry);
             else if (is_commit && to->commit)
-                commit_entry(call, to, entry);
+                take_entry(call, to, entry);
             else if (is_prepare && to->prepare && !call->code)
                 prepare_entry(call, to, entry);
             else if (!strcmp(phase, "validate") && to->options.validate && !call->code)
@@ -1142,9 +1422,12 @@ static void deliver_whole(quorate_call *call, const char *phase)
     call->data = agent->whole.data;
     call->subscription = NULL;
     call->entry = NULL;
-    if (!items || !record) {
+    int code = call->code;
+    if (!items || !record)
         fail_call(call, FAILED, "the application is out of memory");
-    } else if (succeeded(call, callback(call, items->values)) && is_prepare && agent->whole.abort) {
+    int is_done = items && record && succeeded(call, callback(call, items->values));
+    agent->commit.has_unnamed_failure |= !is_done || call->code != code;
+    if (is_done && is_prepare && agent->whole.abort) {
         *record = (prepared){agent->prepared, call->id, NULL, items};
         agent->prepared = record;
         return;
@@ -1158,15 +1441,19 @@ static void finish_change(quorate *agent, const char *phase)
     quorate_call *call = &agent->change;
     int is_commit = !strcmp(phase, "commit");
     if (is_commit && !agent->has_failed)
-        commit_unseen(call, agent->registrations, quorate_true(call->parameters, "first"));
+        complete_commit(call);
     deliver_whole(call, phase);
-    if (is_commit) {
-        call->data = agent->settings.data;
-        call->subscription = NULL;
-        call->entry = NULL;
-        if (agent->settings.applied)
-            succeeded(call, agent->settings.applied(call));
+    if (is_commit)
+        commit_unnamed(call, agent->settings.applied, agent->settings.data);
+
+    const commit_progress *commit = &agent->commit;
+    if (commit->failed_count && !commit->has_unnamed_failure && !commit->failed.failed) {
+        add_json_if_set(&call->details, "failed", "[");
+        add_bytes(&call->details, commit->failed.bytes, commit->failed.length);
+        add(&call->details, "]");
+        add_json_if_set(&call->details, "more", commit->has_more ? "true" : NULL);
     }
+    end_commit(agent);
     if (call->code)
         end_prepared(agent, call->id, ABORTED);
     respond(call, strcmp(phase, "amend") ? NULL : "edits");
@@ -1287,7 +1574,11 @@ static void send_attach(quorate *agent)
         commit = one->commit || (one->is_followed && agent->whole.commit) ? "commit" : commit;
     }
     buffer line = begin_message(agent->last_id = ATTACH_ID, "attach");
-    add(&line, ",\"params\":{\"protocol\":1,\"pipeline\":true");
+    add(&line, ",\"params\":{\"protocol\":2,\"pipeline\":true");
+    static const char *const leftovers[] = {NULL, "send", "sweep", "none"};
+    add_text_if_set(&line, "leftovers", leftovers[agent->leftovers]);
+    add_text_if_set(&line, "instance", agent->instance);
+    add_json_if_set(&line, "retry", agent->accepts_retries ? "true" : NULL);
     add_text_if_set(&line, "application", agent->name);
     add_number_if_set(&line, "priority", agent->settings.priority);
     add_number_if_set(&line, "deadline-ms", agent->settings.deadline_ms);
@@ -1331,6 +1622,7 @@ static void handle_attached(quorate *agent, const quorate_value *response)
         return;
     }
     agent->was_attached = 1;
+    agent->has_repairs = quorate_number(quorate_member(response, "result"), "protocol") >= 2;
     agent->pause_ms = RETRY_MIN_MS;
     if (agent->settings.connected && agent->nesting <= NESTING_MAX) {
         quorate_call call = {.agent = agent, .id = NO_ID, .data = agent->settings.data};
@@ -1348,6 +1640,7 @@ static void disconnect(quorate *agent)
     agent->fd = -1;
     agent->is_broken = 1;
     agent->nesting++;
+    end_commit(agent);
     while (agent->prepared)
         end_prepared(agent, agent->prepared->question, ABORTED);
     for (registration *one = agent->registrations; one; one = one->next)
@@ -1730,6 +2023,10 @@ quorate *quorate_open(const char *socket, const char *name)
     agent->is_broken = 1;
     agent->pause_ms = RETRY_MIN_MS;
     agent->change = (quorate_call){.agent = agent, .id = NO_ID};
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    snprintf(agent->instance, sizeof agent->instance, "%lx-%llx-%lx", (unsigned long)getpid(),
+             (unsigned long long)now.tv_sec, (unsigned long)now.tv_nsec);
     agent->address.sun_family = AF_UNIX;
     if (!socket)
         socket = getenv("QUORATE_SOCKET");
@@ -1818,6 +2115,27 @@ void quorate_serial(quorate *agent)
 {
     if (agent)
         agent->is_serial = 1;
+}
+
+void quorate_retry(quorate *agent)
+{
+    if (agent)
+        agent->accepts_retries = 1;
+}
+
+void quorate_leftovers(quorate *agent, quorate_leftovers_policy policy)
+{
+    if (agent && (unsigned)policy <= QUORATE_LEFTOVERS_NONE)
+        agent->leftovers = policy;
+}
+
+void quorate_sweep(quorate *agent, quorate_callback *sweep, const quorate_options *options)
+{
+    if (!agent)
+        return;
+    agent->sweep = sweep;
+    agent->sweep_data = options ? options->data : NULL;
+    agent->leftovers = QUORATE_LEFTOVERS_SWEEP;
 }
 
 void quorate_provide(quorate *agent, const char *path, quorate_callback *read,

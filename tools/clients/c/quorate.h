@@ -82,8 +82,9 @@ void quorate_close(quorate *agent);
  * can be prepared at once. Each ends with `commit` or `abort`. `commit` applies a durable change; its failure
  * raises an alarm. At first, it gets the whole content. After a reconnect, it gets the entries that
  * differ from those that it has applied, and those for which it failed. Entries that may have moved
- * come again, with "previous". An entry that has failed comes again with each later commit,
- * and its `before` is the last applied version. */
+ * come again, with "previous". An entry that has failed comes again with each later commit or repair,
+ * and its `before` is the last applied version. Deletions come first, in the reverse order of the
+ * subscriptions. */
 void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
                      quorate_change *commit, const quorate_options *options);
 /* Subscribes to each node below `path`. The callbacks get its old and new value, and quorate_entry
@@ -95,6 +96,21 @@ void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
  * and the member "first" of quorate_parameters is true. */
 void quorate_changes(quorate *agent, const quorate_change_callbacks *callbacks);
 void quorate_follow(quorate *agent, const char *path);
+/* After a failed commit, lets the agent send the whole content periodically until it is applied,
+ * although all items come again then. Without items, that is the default. */
+void quorate_retry(quorate *agent);
+/* Says what becomes of the nodes that were deleted while the program did not run. By default, an alarm
+ * names them. */
+typedef enum {
+    QUORATE_LEFTOVERS_REPORT,
+    QUORATE_LEFTOVERS_SEND,  /* `commit` gets their deletions, perhaps also of a node that the device never had. */
+    QUORATE_LEFTOVERS_SWEEP, /* The program removes them with each whole content that is not stale. */
+    QUORATE_LEFTOVERS_NONE   /* The device is empty whenever the program starts. */
+} quorate_leftovers_policy;
+void quorate_leftovers(quorate *agent, quorate_leftovers_policy policy);
+/* Lets `sweep` remove all that this program has created, and that is not configured. It runs with each
+ * whole content that is not stale, before anything is created. quorate_get_side reads that content. */
+void quorate_sweep(quorate *agent, quorate_callback *sweep, const quorate_options *options);
 /* Lets no change be prepared before the last one has ended with a commit or an abort. */
 void quorate_serial(quorate *agent);
 /* Lets `amend` add edits to each change of the list or container at `path`, with quorate_amend. */
@@ -213,7 +229,7 @@ const char *quorate_name(const quorate_value *member);
 const quorate_value *quorate_get(quorate *agent, const char *datastore, const char *path);
 /* Does the same, and adds the default values in use. */
 const quorate_value *quorate_get_with_defaults(quorate *agent, const char *datastore, const char *path);
-/* Reads the configuration "before" or "after" the change that `call` votes on. */
+/* Reads the configuration "before" or "after" the change that `call` votes on or commits. */
 const quorate_value *quorate_get_side(quorate_call *call, const char *side, const char *path);
 /* Edits running. The default `op` is merge. The agent rejects this during a vote. */
 int quorate_edit(quorate *agent, const char *path, const char *op, const char *json);

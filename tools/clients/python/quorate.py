@@ -29,6 +29,8 @@ _SUBSCRIBER_WAIT_S = 5
 _PART_ROWS, _PART_BYTES = 512, 256 * 1024
 # The agent closes the connection at a longer line, and ignores the rest of a longer error text.
 _LINE_BYTES_MAX, _ERROR_CHARS_MAX = 4 * 1024 * 1024, 1024
+# The limits of the failed paths that one error names.
+_NAMED_MAX, _NAMED_CHARS_MAX = 1000, 256 * 1024
 _REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
 
 _log = logging.getLogger("quorate")
@@ -67,19 +69,26 @@ class Application:
     With `merge_ms`, an application that only commits gets the changes of this time as one.
     With `serial`, no change is prepared before the last one has ended with a commit or an abort.
 
+    After a failed commit, the agent sends the whole content again until it is applied. If a subscription
+    has items, all of them come again then, so the agent does that periodically only with `retry`.
+    `leftovers` says what becomes of nodes that were deleted while the program did not run. By default, an alarm
+    names them. With "send", `commit` gets their deletions, perhaps also of a node that the device never had.
+    With "sweep", the program removes them itself: see `sweep`. With "none", the device starts empty.
+
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
                  states=None, linger_ms=None, after=None, replicated_states=None, merge_ms=None,
-                 serial=None):
+                 serial=None, retry=None, leftovers=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
-        self._settings = _members(protocol=1, application=name, priority=priority, wait=wait,
+        self._settings = _members(protocol=2, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
                                   after=after, replicated_states=replicated_states, pipeline=True,
-                                  merge_ms=merge_ms, serial=serial)
+                                  merge_ms=merge_ms, serial=serial, retry=retry, leftovers=leftovers,
+                                  instance=os.urandom(8).hex())
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
         self._notifications, self._logins, self._wholes = {}, {}, {}
         self._connection, self._connecting = None, threading.Lock()
@@ -122,9 +131,19 @@ class Application:
         from those that it has applied, and those for which it failed. Items are not remembered:
         all of them come again, and `applied` tells when that was the case. In a list that the user
         orders, entries that may have moved come again. An entry that has failed comes again with each later
-        commit, and its `before` is the last applied version.
+        commit or repair, and its `before` is the last applied version. Deletions come first, in the reverse
+        order of the subscriptions.
         """
         return self._subscribe("commit", path, form)
+
+    def sweep(self, function):
+        """Registers `function()`, which removes all that this program has created, and that is not configured.
+
+        It runs with each whole content that is not stale, before anything is created.
+        `get(path, side="after")` reads that content.
+        """
+        self._settings["leftovers"] = "sweep"
+        return self._register(self._hooks, "sweep")(function)
 
     def applied(self, function):
         """Registers `function(first)`, which runs after the last entry or item of each commit.
@@ -194,7 +213,7 @@ class Application:
     def get(self, path=None, *, xpath=None, datastore=None, side=None, defaults=None):
         """Returns the selected data as an object from the root. The default datastore is running.
 
-        During a vote, `side` ("before" or "after") reads the configuration around that change.
+        During a vote or a commit, `side` ("before" or "after") reads the configuration around that change.
         With `defaults=True`, the data contain the default values in use.
         """
         question = self.current.id if side else None
@@ -337,7 +356,7 @@ class Application:
                 connection.close()
             phases = {phase for one in self._subscriptions for phase in one.functions} - {"abort"}
             try:
-                connection.request("attach", {
+                welcome = connection.request("attach", {
                     **self._settings,
                     **_members(notifications=list(self._notifications) or None, logins=bool(self._logins) or None),
                     **_members(subscribers=list(self._subscribers) or None),
@@ -348,6 +367,7 @@ class Application:
             except BaseException:
                 connection.close()
                 raise
+            connection.has_repairs = welcome.get("protocol", 1) >= 2
             self._connection = connection
             return connection
 
@@ -355,7 +375,8 @@ class Application:
         """Handles the messages about changes until the connection is closed."""
         if "connected" in self._hooks:
             threading.Thread(target=self._greet, args=(connection,), daemon=True).start()
-        changes = _Changes(self._subscriptions, self._hooks.get("applied"), self.current)
+        deletes_unknown = self._settings.get("leftovers") == "send"
+        changes = _Changes(self._subscriptions, self._hooks, self.current, connection.has_repairs, deletes_unknown)
         self.current.connection = connection
         present = {}
         try:
@@ -454,6 +475,10 @@ class _Subscription:
         # Each placement of an entry gets a number. An entry is behind another one as long as it has
         # been placed after the latest placement of that one. These are its own number and the other.
         self._places, self._placements = {}, itertools.count(1)
+        # The `previous` of each entry that could not be placed, and the commit in which that was true.
+        self._unplaced = {}
+        # The number of the current commit, and of the last one that has placed or deleted an entry.
+        self.round, self._reordered_in = 0, 0
 
     def call(self, phase, entry):
         self._current.entry = entry
@@ -461,43 +486,93 @@ class _Subscription:
             return self.functions[phase](entry)
         return self.functions[phase](entry.get("before"), entry.get("after"))
 
-    def commit(self, entry):
-        """Calls the `commit` function, unless it has applied the same entry before."""
+    def has_memory(self):
+        return bool(self._applied or self._failed)
+
+    def has_applied(self, entry):
+        """Returns whether an entry of the whole content needs no call."""
+        path = entry["path"]
+        return (path in self._applied and path not in self._failed and not self._has_moved(entry)
+                and marshal.loads(self._applied[path])[1] == entry.get("after"))
+
+    def _anchor(self, entry):
+        return self._places.get(entry.get("previous"), (0, 0))[0]
+
+    def _has_moved(self, entry):
+        return self._anchor(entry) not in (0, self._places.get(entry["path"], (0, 0))[1])
+
+    def commit(self, entry, deletes_unknown):
+        """Calls the `commit` function, unless there is nothing to do. Returns whether it was called.
+
+        With `deletes_unknown`, it also gets the deletion of an entry that only an earlier process can have applied.
+        """
         if "op" in entry:
-            return self.call("commit", entry)
+            self.call("commit", entry)
+            return True
         path, after = entry["path"], entry.get("after")
         has_failed = self._failed.pop(path, None)
-        anchor = self._places.get(entry.get("previous"), (0, 0))[0]
+        place = self._restore_place(entry)
         if path in self._applied and (has_failed or "before" not in entry):
             entry["before"] = marshal.loads(self._applied[path])[1]
-            if anchor and anchor != self._places.get(path, (0, 0))[1]:
+            if self._has_moved(entry):
                 entry["moved"] = True
             elif entry["before"] == after and not has_failed:
-                return
+                return False
+        elif after is None and path not in self._applied and (deletes_unknown or not has_failed):
+            # If this deletion fails, its retry needs the version before.
+            self._applied[path] = marshal.dumps((entry.get("keys"), entry.get("before")))
         elif has_failed:
             entry.pop("before", None)
+            entry.pop("moved", None)
             if after is None:
-                return
+                return False
         stored = self._failed[path] = marshal.dumps((entry.get("keys"), after))
+        if place:
+            self._unplaced[path] = place
+        anchor, is_placed = self._anchor(entry), "previous" in entry
         self.call("commit", entry)
         del self._failed[path]
+        self._unplaced.pop(path, None)
         if after is None:
             self._applied.pop(path, None)
             self._places.pop(path, None)
         else:
             self._applied[path] = stored
-            if "previous" in entry:
+            if is_placed:
                 self._places[path] = next(self._placements), anchor
+        return True
 
-    def unseen(self, seen, first):
-        """Yields the entries that a commit has not mentioned, but that still need a call.
+    def _restore_place(self, entry):
+        """Gives an entry the place that it has failed to get. Returns the place that it needs now."""
+        earlier = self._unplaced.pop(entry["path"], None)
+        if "after" not in entry:
+            self._reordered_in = self.round
+            return None
+        if earlier:
+            entry["moved"] = True
+        if "previous" in entry:
+            self._reordered_in = self.round
+            return entry["previous"], self.round
+        if earlier:
+            entry["previous"] = earlier[0]
+        return earlier
 
-        After the whole content, these are deletions. Otherwise they are those that have failed.
+    def deletions(self, seen, first):
+        """Returns the deletions that a commit has not mentioned: those that have failed, and after the
+        whole content all entries that it lacks.
         """
         known = {**self._applied, **self._failed} if first else self._failed
-        for path, stored in [item for item in known.items() if item[0] not in seen]:
-            keys, version = marshal.loads(stored)
-            yield _members(path=path, keys=keys, **{"before" if first else "after": version})
+        versions = [(path, *marshal.loads(stored)) for path, stored in known.items() if path not in seen]
+        return [_members(path=path, keys=keys, before=version)
+                for path, keys, version in versions if first or version is None]
+
+    def retries(self, seen, has_repairs):
+        """Returns the other entries that have failed. If a place is outdated, only a repair knows the new one."""
+        def is_due(path):
+            is_outdated = path in self._unplaced and self._unplaced[path][1] < self._reordered_in
+            return path not in seen and not (is_outdated and has_repairs)
+        versions = [(path, *marshal.loads(stored)) for path, stored in self._failed.items() if is_due(path)]
+        return [_members(path=path, keys=keys, after=version) for path, keys, version in versions]
 
 
 class _WholeChange:
@@ -511,14 +586,38 @@ class _WholeChange:
         return self.functions[phase](items)
 
 
+class _Commit:
+    """The progress of the commit that has begun to arrive."""
+
+    def __init__(self, subscriptions, request, prepared):
+        self.first, self.is_repair = request.get("first", False), request.get("repair", False)
+        self.sweeps = self.first and not request.get("stale")
+        self.prepared, self.seen, self.has_deleted = prepared, collections.defaultdict(set), False
+        # Only the end of the whole content shows which of the known entries are deleted.
+        self.defers = self.first and any(one.has_memory() for one in subscriptions)
+        self.deferred, self.reordered = [], set()
+        # The failed paths say everything unless a function has failed that belongs to none.
+        self.failed, self.is_named, self.has_more, self._chars = [], True, False, 0
+        for subscription in subscriptions:
+            subscription.round += 1
+
+    def note_failure(self, path, change, message):
+        self._chars += len(path) + len(message)
+        if len(self.failed) < _NAMED_MAX and self._chars <= _NAMED_CHARS_MAX:
+            self.failed.append({"path": path, "change": change, "message": message})
+        else:
+            self.has_more = True
+
+
 class _Changes:
     """The votes and commits of one connection. Parts are processed as they arrive."""
 
-    def __init__(self, subscriptions, applied, current):
-        self._subscriptions, self._applied, self._current = subscriptions, applied, current
-        self._prepared, self._edits = {}, []
-        # The first error of the request that has begun to arrive, and the paths of its entries.
-        self._error, self._seen = None, collections.defaultdict(set)
+    def __init__(self, subscriptions, hooks, current, has_repairs, deletes_unknown):
+        self._deletes_unknown = deletes_unknown
+        self._subscriptions, self._hooks, self._current = subscriptions, hooks, current
+        self._has_repairs, self._prepared, self._edits = has_repairs, {}, []
+        # The first error of the request that has begun to arrive.
+        self._error, self._commit = None, None
         self._items = collections.defaultdict(list)
 
     def handle(self, message):
@@ -544,8 +643,8 @@ class _Changes:
 
     def _part(self, id, phase, request):
         self._current.id, self._current.request = id, request
-        if phase == "commit":
-            self._prepared.pop(request.get("question"), None)
+        if phase == "commit" and not self._commit:
+            self._commit = _Commit(self._subscriptions, request, self._prepared.pop(request.get("question"), ()))
         for change in request.get("changes", ()):
             subscription = self._subscriptions[change["subscription"]]
             if phase not in subscription.functions:
@@ -555,8 +654,7 @@ class _Changes:
                 continue
             for entry in change.get("entries") or change.get("items", ()):
                 if phase == "commit":
-                    self._seen[subscription].add(entry["path"])
-                    self._attempt(subscription.commit, entry)
+                    self._take(subscription, entry)
                 elif phase == "amend" and not self._error:
                     self._attempt(self._amend, subscription, entry)
                 elif not self._error:
@@ -566,6 +664,52 @@ class _Changes:
                 if self._error and self._error["code"] == _REFUSED and phase != "commit":
                     self._error["data"].setdefault("path", entry["path"])
 
+    def _take(self, subscription, entry):
+        """Applies an entry or item of a commit, or keeps it until the deletions are known."""
+        commit = self._commit
+        commit.seen[subscription].add(entry["path"])
+        if _change_of(entry) == "delete":
+            self._apply(subscription, entry)
+        elif not commit.defers:
+            self._end_deletions()
+            self._apply(subscription, entry)
+        elif subscription in commit.reordered or not subscription.has_applied(entry):
+            commit.deferred.append((subscription, marshal.dumps(entry)))
+            if "previous" in entry:
+                commit.reordered.add(subscription)
+
+    def _end_deletions(self):
+        commit = self._commit
+        if commit.has_deleted:
+            return
+        commit.has_deleted = True
+        for subscription in reversed(self._subscriptions):
+            for entry in subscription.deletions(commit.seen[subscription], commit.first):
+                commit.seen[subscription].add(entry["path"])
+                self._apply(subscription, entry)
+        if commit.sweeps and "sweep" in self._hooks:
+            self._attempt(self._hooks["sweep"])
+
+    def _apply(self, subscription, entry):
+        path = entry["path"]
+        try:
+            is_called = subscription.commit(entry, self._deletes_unknown)
+        except Exception as error:
+            reported = _error(error, is_repeated=self._commit.is_repair)
+            self._error = self._error or reported
+            return self._commit.note_failure(path, _change_of(entry), reported["message"])
+        if not is_called:
+            self._release([one for one in self._commit.prepared if one[0] is subscription and one[1]["path"] == path])
+
+    def _complete_commit(self):
+        commit = self._commit
+        self._end_deletions()
+        for subscription, stored in commit.deferred:
+            self._apply(subscription, marshal.loads(stored))
+        for subscription in self._subscriptions:
+            for entry in subscription.retries(commit.seen[subscription], self._has_repairs):
+                self._apply(subscription, entry)
+
     def _amend(self, subscription, entry):
         edits = subscription.call("amend", entry) or ()
         self._edits += map(_encode, [edits] if isinstance(edits, dict) else edits)
@@ -573,17 +717,17 @@ class _Changes:
     def _finish(self, id, phase, request):
         first = request.get("first", False)
         if phase == "commit":
-            for subscription in reversed(self._subscriptions):
-                for entry in subscription.unseen(self._seen[subscription], first):
-                    self._attempt(subscription.commit, entry)
+            self._complete_commit()
         self._call_wholes(id, phase, first)
-        if phase == "commit" and self._applied:
-            self._attempt(self._applied, first)
+        if phase == "commit" and "applied" in self._hooks:
+            self._attempt(self._hooks["applied"], first)
         error, self._error = self._error, None
+        commit, self._commit = self._commit, None
+        if error and commit and commit.is_named:
+            error["data"] = {**error.get("data", {}), "failed": commit.failed, "more": commit.has_more}
         edits, self._edits = ",".join(self._edits), []
         if len(edits) > _LINE_BYTES_MAX - _ERROR_CHARS_MAX:
             error = _error(Refused("its amendment is too long for one message", tag="too-big"))
-        self._seen.clear()
         if error:
             self._abort(id)
             return _line(id=id, error=error)
@@ -605,11 +749,16 @@ class _Changes:
         try:
             function(*arguments)
         except Exception as error:
-            reported = _error(error)
+            reported = _error(error, is_repeated=self._commit and self._commit.is_repair)
             self._error = self._error or reported
+            if self._commit:
+                self._commit.is_named = False
 
     def _abort(self, question):
-        for subscription, entry in reversed(self._prepared.pop(question, ())):
+        self._release(self._prepared.pop(question, ()))
+
+    def _release(self, prepared):
+        for subscription, entry in reversed(prepared):
             try:
                 subscription.call("abort", entry)
             except Exception:
@@ -631,7 +780,7 @@ class _Connection:
         self._writing, self._sorting = threading.Lock(), threading.Lock()
         self._arrival, self._sleepers = threading.Condition(self._sorting), 0
         self._ids, self._responses, self._changes = itertools.count(1), {}, collections.deque()
-        self._is_reading, self.is_open = False, True
+        self._is_reading, self.is_open, self.has_repairs = False, True, False
         # The ids of the reads and calls for which the agent still waits.
         self.wanted = set()
         # The messages about subscribers whose functions have not returned, by their session.
@@ -767,9 +916,20 @@ def _members(**members):
     return {name.replace("_", "-"): value for name, value in members.items() if value is not None}
 
 
-def _error(error):
+def _change_of(entry):
+    """Returns "create", "modify" or "delete" for an entry or item."""
+    if "op" not in entry:
+        return "delete" if "after" not in entry else "modify" if "before" in entry else "create"
+    if entry["op"] == "deleted" or (entry["op"] == "default" and "new" not in entry):
+        return "delete"
+    return "create" if entry["op"] == "created" else "modify"
+
+
+def _error(error, is_repeated=False):
     if isinstance(error, Refused):
         data = {name: _text(text) for name, text in error.data.items()}
         return {"code": _REFUSED, "message": _text(error), "data": data}
-    _log.error("quorate: a function of the application failed", exc_info=error)
+    # Repairs would fill the log with the same traceback.
+    level = logging.DEBUG if is_repeated else logging.ERROR
+    _log.log(level, "quorate: a function of the application failed", exc_info=error)
     return {"code": _FAILED, "message": _text(f"{type(error).__name__}: {error}")}

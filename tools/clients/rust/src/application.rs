@@ -1,6 +1,6 @@
 //! The registration of functions, and the start.
 
-use crate::attach::{Attach, FurtherLists, Offer, Phase, Subscription};
+use crate::attach::{Attach, FurtherLists, Leftovers, Offer, Phase, Subscription};
 use crate::client::Client;
 use crate::edit::Edit;
 use crate::entry::Entry;
@@ -14,6 +14,7 @@ use crate::whole::{WholeChanges, WholeFollower};
 use crate::writer::{Answer, Rows};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use std::hash::{BuildHasher, RandomState};
 use std::mem::take;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -44,7 +45,7 @@ impl Application {
         Self {
             socket: None,
             attach: Attach::new(name),
-            lists: FurtherLists::default(),
+            lists: FurtherLists { instance: Some(new_instance()), ..FurtherLists::default() },
             follower: Follower::default(),
             functions: Functions::default(),
             sessions: Arc::default(),
@@ -216,8 +217,9 @@ impl Application {
     ///
     /// At first, `apply` gets the whole content. After a reconnect, it gets the entries that differ
     /// from those that it has applied, and those that may have moved. An entry that has failed
-    /// comes again with each later commit, and its `before` is the last applied version. Items are
-    /// not remembered: after a reconnect, all of them come again.
+    /// comes again with each later commit or repair, and its `before` is the last applied version. Items are
+    /// not remembered: after a reconnect, all of them come again. Deletions come first, in the reverse
+    /// order of the subscriptions.
     #[must_use]
     pub fn commit<T: DeserializeOwned>(
         self,
@@ -235,6 +237,33 @@ impl Application {
         finish: impl FnMut(&Transaction<'_>) -> Result<(), Failure> + Send + 'static,
     ) -> Self {
         self.follower.after_commit = Some(Box::new(finish));
+        self
+    }
+
+    /// Removes all that this program has created, and that is not configured. `remove` runs with each
+    /// whole content that is not stale, before anything is created. [`Transaction::get`] reads that content.
+    #[must_use]
+    pub fn sweep(
+        mut self,
+        remove: impl FnMut(&Transaction<'_>) -> Result<(), Failure> + Send + 'static,
+    ) -> Self {
+        self.follower.sweep = Some(Box::new(remove));
+        self.leftovers(Leftovers::Sweep)
+    }
+
+    /// Says what becomes of the nodes that were deleted while the program did not run.
+    #[must_use]
+    pub fn leftovers(mut self, leftovers: Leftovers) -> Self {
+        self.lists.leftovers = Some(leftovers);
+        self.follower.leftovers = Some(leftovers);
+        self
+    }
+
+    /// After a failed commit, lets the agent send the whole content periodically until it is applied,
+    /// although all items come again then. Without items, that is the default.
+    #[must_use]
+    pub fn retry(mut self) -> Self {
+        self.lists.retry = true;
         self
     }
 
@@ -508,4 +537,9 @@ impl Application {
 /// The agent refuses a time that is too long, and names its limit.
 fn milliseconds(time: Duration) -> u64 {
     time.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+/// Returns a name that no other application has, also in another process.
+fn new_instance() -> String {
+    format!("{:x}", RandomState::new().hash_one(std::process::id()))
 }

@@ -1,5 +1,6 @@
 //! Remembers the applied entries, to turn a repeated whole content into its differences.
 
+use crate::attach::Leftovers;
 use crate::entry::RawEntry;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -10,10 +11,27 @@ use std::collections::BTreeMap;
 pub(crate) struct AppliedEntries {
     applied: BTreeMap<String, Version>,
     /// The wanted version of each entry that has failed. `applied` keeps the one before.
-    failed: BTreeMap<String, Version>,
+    failed: BTreeMap<String, FailedVersion>,
     /// The number of the current commit.
     round: u64,
-    placements: u64,
+    /// The last commit that has placed or deleted an entry.
+    reordered_in: u64,
+    /// Counts the placements and the failures.
+    count: u64,
+}
+
+struct FailedVersion {
+    version: Version,
+    /// Retries keep the order of the failures, because a place can depend on an earlier one.
+    number: u64,
+    wanted_place: Option<WantedPlace>,
+}
+
+/// The member `previous` of an entry, and the commit in which it was true.
+#[derive(Clone)]
+struct WantedPlace {
+    previous: Option<String>,
+    round: u64,
 }
 
 struct Version {
@@ -36,24 +54,28 @@ struct Place {
 }
 
 impl AppliedEntries {
-    /// Calls `apply` with the difference from the applied version, unless there is none.
+    /// Calls `apply` with the difference from the applied version, unless there is none. Returns whether
+    /// it was called.
     pub(crate) fn commit<E>(
         &mut self,
         mut entry: RawEntry,
+        leftovers: Option<Leftovers>,
         apply: impl FnOnce(&RawEntry) -> Result<(), E>,
-    ) -> Result<(), E> {
+    ) -> Result<bool, E> {
         // Items are not remembered.
         if entry.operation.is_some() {
-            return apply(&entry);
+            return apply(&entry).map(|()| true);
         }
 
-        let previous = entry.previous.as_ref().and_then(Option::as_deref);
-        let behind = previous.and_then(|path| self.place_of(path)).map(|place| place.number);
+        self.assume_applied(&entry, leftovers);
+        let wanted_place = self.restore_place(&mut entry);
+        let behind = self.behind(&entry);
         if !self.rebase(&mut entry, behind) {
-            return Ok(());
+            return Ok(false);
         }
 
         let result = apply(&entry);
+        self.count += 1;
         let mut version = Version {
             keys: Value::Object(entry.keys).to_string().into(),
             content: entry.after,
@@ -61,18 +83,56 @@ impl AppliedEntries {
             place: self.place_of(&entry.path),
         };
         if entry.previous.is_some() {
-            self.placements += 1;
-            version.place = Some(Place { number: self.placements, behind });
+            version.place = Some(Place { number: self.count, behind });
         }
 
         if result.is_err() {
-            self.failed.insert(entry.path, version);
+            self.failed
+                .insert(entry.path, FailedVersion { version, number: self.count, wanted_place });
         } else if version.content.is_some() {
             self.applied.insert(entry.path, version);
         } else {
             self.applied.remove(&entry.path);
         }
-        result
+        result.map(|()| true)
+    }
+
+    /// Counts a deleted entry as applied if an earlier process can have applied it, so that its deletion
+    /// is made and repeated.
+    fn assume_applied(&mut self, entry: &RawEntry, leftovers: Option<Leftovers>) {
+        let is_unknown = entry.after.is_none()
+            && entry.before.is_some()
+            && !self.applied.contains_key(&entry.path);
+        let is_wanted =
+            leftovers == Some(Leftovers::Send) || !self.failed.contains_key(&entry.path);
+        if is_unknown && is_wanted {
+            let keys = Value::Object(entry.keys.clone()).to_string().into();
+            let version =
+                Version { keys, content: entry.before.clone(), round: self.round, place: None };
+            self.applied.insert(entry.path.clone(), version);
+        }
+    }
+
+    /// Gives an entry the place that it has failed to get. Returns the place that it needs now.
+    fn restore_place(&mut self, entry: &mut RawEntry) -> Option<WantedPlace> {
+        let earlier = self.failed.get(&entry.path).and_then(|it| it.wanted_place.clone());
+        if entry.after.is_none() || entry.previous.is_some() {
+            self.reordered_in = self.round;
+        }
+        entry.after.as_ref()?;
+
+        entry.moved |= earlier.is_some();
+        let stated =
+            entry.previous.clone().map(|previous| WantedPlace { previous, round: self.round });
+        let wanted = stated.or(earlier)?;
+        entry.previous = Some(wanted.previous.clone());
+        Some(wanted)
+    }
+
+    /// Returns the number of the placement of the entry before this one.
+    fn behind(&self, entry: &RawEntry) -> Option<u64> {
+        let previous = entry.previous.as_ref()?.as_deref()?;
+        self.place_of(previous).map(|place| place.number)
     }
 
     /// Makes `before` the version that the application has. Returns whether anything is to do.
@@ -81,6 +141,7 @@ impl AppliedEntries {
         let Some(applied) = self.applied.get_mut(&entry.path) else {
             if has_failed {
                 entry.before = None;
+                entry.moved = false;
             }
             return entry.before.is_some() || entry.after.is_some();
         };
@@ -91,9 +152,26 @@ impl AppliedEntries {
         }
 
         entry.before.clone_from(&applied.content);
-        entry.moved |= behind.is_some() && behind != applied.place.and_then(|place| place.behind);
+        entry.moved |= applied.is_displaced(behind);
         // A failed attempt may have left the device between two versions.
-        has_failed || entry.moved || differs(entry)
+        has_failed || entry.moved || differs(entry.before.as_deref(), entry.after.as_deref())
+    }
+
+    /// Notes that the whole content has this entry. Returns whether it needs a call.
+    pub(crate) fn is_new(&mut self, entry: &RawEntry) -> bool {
+        let behind = self.behind(entry);
+        let failed = self.failed.get_mut(&entry.path);
+        let has_failed = failed.map(|it| it.version.round = self.round).is_some();
+        let Some(applied) = self.applied.get_mut(&entry.path) else { return true };
+
+        applied.round = self.round;
+        has_failed
+            || applied.is_displaced(behind)
+            || differs(applied.content.as_deref(), entry.after.as_deref())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.applied.is_empty() && self.failed.is_empty()
     }
 
     fn place_of(&self, path: &str) -> Option<Place> {
@@ -102,8 +180,8 @@ impl AppliedEntries {
 
     /// Returns the deletions of the entries that the current commit has not mentioned.
     pub(crate) fn deletions(&self) -> Vec<RawEntry> {
-        let never_applied =
-            self.failed.iter().filter(|(path, _)| !self.applied.contains_key(*path));
+        let failed = self.failed.iter().map(|(path, it)| (path, &it.version));
+        let never_applied = failed.filter(|(path, _)| !self.applied.contains_key(*path));
         self.applied
             .iter()
             .chain(never_applied)
@@ -112,15 +190,27 @@ impl AppliedEntries {
             .collect()
     }
 
-    /// Returns the entries that have failed in earlier commits.
-    pub(crate) fn retries(&self) -> Vec<RawEntry> {
-        let mut retries = Vec::new();
-        for (path, version) in &self.failed {
-            if version.round != self.round {
-                retries.push(RawEntry { after: version.content.clone(), ..version.deletion(path) });
-            }
-        }
-        retries
+    /// Returns the deletions that have failed in earlier commits.
+    pub(crate) fn failed_deletions(&self) -> Vec<RawEntry> {
+        self.failed_before(|it| it.version.content.is_none())
+    }
+
+    /// Returns the other entries that have. If a place is outdated, only a repair knows the new one.
+    pub(crate) fn retries(&self, has_repairs: bool) -> Vec<RawEntry> {
+        let is_outdated = |place: &WantedPlace| has_repairs && place.round < self.reordered_in;
+        self.failed_before(|it| !it.wanted_place.as_ref().is_some_and(is_outdated))
+    }
+
+    fn failed_before(&self, is_wanted: impl Fn(&FailedVersion) -> bool) -> Vec<RawEntry> {
+        let earlier = self.failed.iter().filter(|(_, it)| it.version.round != self.round);
+        let mut wanted: Vec<_> = earlier.filter(|(_, it)| is_wanted(it)).collect();
+        wanted.sort_by_key(|(_, it)| it.number);
+
+        let retry = |(path, it): (&String, &FailedVersion)| RawEntry {
+            after: it.version.content.clone(),
+            ..it.version.deletion(path)
+        };
+        wanted.into_iter().map(retry).collect()
     }
 
     /// Ends the current commit, whether or not it is complete.
@@ -130,6 +220,11 @@ impl AppliedEntries {
 }
 
 impl Version {
+    /// Returns whether the entry may not be behind the one with this placement.
+    fn is_displaced(&self, behind: Option<u64>) -> bool {
+        behind.is_some() && behind != self.place.and_then(|place| place.behind)
+    }
+
     /// `rebase` adds the content before the deletion.
     fn deletion(&self, path: &str) -> RawEntry {
         let keys = serde_json::from_str(&self.keys).unwrap_or_default();
@@ -137,15 +232,15 @@ impl Version {
     }
 }
 
-fn differs(entry: &RawEntry) -> bool {
-    let (Some(before), Some(after)) = (&entry.before, &entry.after) else { return true };
+fn differs(before: Option<&RawValue>, after: Option<&RawValue>) -> bool {
+    let (Some(before), Some(after)) = (before, after) else { return true };
     if before.get() == after.get() {
         return false;
     }
 
     // The agent does not always print the members of an entry in the same order.
-    match entry.parse::<Value>() {
-        Ok(parsed) => parsed.before != parsed.after,
-        Err(_) => true,
+    match [before, after].map(|it| serde_json::from_str::<Value>(it.get())) {
+        [Ok(before), Ok(after)] => before != after,
+        _ => true,
     }
 }

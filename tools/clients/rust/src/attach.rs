@@ -53,6 +53,29 @@ pub(crate) struct FurtherLists {
     /// The paths, streams or modules about whose subscribers the application is told.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) subscribers: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) retry: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) leftovers: Option<Leftovers>,
+    /// The name of the memory of applied entries. Only an [`Application`](crate::Application) has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) instance: Option<String>,
+}
+
+/// The way in which a device loses the nodes that were deleted while its program did not run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Leftovers {
+    /// It does not, so an alarm names them. This is the default.
+    Report,
+    /// The whole content begins with their deletions. One of them can be for a node that the device
+    /// never had.
+    Send,
+    /// With each whole content that is not stale, the program removes all that is not configured.
+    Sweep,
+    /// The device is empty whenever the program starts.
+    None,
 }
 
 impl Attach {

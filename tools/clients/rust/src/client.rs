@@ -84,6 +84,9 @@ pub struct EditOutcome {
     /// The names of the awaited applications that have not applied the committed change.
     #[serde(rename = "application")]
     pub not_applied_by: Option<String>,
+    /// The names of their members, in a cluster.
+    #[serde(rename = "member")]
+    pub not_applied_on: Option<String>,
 }
 
 #[derive(Serialize)]

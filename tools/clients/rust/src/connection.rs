@@ -1,6 +1,6 @@
 //! One connection to the agent, without threads.
 
-use crate::attach::{Attach, FurtherLists};
+use crate::attach::{Attach, FurtherLists, Leftovers};
 use crate::edit::Edit;
 use crate::failure::Failure;
 use crate::limits::{CONNECT_TIMEOUT, KEPT_MESSAGES_MAX};
@@ -16,6 +16,9 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 const PROTOCOL_VERSION: u32 = 1;
+/// From this version on, a subscription can appear twice in a change, and the agent sends repairs. A
+/// program with its own event loop may not expect the former.
+const WITH_REPAIRS: u32 = 2;
 const READ_BYTES: usize = 64 << 10;
 
 /// An attached connection. It does not connect again, and remembers no entries.
@@ -28,6 +31,8 @@ pub struct Connection {
     last_id: u64,
     /// The messages that have arrived while a request waited.
     kept: VecDeque<Message>,
+    /// True if the agent sends the whole content again after a failure.
+    pub(crate) has_repairs: bool,
 }
 
 /// The reason why a request on a [`Connection`] has no result.
@@ -70,6 +75,19 @@ impl Connection {
         Self::attach_with(socket, attach, &FurtherLists::default())
     }
 
+    /// Does the same for a program that says what becomes of its leftovers.
+    ///
+    /// # Errors
+    /// The agent does not run, or refuses the application.
+    pub fn attach_with_leftovers(
+        socket: &Path,
+        attach: &Attach,
+        leftovers: Leftovers,
+    ) -> Result<Self, RequestError> {
+        let lists = FurtherLists { leftovers: Some(leftovers), ..FurtherLists::default() };
+        Self::attach_with(socket, attach, &lists)
+    }
+
     pub(crate) fn attach_with(
         socket: &Path,
         attach: &Attach,
@@ -97,10 +115,15 @@ impl Connection {
     ) -> Result<Self, RequestError> {
         let writer = Writer::new(stream.try_clone().map_err(RequestError::NotSent)?);
         let reader = BufReader::with_capacity(READ_BYTES, stream);
-        let mut connection = Self { reader, writer, last_id: 0, kept: VecDeque::new() };
+        let mut connection =
+            Self { reader, writer, last_id: 0, kept: VecDeque::new(), has_repairs: false };
 
-        connection
-            .request("attach", &AttachParameters { protocol: PROTOCOL_VERSION, attach, lists })?;
+        let protocol = if lists.instance.is_some() { WITH_REPAIRS } else { PROTOCOL_VERSION };
+        let welcome =
+            connection.request("attach", &AttachParameters { protocol, attach, lists })?;
+        let welcome: serde_json::Value = serde_json::from_str(welcome.get()).unwrap_or_default();
+        let agreed = welcome.get("protocol").and_then(serde_json::Value::as_u64);
+        connection.has_repairs = agreed >= Some(WITH_REPAIRS.into());
         Ok(connection)
     }
 

@@ -1,7 +1,7 @@
 //! One difference in a change of the configuration.
 
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
@@ -59,7 +59,26 @@ pub(crate) type RawEntry = Entry<Box<RawValue>>;
 /// The reason why content does not fit a type, with the place in the content.
 pub(crate) type TypeError = serde_path_to_error::Error<serde_json::Error>;
 
+/// The effect of an entry or item on the device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Effect {
+    Create,
+    Modify,
+    Delete,
+}
+
 impl RawEntry {
+    pub(crate) fn effect(&self) -> Effect {
+        match (self.operation, &self.before, &self.after) {
+            (Some(ItemOperation::Deleted), ..) | (None | Some(ItemOperation::Default), _, None) => {
+                Effect::Delete
+            }
+            (Some(ItemOperation::Created), ..) | (None, None, _) => Effect::Create,
+            _ => Effect::Modify,
+        }
+    }
+
     /// Converts the content to the type that a function takes.
     pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<Entry<T>, TypeError> {
         let parse =

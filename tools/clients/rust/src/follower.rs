@@ -1,11 +1,13 @@
 //! Calls the functions for changes of the configuration, one after the other.
 
 use crate::applied::AppliedEntries;
+use crate::attach::Leftovers;
 use crate::attach::Phase;
 use crate::catch_panic;
 use crate::client::member;
+use crate::commit::CommitProgress;
 use crate::edit::Edit;
-use crate::entry::{Entry, RawEntry};
+use crate::entry::{Effect, Entry, RawEntry};
 use crate::failure::Failure;
 use crate::message::{ChangeParameters, ChangePart, Changes, Message};
 use crate::session::Session;
@@ -25,9 +27,11 @@ pub(crate) struct Follower {
     /// One for each subscription, by its index in `attach`.
     pub(crate) subscribers: BTreeMap<usize, Subscriber>,
     pub(crate) after_commit: Option<AfterCommit>,
+    pub(crate) sweep: Option<AfterCommit>,
+    pub(crate) leftovers: Option<Leftovers>,
     pub(crate) whole: Option<WholeFollower>,
     /// The entries that an abort must undo, by the id of their `prepare`.
-    prepared: BTreeMap<u64, Vec<PreparedEntry>>,
+    prepared: BTreeMap<u64, Vec<(usize, RawEntry)>>,
     progress: Progress,
 }
 
@@ -47,16 +51,13 @@ type ChangeFunction =
 type AbortFunction = Box<dyn FnMut(&RawEntry) -> Result<(), Failure> + Send>;
 type AfterCommit = Box<dyn FnMut(&Transaction<'_>) -> Result<(), Failure> + Send>;
 
-struct PreparedEntry {
-    subscription: usize,
-    entry: RawEntry,
-}
-
 /// The results of the parts of the current request.
 #[derive(Default)]
 struct Progress {
     first_error: Option<Answer>,
     edits: Vec<Edit>,
+    /// `None` in a vote.
+    commit: Option<CommitProgress>,
 }
 
 /// The change to which an [`Entry`] belongs.
@@ -85,7 +86,7 @@ impl Follower {
                         self.handle(&Transaction { part: &part, session: &session });
                     }
                     Message::Abort(id) => self.abort(id),
-                    Message::Committed(id) => self.forget(id),
+                    Message::Committed(id) => drop(self.forget(id)),
                     _ => unreachable!("the backlog has only messages about changes"),
                 }
             }
@@ -101,8 +102,12 @@ impl Follower {
     /// Handles each part as it arrives, so that a long change needs little memory.
     fn handle(&mut self, transaction: &Transaction<'_>) {
         let part = transaction.part;
-        if let (Phase::Commit, Some(id)) = (part.phase, part.params.question) {
-            self.forget(id);
+        if part.phase == Phase::Commit && self.progress.commit.is_none() {
+            let prepared = part.params.question.map(|id| self.forget(id)).unwrap_or_default();
+            let has_memory = self.subscribers.values().any(|it| !it.applied.is_empty());
+            let defers = part.params.first && has_memory;
+            self.progress.commit =
+                Some(CommitProgress { prepared, defers, ..CommitProgress::default() });
         }
 
         for changes in &part.params.changes {
@@ -149,30 +154,103 @@ impl Follower {
 
         // A commit applies as much as it can, but a vote ends at the first refusal.
         if phase == Phase::Commit {
-            subscriber.commit(entries, transaction, &mut self.progress);
+            entries.into_iter().for_each(|entry| self.take(subscription, entry, transaction));
         } else if self.progress.first_error.is_none() {
             for entry in entries {
                 self.progress.edits.extend(function(&entry, transaction)?);
                 if phase == Phase::Prepare && subscriber.abort.is_some() {
                     let prepared = self.prepared.entry(id).or_default();
-                    prepared.push(PreparedEntry { subscription, entry });
+                    prepared.push((subscription, entry));
                 }
             }
         }
         Ok(())
     }
 
-    /// Applies the entries that need a call although the commit has not mentioned them.
-    fn complete_commit(&mut self, transaction: &Transaction<'_>) {
-        // Later subscriptions usually depend on earlier ones, so their entries are deleted first.
-        for subscriber in self.subscribers.values_mut().rev() {
-            let entries = if transaction.parameters().first {
-                subscriber.applied.deletions()
-            } else {
-                subscriber.applied.retries()
-            };
-            subscriber.commit(entries, transaction, &mut self.progress);
+    /// Applies an entry or item of a commit, or keeps it until the deletions are known.
+    fn take(&mut self, subscription: usize, entry: RawEntry, transaction: &Transaction<'_>) {
+        if entry.effect() == Effect::Delete {
+            return self.apply(subscription, entry, transaction);
         }
+
+        let Some(commit) = self.progress.commit.as_mut().filter(|it| it.defers) else {
+            self.end_deletions(transaction);
+            return self.apply(subscription, entry, transaction);
+        };
+        let subscriber = self.subscribers.get_mut(&subscription);
+        if subscriber.is_some_and(|it| it.applied.is_new(&entry))
+            || commit.reordered.contains(&subscription)
+        {
+            commit.reordered.extend(entry.previous.is_some().then_some(subscription));
+            commit.deferred.push((subscription, entry));
+        }
+    }
+
+    /// Applies the deletions that the commit has not mentioned, and sweeps. It does that only once.
+    fn end_deletions(&mut self, transaction: &Transaction<'_>) {
+        let Some(commit) = self.progress.commit.as_mut().filter(|it| !it.has_deleted) else {
+            return;
+        };
+        commit.has_deleted = true;
+
+        // Later subscriptions usually depend on earlier ones, so their entries are deleted first.
+        let ChangeParameters { first, stale, .. } = *transaction.parameters();
+        let mut deletions = Vec::new();
+        for (subscription, Subscriber { applied, .. }) in self.subscribers.iter().rev() {
+            let entries = if first { applied.deletions() } else { applied.failed_deletions() };
+            deletions.extend(entries.into_iter().map(|entry| (*subscription, entry)));
+        }
+        self.apply_all(deletions, transaction);
+
+        if let Some(function) = self.sweep.as_mut().filter(|_| first && !stale) {
+            self.progress.note(attempt(|| function(transaction)));
+        }
+    }
+
+    fn apply_all(&mut self, entries: Vec<(usize, RawEntry)>, transaction: &Transaction<'_>) {
+        for (subscription, entry) in entries {
+            self.apply(subscription, entry, transaction);
+        }
+    }
+
+    fn apply(&mut self, subscription: usize, entry: RawEntry, transaction: &Transaction<'_>) {
+        let Progress { first_error, commit: Some(commit), .. } = &mut self.progress else { return };
+        let Some(subscriber) = self.subscribers.get_mut(&subscription) else { return };
+        let Some(function) = subscriber.functions.get_mut(&Phase::Commit) else { return };
+
+        let path = (!commit.prepared.is_empty()).then(|| entry.path.clone());
+        let apply = |entry: &RawEntry| {
+            function(entry, transaction).map(drop).inspect_err(|error| {
+                if let Answer::Refused(failure) | Answer::Failed(failure) = error {
+                    commit.named.add(entry, &failure.message);
+                }
+            })
+        };
+        match subscriber.applied.commit(entry, self.leftovers, apply) {
+            Ok(true) => {}
+            // No commit ends the `prepare` of this entry.
+            Ok(false) => {
+                let is_it = |it: &&(usize, RawEntry)| {
+                    it.0 == subscription && Some(&it.1.path) == path.as_ref()
+                };
+                commit.prepared.iter().filter(is_it).for_each(|(_, entry)| subscriber.abort(entry));
+            }
+            Err(error) => drop(first_error.get_or_insert(error)),
+        }
+    }
+
+    /// Applies the entries that have waited for the end of the commit.
+    fn complete_commit(&mut self, transaction: &Transaction<'_>) {
+        self.end_deletions(transaction);
+        let deferred = self.progress.commit.as_mut().map(|it| std::mem::take(&mut it.deferred));
+        self.apply_all(deferred.unwrap_or_default(), transaction);
+
+        let mut retries = Vec::new();
+        for (subscription, Subscriber { applied, .. }) in &self.subscribers {
+            let entries = applied.retries(transaction.session.has_repairs);
+            retries.extend(entries.into_iter().map(|entry| (*subscription, entry)));
+        }
+        self.apply_all(retries, transaction);
 
         if let Some(whole) = &mut self.whole {
             self.progress.note(whole.deliver(transaction.part.id, Phase::Commit, transaction));
@@ -183,7 +261,14 @@ impl Follower {
     }
 
     fn answer(&mut self, id: u64, session: &Session) {
-        let Progress { first_error, edits } = self.end_request();
+        let Progress { first_error, edits, commit } = self.end_request();
+        if let Some(error) = &first_error
+            && let Some(commit) = commit.filter(|it| !it.has_unnamed_failure)
+        {
+            // After an error, the reader finds the connection closed.
+            return drop(session.writer.name_failures(id, error, &commit.named));
+        }
+
         let answer = match first_error {
             Some(error) => {
                 self.abort(id);
@@ -211,12 +296,12 @@ impl Follower {
         std::mem::take(&mut self.progress)
     }
 
-    /// Drops what was kept for the abort of a change that is committed.
-    fn forget(&mut self, id: u64) {
-        self.prepared.remove(&id);
+    /// Ends a prepared change that is committed, and returns its entries.
+    fn forget(&mut self, id: u64) -> Vec<(usize, RawEntry)> {
         if let Some(whole) = &mut self.whole {
             whole.prepared.remove(&id);
         }
+        self.prepared.remove(&id).unwrap_or_default()
     }
 
     fn abort(&mut self, id: u64) {
@@ -225,13 +310,8 @@ impl Follower {
         }
 
         let prepared = self.prepared.remove(&id).unwrap_or_default();
-        for PreparedEntry { subscription, entry } in prepared.into_iter().rev() {
-            if let Some(subscriber) = self.subscribers.get_mut(&subscription)
-                && let Some(abort) = &mut subscriber.abort
-                && let Err(error) = abort(&entry)
-            {
-                tracing::error!(%error, "could not abort a change");
-            }
+        for (subscription, entry) in prepared.into_iter().rev() {
+            self.subscribers.get_mut(&subscription).into_iter().for_each(|it| it.abort(&entry));
         }
     }
 }
@@ -263,24 +343,19 @@ impl Subscriber {
         }));
     }
 
-    fn commit(
-        &mut self,
-        entries: Vec<RawEntry>,
-        transaction: &Transaction<'_>,
-        progress: &mut Progress,
-    ) {
-        let Some(function) = self.functions.get_mut(&Phase::Commit) else { return };
-        for entry in entries {
-            let apply = |entry: &RawEntry| function(entry, transaction).map(drop);
-            progress.note(self.applied.commit(entry, apply));
+    fn abort(&mut self, entry: &RawEntry) {
+        if let Some(Err(error)) = self.abort.as_mut().map(|abort| abort(entry)) {
+            tracing::error!(%error, "could not abort a change");
         }
     }
 }
 
 impl Progress {
+    /// Notes the result of a function that belongs to no entry of a commit.
     fn note(&mut self, result: Result<(), Answer>) {
         if let Err(error) = result {
             self.first_error.get_or_insert(error);
+            self.commit.iter_mut().for_each(|commit| commit.has_unnamed_failure = true);
         }
     }
 }
@@ -295,7 +370,7 @@ impl Transaction<'_> {
     /// Returns the configuration at `path` without or with the change, as an object from the root.
     ///
     /// # Errors
-    /// The path is wrong, or the agent does not wait for this vote. A commit is no vote.
+    /// The path is wrong, or the connection has ended.
     pub fn get(&self, side: Side, path: &str) -> Result<Value, Failure> {
         // The id means nothing on a later connection, so this does not use the `Client`.
         let params = json!({ "question": self.part.id, "side": side, "path": path });

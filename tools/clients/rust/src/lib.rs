@@ -40,6 +40,7 @@ mod application;
 mod applied;
 mod attach;
 mod client;
+mod commit;
 mod connection;
 mod edit;
 mod entry;
@@ -58,7 +59,7 @@ mod whole;
 mod writer;
 
 pub use application::Application;
-pub use attach::Subscription;
+pub use attach::{Leftovers, Subscription};
 pub use client::{Client, Datastore, EditOptions, EditOutcome, GetOptions, GetOutcome};
 pub use edit::{Edit, Operation, Position};
 pub use entry::{Entry, ItemOperation};

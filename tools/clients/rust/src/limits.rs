@@ -29,3 +29,7 @@ pub const KEPT_MESSAGES_MAX: usize = 8192;
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest time for which an operation waits for the function that learns of its subscriber.
 pub(crate) const SUBSCRIBER_WAIT: Duration = Duration::from_secs(5);
+/// Failed paths that the error of one commit names.
+pub(crate) const NAMED_PATHS_MAX: usize = 1000;
+/// Bytes of these paths and their messages.
+pub(crate) const NAMED_BYTES_MAX: usize = 256 << 10;

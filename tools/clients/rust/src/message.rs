@@ -87,6 +87,8 @@ pub struct ChangeParameters {
     pub changes: Vec<Changes>,
     /// True if this commit has the whole content.
     pub first: bool,
+    /// True if the whole content comes again because a commit has failed.
+    pub repair: bool,
     /// True if the whole content may be outdated, because the node has found no leader.
     pub stale: bool,
     /// True if the application has made this change itself.

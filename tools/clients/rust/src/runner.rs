@@ -74,7 +74,8 @@ impl Runner {
 
     fn run(&mut self, mut connection: Connection) -> Result<Infallible, Failure> {
         loop {
-            let session = Arc::new(Session::new(connection.writer().clone()));
+            let session =
+                Arc::new(Session::new(connection.writer().clone(), connection.has_repairs));
             self.sessions.publish(self.purposes, &session);
             self.functions.on_connect();
 

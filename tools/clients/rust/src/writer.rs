@@ -1,5 +1,6 @@
 //! The messages that the application sends.
 
+use crate::commit::NamedFailures;
 use crate::edit::Edit;
 use crate::failure::Failure;
 use crate::limits::{ERROR_CHARS_MAX, LINE_BYTES_MAX};
@@ -121,6 +122,24 @@ impl Writer {
     #[must_use]
     pub fn rows(&self, id: u64) -> Rows<'_> {
         Rows { writer: self, id, text: vec![b'['], part_bytes: PART_BYTES, is_wanted: &|| true }
+    }
+
+    /// Answers a commit with an error that names all paths at which it has failed.
+    pub(crate) fn name_failures(
+        &self,
+        id: u64,
+        answer: &Answer,
+        named: &NamedFailures,
+    ) -> io::Result<()> {
+        let (code, failure) = match answer {
+            Answer::Refused(failure) => (REFUSED, failure),
+            Answer::Failed(failure) => (FAILED, failure),
+            other => return self.answer(id, other),
+        };
+
+        let message: String = failure.message.chars().take(ERROR_CHARS_MAX).collect();
+        let error = json!({ "code": code, "message": message, "data": named });
+        self.send(Some(id), Body::Error { error })
     }
 
     pub(crate) fn request(&self, id: u64, method: &str, params: impl Serialize) -> io::Result<()> {

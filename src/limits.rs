@@ -132,8 +132,6 @@ pub(crate) const TCP_WAITING_MAX: usize = 64;
 pub(crate) const TCP_HEADER_TIMEOUT_S: u64 = 10;
 /// The length of that line, which can list many groups.
 pub(crate) const TCP_HEADER_BYTES_MAX: u64 = 16 << 10;
-/// The time for which a commit for another member waits for the applications of that member.
-pub(crate) const OTHER_MEMBER_APPLIES_MS: u64 = 5000;
 /// Seconds that such a connection waits for its turn, and for each answer of the name service.
 pub(crate) const ACCOUNT_LOOKUP_TIMEOUT_S: u64 = 10;
 /// Bytes of an answer of the name service. It lists all members of the groups of an account.

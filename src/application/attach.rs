@@ -12,13 +12,15 @@ use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
 use quorate_model::yang::tree::Key;
 use quorate_model::yang::tree::{ChildRef, Tree};
 use quorate_model::yang::xpath::Influences;
-use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// The version of the protocol.
+/// The oldest version of the protocol.
 const PROTOCOL: u64 = 1;
+/// From this version on, the deletions of all subscriptions come before the other changes.
+const DELETIONS_FIRST: u64 = 2;
 
 /// The part of an application in the changes of running.
 ///
@@ -26,6 +28,8 @@ const PROTOCOL: u64 = 1;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Attach {
     pub(crate) name: String,
+    /// The version of the protocol that both sides know.
+    pub(crate) protocol: u64,
     pub(crate) phases: Vec<ChangePhase>,
     pub(crate) subscriptions: Vec<Subscription>,
     pub(crate) priority: i32,
@@ -40,6 +44,11 @@ pub(crate) struct Attach {
     pub(crate) is_serial: bool,
     /// The pause after each `commit`, in which revisions are merged. With 0, each revision comes alone.
     pub(crate) merge_ms: u64,
+    /// True if it accepts periodic repairs, although some subscriptions have items.
+    pub(crate) accepts_retries: bool,
+    pub(crate) leftovers: Leftovers,
+    /// The name of its memory of the applied entries, if it has one.
+    pub(crate) instance: Option<String>,
     /// True if the application offers state or operations, or follows subscribers.
     pub(crate) has_offers: bool,
     pub(crate) checks_logins: bool,
@@ -47,6 +56,21 @@ pub(crate) struct Attach {
     pub(crate) notifications: Vec<String>,
     /// The paths and streams about whose subscribers it is told.
     pub(crate) subscribers: Vec<String>,
+}
+
+/// The way in which a device loses the nodes that were deleted while its application was away.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Leftovers {
+    /// It does not, so an alarm names them.
+    #[default]
+    Report,
+    /// The agent sends these deletions with the whole content.
+    Send,
+    /// The application removes all that the whole content lacks.
+    Sweep,
+    /// The device is empty whenever the process starts.
+    None,
 }
 
 /// A step of a change in which an application can take part.
@@ -108,6 +132,11 @@ struct AttachParameters {
     serial: bool,
     #[serde(default)]
     merge_ms: u64,
+    #[serde(default)]
+    retry: bool,
+    #[serde(default)]
+    leftovers: Leftovers,
+    instance: Option<String>,
     #[serde(default)]
     providers: Vec<IgnoredAny>,
     #[serde(default)]
@@ -188,6 +217,7 @@ impl Attach {
             let subscriptions = given.subscriptions.into_iter();
             return Ok(Self {
                 name: given.application,
+                protocol: given.protocol.min(DELETIONS_FIRST),
                 phases,
                 subscriptions: subscriptions
                     .map(|it| Subscription::of(schema, it).map_err(invalid))
@@ -199,6 +229,9 @@ impl Attach {
                 has_pipeline: given.pipeline,
                 is_serial: given.serial,
                 merge_ms: given.merge_ms,
+                accepts_retries: given.retry,
+                leftovers: given.leftovers,
+                instance: given.instance.as_deref().map(printable),
                 has_offers: offers > 0,
                 checks_logins: given.logins,
                 notifications: given.notifications,
@@ -244,6 +277,50 @@ impl Attach {
     pub(crate) fn paths(&self) -> impl Iterator<Item = &Vec<NodeId>> {
         let influences = self.subscriptions.iter().flat_map(|it| it.influences.outside());
         self.subscriptions.iter().map(|it| &it.path).chain(influences)
+    }
+
+    /// Returns whether the deletions of all subscriptions come first, the last subscription's foremost.
+    pub(crate) fn deletes_backwards(&self) -> bool {
+        self.protocol >= DELETIONS_FIRST
+    }
+
+    /// Returns the same registration with the newest version of the protocol.
+    pub(super) fn with_newest_protocol(self) -> Self {
+        Self { protocol: DELETIONS_FIRST, ..self }
+    }
+
+    /// Returns whether the application is asked about changes.
+    pub(crate) fn votes(&self) -> bool {
+        self.phases.iter().any(|phase| *phase != ChangePhase::Commit)
+    }
+
+    /// Returns the parameters that a node remembers across a restart.
+    pub(crate) fn remembered(&self) -> serde_json::Value {
+        let subscription = |it: &Subscription| {
+            let form = if it.form == ChangeForm::Items { "items" } else { "entries" };
+            json!({ "path": it.text, "form": form })
+        };
+        json!({
+            "protocol": self.protocol,
+            "application": self.name,
+            "phases": Vec::from_iter(self.phases.iter().map(|phase| phase.name())),
+            "subscriptions": Vec::from_iter(self.subscriptions.iter().map(subscription)),
+            "deadline-ms": self.deadline_ms,
+            "wait": self.is_awaited,
+            "retry": self.accepts_retries,
+            "leftovers": self.leftovers,
+        })
+    }
+
+    /// Parses what `remembered` has returned, without the subscriptions that these models lack.
+    /// Returns `None` if none is left.
+    pub(crate) fn of_remembered(schema: &Schema, mut params: serde_json::Value) -> Option<Self> {
+        let fits = |it: &serde_json::Value| {
+            SubscriptionParameters::deserialize(it)
+                .is_ok_and(|it| Subscription::of(schema, it).is_ok())
+        };
+        params.get_mut("subscriptions")?.as_array_mut()?.retain(fits);
+        Self::parse(schema, &params.to_string()).ok()
     }
 
     /// Returns whether the application has this phase.
@@ -320,13 +397,13 @@ pub(crate) fn has_node(schema: &Schema, params: &str) -> Result<String, RequestE
 }
 
 /// Returns the result of a successful `attach`.
-pub(crate) fn welcome(schema: &Schema, node: &str) -> String {
+pub(crate) fn welcome(schema: &Schema, node: &str, protocol: u64) -> String {
     let implemented = schema.modules.iter().filter(|module| module.implemented);
     let modules: Vec<_> = implemented
         .map(|it| json!({ "name": it.name, "revision": it.revision, "features": Vec::from_iter(schema.announced_features(it)) }))
         .collect();
     let agent = env!("CARGO_PKG_VERSION");
-    json!({ "protocol": PROTOCOL, "agent": agent, "node": node, "modules": modules }).to_string()
+    json!({ "protocol": protocol, "agent": agent, "node": node, "modules": modules }).to_string()
 }
 
 impl Subscription {

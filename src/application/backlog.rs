@@ -1,6 +1,7 @@
 //! The messages about changes that wait for one application, in their order.
 
 use super::attach::ChangePhase;
+use super::convergence::Version;
 use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
 use quorate_model::api::hook::{CallId, Proposed};
 use quorate_model::base::ids::Revision;
@@ -44,7 +45,7 @@ pub(crate) enum ChangeTask {
 pub(crate) struct WholeContent {
     pub(crate) revision: Revision,
     pub(crate) tree: Tree,
-    /// True if the node has no leader.
+    /// True if the node has started without a leader.
     pub(crate) is_stale: bool,
 }
 
@@ -61,6 +62,12 @@ pub(crate) struct NewRevision {
     pub(crate) is_own: bool,
     /// The oldest of the changes that are merged with this one.
     pub(crate) merged_since: Option<Arc<Proposed>>,
+}
+
+impl WholeContent {
+    pub(crate) fn version(&self) -> Version {
+        Version { revision: self.revision, tree: self.tree.clone() }
+    }
 }
 
 impl NewRevision {

@@ -1,9 +1,11 @@
 //! A change of running as the requests `validate`, `prepare` and `commit` contain it.
 
-use super::attach::{ChangeForm, Subscription};
+use super::attach::{Attach, ChangeForm, Subscription};
+use super::changed_paths::Deletion;
+use super::planted::{Bug, is_planted};
 use super::state::key_name;
 use crate::limits::APPLICATION_PART_BYTES;
-use quorate_model::api::change::{ItemKind, each_item};
+use quorate_model::api::change::{ItemKind, NodeItem, each_deletion, each_item};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::keyed_path::PathKeys;
 use quorate_model::yang::changes::{
@@ -13,23 +15,46 @@ use quorate_model::yang::json::print::{JsonPrinter, push_string, push_value};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};
-use quorate_model::yang::tree::{Container, EntriesRef, Tree, diff_within};
+use quorate_model::yang::tree::{Container, Diff, EntriesRef, Tree, diff_within};
 use quorate_model::yang::xpath::{
     Baseline, DefaultSearch, EvaluationError, Influences, ReportedTree, RetrievalMode, XpathNode,
 };
+use std::collections::BTreeSet;
 
 /// A request with a change.
 pub(crate) struct ChangeRequest<'a> {
     pub(crate) schema: &'a Schema,
-    pub(crate) subscriptions: &'a [Subscription],
+    pub(crate) attach: &'a Attach,
     pub(crate) id: u64,
     pub(crate) method: &'a str,
     /// The other parameters, as for `last_line`. Each part repeats them.
     pub(crate) members: &'a str,
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
-    /// True for the whole content. Before it, not even defaults exist.
-    pub(crate) is_first: bool,
+    /// Set for the whole content. Before it, not even defaults exist.
+    pub(crate) whole: Option<&'a MissedDeletions>,
+}
+
+/// The deletions that come with the whole content.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MissedDeletions {
+    /// The nodes of these versions that are no longer configured.
+    pub(crate) of_versions: Vec<Tree>,
+    pub(crate) repeated: Vec<Deletion>,
+}
+
+/// One of the two walks through a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// A default that goes out of use counts as a deletion.
+    Deletions,
+    Others,
+}
+
+/// An earlier configuration, and its difference from the one after the change.
+struct ComparedVersion<'a> {
+    tree: &'a Tree,
+    difference: Diff,
 }
 
 /// Receives a piece of a long text. An error ends the work.
@@ -43,12 +68,15 @@ struct PartWriter<'a> {
     text: Vec<u8>,
     /// The subscription whose element is open in `text`.
     open: Option<usize>,
+    /// The deletions so far, with their subscriptions, if one can come from several versions.
+    deleted: Option<BTreeSet<(usize, String)>>,
 }
 
 /// Writes the entries of one subscription.
 struct EntryWriter<'a, 'p, 'w> {
     parts: &'p mut PartWriter<'w>,
     subscription: usize,
+    pass: Pass,
     /// The configuration before and after the change, with its defaults.
     sides: [ReportedTree<'a>; 2],
     path: InstancePath,
@@ -70,72 +98,45 @@ impl ChangeRequest<'_> {
     /// # Errors
     /// The steps are used up, or `sink` has failed.
     pub(crate) fn write(&self, steps: &Steps<'_>, sink: PieceSink<'_>) -> Result<Vec<u8>, Stopped> {
-        let Self { schema, before, after, .. } = *self;
-        let difference = diff_within(before, after, steps)?;
-        let mut parts = PartWriter { request: self, sink, text: Vec::new(), open: None };
-        for (at, Subscription { path, keys, form, influences, .. }) in
-            self.subscriptions.iter().enumerate()
-        {
-            let reported =
-                |it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps);
-            if *form == ChangeForm::Items {
-                each_item(schema, [before, after], &difference, path, &mut |item| {
-                    steps.take(1)?;
-                    if !keys.allow(schema, item.path) {
-                        return Ok(());
-                    }
-                    let (op, default) = match item.kind {
-                        ItemKind::Created => ("created", None),
-                        ItemKind::Deleted => {
-                            ("deleted", default_at(&mut reported(after), item.path)?)
-                        }
-                        ItemKind::Modified => ("modified", None),
-                        ItemKind::Moved => ("moved", None),
-                    };
-                    parts.begin(at, item.path)?;
-                    parts.place(item.path, item.previous);
-                    parts.end_item(item.path, op, [item.old, item.new, default]);
-                    Ok(())
-                })?;
-                let (sides, difference) = ([before, after], &difference);
-                DefaultSearch {
-                    schema,
-                    within: path,
-                    influences,
-                    sides,
-                    difference,
-                    baseline: Baseline::Known,
+        let compare = |tree| {
+            diff_within(tree, self.after, steps)
+                .map(|difference| ComparedVersion { tree, difference })
+        };
+        let change = compare(self.before)?;
+        let missed = self.whole.iter().flat_map(|it| &it.of_versions).map(compare);
+        let missed = missed.collect::<Result<Vec<_>, _>>()?;
+        let deleting = if self.whole.is_some() { &*missed } else { std::slice::from_ref(&change) };
+
+        let may_repeat = self.whole.is_some_and(|it| missed.len() + it.repeated.len() > 1);
+        let deleted = may_repeat.then(BTreeSet::new);
+        let mut parts = PartWriter { request: self, sink, text: Vec::new(), open: None, deleted };
+        for (pass, at) in self.order() {
+            match pass {
+                Pass::Deletions => {
+                    parts.repeat_deletions(at)?;
+                    deleting.iter().try_for_each(|it| parts.walk(at, pass, it, steps))?;
                 }
-                .run(steps, &mut |path, [old, new]| {
-                    if !keys.allow(schema, path) {
-                        return Ok(());
-                    }
-                    parts
-                        .begin(at, path)
-                        .map(|()| parts.end_item(path, "default", [old, new, None]))
-                })?;
-            } else {
-                let sides = [before, after].map(reported);
-                let mut roots = sides.each_ref().map(|side| Some(side.root()));
-                roots[0].take_if(|_| self.is_first);
-                let (parts, start) = (&mut parts, InstancePath::default());
-                let mut entries = EntryWriter {
-                    parts,
-                    subscription: at,
-                    sides,
-                    path: start,
-                    keys,
-                    influences,
-                    compares_all: false,
-                    is_container: path
-                        .last()
-                        .is_some_and(|node| schema.node(*node).list().is_none()),
-                };
-                entries.descend(path, roots, ChangedContent::of([before, after], &difference))?;
+                Pass::Others => parts.walk(at, pass, &change, steps)?,
             }
         }
         parts.close();
         Ok(parts.text)
+    }
+
+    /// Returns the walks in their order, each with its subscription.
+    fn order(&self) -> Vec<(Pass, usize)> {
+        let all = 0..self.attach.subscriptions.len();
+        let mut order: Vec<_> = if self.attach.deletes_backwards() {
+            let deletions = all.clone().rev().map(|at| (Pass::Deletions, at));
+            deletions.chain(all.map(|at| (Pass::Others, at))).collect()
+        } else {
+            all.flat_map(|at| [(Pass::Deletions, at), (Pass::Others, at)]).collect()
+        };
+
+        if is_planted(Bug::DeletionsLast) {
+            order.sort_by_key(|(pass, _)| *pass == Pass::Deletions);
+        }
+        order
     }
 }
 
@@ -149,8 +150,125 @@ fn line(head: &str, changes: &[u8]) -> Vec<u8> {
 }
 
 impl PartWriter<'_> {
-    /// Begins the next entry or item of a subscription, up to the value of its `path`.
-    fn begin(&mut self, subscription: usize, path: &InstancePath) -> Result<(), Stopped> {
+    /// Writes the entries or items of one subscription that belong to a pass.
+    fn walk(
+        &mut self,
+        at: usize,
+        pass: Pass,
+        before: &ComparedVersion<'_>,
+        steps: &Steps<'_>,
+    ) -> Result<(), Stopped> {
+        let ChangeRequest { schema, attach, after, whole, .. } = *self.request;
+        let Some(subscription) = attach.subscriptions.get(at) else { return Ok(()) };
+        if subscription.form == ChangeForm::Items {
+            return self.items((at, subscription), pass, before, steps);
+        }
+
+        let Subscription { path, keys, influences, .. } = subscription;
+        let trees = [before.tree, after];
+        let sides =
+            trees.map(|it| ReportedTree::new(schema, it, RetrievalMode::ReportAll, None, steps));
+        let mut roots = sides.each_ref().map(|side| Some(side.root()));
+        roots[0].take_if(|_| whole.is_some() && pass == Pass::Others);
+
+        let mut entries = EntryWriter {
+            parts: self,
+            subscription: at,
+            pass,
+            sides,
+            path: InstancePath::default(),
+            keys,
+            influences,
+            compares_all: false,
+            is_container: path.last().is_some_and(|node| schema.node(*node).list().is_none()),
+        };
+        entries.descend(path, roots, ChangedContent::of(trees, &before.difference))
+    }
+
+    fn items(
+        &mut self,
+        (at, Subscription { path: within, keys, influences, .. }): (usize, &Subscription),
+        pass: Pass,
+        ComparedVersion { tree: before, difference }: &ComparedVersion<'_>,
+        steps: &Steps<'_>,
+    ) -> Result<(), Stopped> {
+        let ChangeRequest { schema, after, .. } = *self.request;
+        let sides = [*before, after];
+        let visit = &mut |item: NodeItem<'_>| {
+            steps.take(1)?;
+            let is_due = (item.kind == ItemKind::Deleted) == (pass == Pass::Deletions);
+            if !is_due || !keys.allow(schema, item.path) || !self.begin(at, pass, item.path)? {
+                return Ok(());
+            }
+
+            let (op, default) = match item.kind {
+                ItemKind::Created => ("created", None),
+                ItemKind::Deleted => {
+                    let mode = RetrievalMode::ReportAll;
+                    let mut reported = ReportedTree::new(schema, after, mode, None, steps);
+                    ("deleted", default_at(&mut reported, item.path)?)
+                }
+                ItemKind::Modified => ("modified", None),
+                ItemKind::Moved => ("moved", None),
+            };
+            self.place(item.path, item.previous);
+            self.end_item(item.path, op, [item.old, item.new, default]);
+            Ok(())
+        };
+        match pass {
+            Pass::Deletions => {
+                each_deletion(schema, ChangedContent::of(sides, difference), within, steps, visit)?;
+            }
+            Pass::Others => each_item(schema, sides, difference, within, visit)?,
+        }
+
+        let baseline = Baseline::Known;
+        let search = DefaultSearch { schema, within, influences, sides, difference, baseline };
+        search.run(steps, &mut |path, [old, new]| {
+            let is_due = new.is_none() == (pass == Pass::Deletions);
+            if is_due && keys.allow(schema, path) && self.begin(at, pass, path)? {
+                self.end_item(path, "default", [old, new, None]);
+            }
+            Ok(())
+        })
+    }
+
+    /// Writes the deletions of a subscription that the application gets once more.
+    fn repeat_deletions(&mut self, at: usize) -> Result<(), Stopped> {
+        let ChangeRequest { attach, whole, .. } = *self.request;
+        let Some((subscription, whole)) = attach.subscriptions.get(at).zip(whole) else {
+            return Ok(());
+        };
+
+        for deletion in whole.repeated.iter().filter(|it| it.is_of(subscription)) {
+            if self.is_new_deletion(at, &deletion.path) {
+                self.separate(at)?;
+                self.text.extend_from_slice(deletion.text.as_bytes());
+            }
+        }
+        Ok(())
+    }
+
+    fn is_new_deletion(&mut self, at: usize, path: &str) -> bool {
+        self.deleted.as_mut().is_none_or(|deleted| deleted.insert((at, path.to_owned())))
+    }
+
+    /// Begins the next entry or item of a subscription, up to the value of its `path`. Returns false
+    /// for a deletion that is written already.
+    fn begin(&mut self, at: usize, pass: Pass, path: &InstancePath) -> Result<bool, Stopped> {
+        let path = path_text::print(self.request.schema, path);
+        if pass == Pass::Deletions && !self.is_new_deletion(at, &path) {
+            return Ok(false);
+        }
+
+        self.separate(at)?;
+        self.text.extend_from_slice(b"{\"path\":");
+        push_string(&mut self.text, &path);
+        Ok(true)
+    }
+
+    /// Writes what precedes the next entry or item of a subscription.
+    fn separate(&mut self, subscription: usize) -> Result<(), Stopped> {
         if self.text.len() >= APPLICATION_PART_BYTES {
             let ChangeRequest { id, method, members, .. } = self.request;
             let head = format!(
@@ -160,7 +278,8 @@ impl PartWriter<'_> {
             (self.sink)(line(&head, &self.text))?;
             self.text.clear();
         }
-        match (self.open.replace(subscription), self.request.subscriptions.get(subscription)) {
+        match (self.open.replace(subscription), self.request.attach.subscriptions.get(subscription))
+        {
             (open, Some(Subscription { text, form, index, .. })) if open != Some(subscription) => {
                 let index = index.unwrap_or(subscription);
                 let end = if open.is_some() { "]}," } else { "" };
@@ -172,8 +291,6 @@ impl PartWriter<'_> {
             }
             _ => self.text.push(b','),
         }
-        self.text.extend_from_slice(b"{\"path\":");
-        push_string(&mut self.text, &path_text::print(self.request.schema, path));
         Ok(())
     }
 
@@ -238,13 +355,18 @@ impl<'a> EntryWriter<'a, '_, '_> {
     ) -> Result<(), Stopped> {
         let Some((&node, rest)) = rest.split_first() else { return self.entry(at, false, None) };
         let lists @ [old, new] = content.sides.map(|side| side?.list(node));
+        // A list that only one side has belongs to one pass.
+        let needed = if self.pass == Pass::Deletions { old } else { new };
+        if needed.is_none() && old.or(new).is_some() {
+            return Ok(());
+        }
         for ((side, parent), list) in self.sides.iter_mut().zip(at).zip(lists) {
             if let Some(parent) = list.and(old.xor(new)).and(parent).filter(|_| rest.is_empty()) {
                 side.share_defaults(parent, node).map_err(stopped)?;
             }
         }
         let mut unchanged = Unchanged::Skipped;
-        if self.compares_all {
+        if self.compares_all && (self.pass == Pass::Others || self.is_container) {
             unchanged = Unchanged::Included;
             self.sides[0].steps.take_count(old.and(new).map_or(0, EntriesRef::len))?;
         }
@@ -257,6 +379,9 @@ impl<'a> EntryWriter<'a, '_, '_> {
             .chain(is_implied.then(|| ChangedInstance::bare(node)))
         {
             self.sides[0].steps.take(1)?;
+            if !self.may_concern_pass(&instance, rest) {
+                continue;
+            }
             let inner = self.enter(at, &instance)?;
             match rest {
                 _ if !self.keys.allow(schema, &self.path) => {}
@@ -270,6 +395,17 @@ impl<'a> EntryWriter<'a, '_, '_> {
             self.leave(inner);
         }
         Ok(())
+    }
+
+    /// Returns false if nothing at or below an instance belongs to this pass. Only `entry` can decide
+    /// that for a container, because of its defaults.
+    fn may_concern_pass(&self, instance: &ChangedInstance<'a>, rest: &[NodeId]) -> bool {
+        let [old, new] = instance.content.sides.map(|side| side.is_some());
+        match self.pass {
+            _ if self.is_container => true,
+            Pass::Deletions => old && !(new && rest.is_empty()),
+            Pass::Others => new,
+        }
     }
 
     fn enter(&mut self, mut at: Both, instance: &ChangedInstance<'a>) -> Result<Both, Stopped> {
@@ -301,7 +437,7 @@ impl<'a> EntryWriter<'a, '_, '_> {
         is_moved: bool,
         previous: Option<PreviousEntry>,
     ) -> Result<(), Stopped> {
-        if entry == [None; 2] {
+        if entry == [None; 2] || entry[1].is_none() != (self.pass == Pass::Deletions) {
             return Ok(());
         }
         if let ([Some(old), Some(new)], [before, after]) = (entry, &mut self.sides)
@@ -311,7 +447,9 @@ impl<'a> EntryWriter<'a, '_, '_> {
         {
             return Ok(());
         }
-        self.parts.begin(self.subscription, &self.path)?;
+        if !self.parts.begin(self.subscription, self.pass, &self.path)? {
+            return Ok(());
+        }
         self.parts.place(&self.path, previous);
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };

@@ -1,12 +1,14 @@
 //! The messages of JSON-RPC 2.0, one in each line.
 
-use crate::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
+use crate::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The error code with which the agent refuses a request.
 const REFUSED: i64 = 3;
@@ -58,6 +60,16 @@ pub(crate) struct ApplicationError {
     pub(crate) tag: Option<String>,
     pub(crate) app_tag: Option<String>,
     pub(crate) path: Option<String>,
+    /// The paths at which a `commit` has failed, if the application names them.
+    pub(crate) named: Option<Box<NamedFailures>>,
+}
+
+/// The entries and items that an application could not apply. It has applied all others.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct NamedFailures {
+    pub(crate) paths: BTreeMap<String, (UnappliedChange, String)>,
+    /// True if there are more than these.
+    pub(crate) has_more: bool,
 }
 
 /// The reason why the agent closes the connection of an application.
@@ -100,6 +112,17 @@ struct ErrorData {
     tag: Option<String>,
     app_tag: Option<String>,
     path: Option<String>,
+    /// Its type is not checked, because earlier versions have ignored this member.
+    failed: Option<Value>,
+    more: Option<Value>,
+}
+
+#[derive(Deserialize)]
+struct FailedElement {
+    path: String,
+    change: UnappliedChange,
+    #[serde(default)]
+    message: String,
 }
 
 #[derive(Deserialize)]
@@ -168,18 +191,39 @@ fn with_method(id: Option<&str>, method: String, params: &str) -> Result<Receive
 
 impl From<ErrorObject> for ApplicationError {
     fn from(ErrorObject { code, message, data }: ErrorObject) -> Self {
-        let ErrorData { tag, app_tag, path } = data.unwrap_or_default();
+        let ErrorData { tag, app_tag, path, failed, more } = data.unwrap_or_default();
         let clean = |text: Option<String>| {
             text.map(|text| printable(&text)).filter(|text| !text.trim().is_empty())
         };
         let message = clean(message).unwrap_or_else(|| "it gave no reason".to_owned());
-        Self { code, message, tag: clean(tag), app_tag: clean(app_tag), path: clean(path) }
+        let named = failed.and_then(|it| NamedFailures::of(it, more == Some(Value::Bool(true))));
+        Self { code, message, tag: clean(tag), app_tag: clean(app_tag), path: clean(path), named }
     }
+}
+
+impl NamedFailures {
+    /// Returns `None` unless `failed` is an array with at least one valid element.
+    fn of(failed: Value, has_more: bool) -> Option<Box<Self>> {
+        let all: Vec<FailedElement> = serde_json::from_value(failed).ok()?;
+        let has_more = has_more || all.len() > UNAPPLIED_PATHS_MAX;
+
+        let mut paths = BTreeMap::new();
+        for FailedElement { path, change, message } in all.into_iter().take(UNAPPLIED_PATHS_MAX) {
+            // A path must stay whole, and its keys can have tabs and line breaks.
+            let path =
+                path.replace(|it| is_forbidden(it) && !matches!(it, '\t' | '\n' | '\r'), " ");
+            paths.insert(path, (change, printable(&message)));
+        }
+        (!paths.is_empty()).then(|| Box::new(Self { paths, has_more }))
+    }
+}
+
+fn is_forbidden(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}')
 }
 
 /// Returns the beginning of a text of an application, in one line and with characters of XML only.
 pub(crate) fn printable(text: &str) -> String {
-    let is_forbidden = |it: char| it.is_control() || matches!(it, '\u{fffe}' | '\u{ffff}');
     let characters = text.chars().take(APPLICATION_TEXT_CHARS_MAX);
     characters.map(|it| if is_forbidden(it) { ' ' } else { it }).collect()
 }
@@ -317,7 +361,14 @@ mod tests {
     fn the_text_of_an_error_is_short_and_printable() {
         let long = "x".repeat(APPLICATION_TEXT_CHARS_MAX);
         let message = format!("a  {}", "x".repeat(APPLICATION_TEXT_CHARS_MAX - 3));
-        let failure = ApplicationError { code: 1, message, tag: None, app_tag: None, path: None };
+        let failure = ApplicationError {
+            code: 1,
+            message,
+            tag: None,
+            app_tag: None,
+            path: None,
+            named: None,
+        };
         let error = format!(r#""id":1,"error":{{"code":1,"message":"a\u0000\n{long}"}}"#);
         check(&error, Some(ReceivedMessage::Response(1, ResponsePiece::Failed(failure))));
     }

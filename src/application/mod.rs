@@ -4,7 +4,9 @@ pub(crate) mod accounts;
 pub(crate) mod attach;
 pub(crate) mod backlog;
 pub(crate) mod calls;
+pub(crate) mod changed_paths;
 pub(crate) mod changes;
+pub(crate) mod convergence;
 pub(crate) mod copy;
 pub(crate) mod coverage;
 pub(crate) mod edits;
@@ -17,8 +19,8 @@ pub(crate) mod later_paths;
 pub(crate) mod masking;
 pub(crate) mod message;
 pub(crate) mod offers;
+mod planted;
 pub(crate) mod requests;
-
 pub(crate) mod state;
 pub(crate) mod state_tree;
 #[cfg(test)]

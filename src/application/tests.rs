@@ -35,11 +35,10 @@ fn check(path: &str, before: Value, after: Value, expected: Value) {
     let params = json!({ "protocol": 1, "application": "a", "subscriptions": [{ "path": path }] });
     let mut attach = Attach::parse(schema, &params.to_string()).unwrap();
     attach.find_influences(schema);
-    let subscriptions = &attach.subscriptions;
     let request = ChangeRequest {
-        is_first: false,
+        whole: None,
         schema,
-        subscriptions,
+        attach: &attach,
         id: 1,
         method: "commit",
         members: "",
@@ -152,9 +151,9 @@ fn items_tell_of_the_defaults_that_follow_deleted_values() {
         json!([{ "path": "/m:c/auto", "op": "deleted" }, one, two]),
     );
     let ended = [
-        item("9", "created", "new", 9),
         item("1", "default", "old", 1),
         item("2", "default", "old", 2),
+        item("9", "created", "new", 9),
     ];
     check("/m:c/auto/rate", json!({ "name": "a" }), set, json!(ended));
 }

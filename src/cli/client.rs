@@ -159,7 +159,7 @@ pub(super) struct XmlElement {
     name: String,
     text: String,
     children: Vec<XmlElement>,
-    /// The attribute `application` of a reply: those that have not applied the change.
+    /// The applications that a reply names as not having applied the change, with their members.
     pub(super) unapplied: Option<String>,
     /// True for a reply with the attribute `provisional`.
     pub(super) is_provisional: bool,
@@ -175,8 +175,13 @@ impl XmlElement {
             match reader.next()? {
                 Event::Start => {
                     let name = reader.name().to_owned();
-                    let unapplied = reader.attributes().find(|it| it.name == "application");
-                    let unapplied = unapplied.map(|it| it.value.to_owned());
+                    let value = |name| {
+                        reader.attributes().find(|it| it.name == name).map(|it| it.value.to_owned())
+                    };
+                    let unapplied = value("application").map(|names| match value("member") {
+                        Some(members) => format!("{names} on {members}"),
+                        None => names,
+                    });
                     let is_provisional = reader.attributes().any(|it| it.name == "provisional");
                     let element = Self { name, unapplied, is_provisional, ..Self::default() };
                     open.push(std::mem::replace(&mut top, element));

@@ -41,6 +41,9 @@ pub(crate) const VOTES_OVERTAKEN_MAX: u32 = 2;
 /// Milliseconds before the leader's timeout at which a member gives up a question that its
 /// participants have not answered.
 pub(crate) const VOTE_MARGIN_MS: u64 = 2_000;
+/// Milliseconds that a vote waits for an application that applies an earlier change, in addition to
+/// twice its deadline. It must be late before its member gives up the question.
+pub(crate) const APPLYING_GRACE_MS: u64 = PREPARE_TIMEOUT_MS - VOTE_MARGIN_MS - 500;
 /// Milliseconds for which the log keeps the registration of an application that has disconnected.
 pub(crate) const VOTER_AWAY_MS: u64 = 60_000;
 /// Milliseconds for which votes wait for a member with applications whose connection was lost.
@@ -152,7 +155,7 @@ pub(crate) const REJOIN_PAUSE_MS: u64 = 10_000;
 pub(crate) const START_WAIT_MS: u64 = 5_000;
 /// Milliseconds after which the commit index is written separately, if no other write has taken it
 /// to the disk.
-pub(crate) const COMMIT_INDEX_MS: u64 = 500;
+pub const COMMIT_INDEX_MS: u64 = 500;
 /// Sessions at the local socket that can be opened before the node is ready.
 pub(crate) const EARLY_SESSIONS_MAX: usize = 64;
 /// Commits in the history that are shown to operators.

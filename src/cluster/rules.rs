@@ -231,6 +231,8 @@ pub(crate) enum Rule {
     LastDataAreTried,
     /// A member repeats its report to one member after the other (E1).
     ReportsAgain,
+    /// A leader whose application is stuck hands over only to a voter that has applied the revision (L18).
+    SuccessorHasApplied,
     /// A member drops a relayed request that it may have got before (E2).
     RelayedOnce,
     /// A push of replicated state is confirmed only when a majority holds it (E3).
@@ -413,6 +415,7 @@ impl Rule {
         (Rule::LossBlocksSwitch, "loss-blocks-switch"),
         (Rule::LastDataAreTried, "last-data-are-tried"),
         (Rule::ReportsAgain, "reports-again"),
+        (Rule::SuccessorHasApplied, "successor-has-applied"),
         (Rule::RelayedOnce, "relayed-once"),
         (Rule::CopyOnMajority, "copy-on-majority"),
         (Rule::PushOutranksAdoption, "push-outranks-adoption"),

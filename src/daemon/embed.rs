@@ -75,8 +75,14 @@ impl Agent {
         participant: impl Participant,
     ) -> Self {
         let has_pipeline = participant.has_pipeline() && !registration.rewrites;
+        let can_repair = participant.can_repair();
         let participant = Arc::new(Mutex::new(participant));
-        self.program.participants.push(Registered { registration, participant, has_pipeline });
+        self.program.participants.push(Registered {
+            registration,
+            participant,
+            has_pipeline,
+            can_repair,
+        });
         self
     }
 

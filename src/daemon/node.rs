@@ -11,6 +11,7 @@ use super::startup::served::NodeModels;
 use super::startup::start::Started;
 use super::startup::users::UsersError;
 use super::startup::{seeds, start, users};
+use crate::device::registry::Registry;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
 use crate::limits::RESUME_FINISH_MS;
@@ -75,6 +76,7 @@ pub(crate) struct RunningNode {
 struct LateSockets {
     attend: SocketTasks,
     applications: SocketTasks,
+    registry: Registry,
     /// True for a card of a pair. Without its required applications, it would refuse the changes of
     /// its partner while it gives up its vote.
     keeps_applications: bool,
@@ -118,6 +120,7 @@ impl LateSockets {
         Ok(Self {
             attend: SocketTasks { shutdown, serving: attend.into_iter().collect() },
             applications,
+            registry: sessions.applications().clone(),
             keeps_applications: settings.cluster.is_pair(),
         })
     }
@@ -131,7 +134,10 @@ impl LateSockets {
     }
 
     async fn close_after_agent(&mut self) -> Result<(), JoinError> {
-        self.applications.close().await
+        self.applications.close().await?;
+        // Only now is it known what the applications have answered last.
+        self.registry.store();
+        Ok(())
     }
 }
 

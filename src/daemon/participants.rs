@@ -2,10 +2,13 @@
 //! only its own answers.
 
 use super::startup::start::Registered;
-use crate::application::attach::configuration_path;
-use crate::device::record::{ApplicationRecord, CommitOutcome};
+use crate::application::attach::{Attach, configuration_path};
+use crate::application::changed_paths::ChangedPaths;
+use crate::application::convergence::{CommitError, CommitOutcome, Freshness, Terms, Version};
+use crate::application::message::printable;
+use crate::device::record::ApplicationRecord;
 use crate::device::registry::Registry;
-use crate::limits::{PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
+use crate::limits::{LINKED_REPAIR_LOOK_MS, PARTICIPANT_CALLS_MAX, PARTICIPANT_STOP_TIMEOUT_S};
 use crate::runtime::clock;
 use crate::service::auth::hashing;
 use quorate_cluster::agent::input::Input;
@@ -18,6 +21,7 @@ use quorate_model::document::read_fragment;
 use quorate_model::management::passwords::PasswordLeafs;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
+use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -75,6 +79,12 @@ struct Worker {
     prepared: VecDeque<CallId>,
     /// True if the next commit ends such a call.
     is_decided: bool,
+    /// True if a participant without a pipeline has prepared a change.
+    has_prepared: bool,
+    /// Its paths as subscriptions, which give the items of a change that has failed.
+    subscriptions: Option<Attach>,
+    /// The last configuration that it has got, while it needs a repair.
+    failed: Option<Version>,
     /// Dropped when the thread ends, which closes `Thread::end`.
     _end: Sender<Infallible>,
 }
@@ -88,7 +98,7 @@ impl ParticipantThreads {
     ) -> std::io::Result<Self> {
         let mut threads = BTreeMap::new();
         for (registered, number) in participants.into_iter().zip(0..) {
-            let Registered { registration, participant, has_pipeline } = registered;
+            let Registered { registration, participant, has_pipeline, can_repair } = registered;
             let (id, name) = (ParticipantId(number), registration.name);
             let calls = Arc::new(Calls { has_pipeline, ..Calls::default() });
             let queue = Arc::clone(&calls);
@@ -98,8 +108,14 @@ impl ParticipantThreads {
             let deadline = registration.is_awaited.then_some(registration.deadline);
             let followed = followed_nodes(&schema, &registration.paths);
             let record = applications.link(id, &name, deadline, followed);
+            let deadline_ms = registration.deadline.as_millis().try_into().unwrap_or(u64::MAX);
+            let terms = Terms::of_linked(&registration.paths, deadline_ms, can_repair);
+            record.with(|convergence, _| convergence.connected(terms, None));
             let (prepared, is_decided) = (VecDeque::new(), false);
             let mut worker = Worker {
+                subscriptions: subscriptions_of(&schema, &registration.paths),
+                has_prepared: false,
+                failed: None,
                 passwords: PasswordLeafs::of(&schema),
                 name,
                 participant,
@@ -114,6 +130,11 @@ impl ParticipantThreads {
             threads.insert(id, Thread { calls, handle, end });
         }
         Ok(Self { applications: applications.clone(), threads })
+    }
+
+    /// Returns whether the revisions of running go to any code of the device.
+    pub(crate) fn drive_device(&self) -> bool {
+        self.applications.has_any()
     }
 
     /// Queues a call for a participant or for applications.
@@ -177,14 +198,29 @@ impl Calls {
         }
     }
 
-    /// Waits for the next call. Returns `None` when the queue is closed and empty.
-    fn next(&self) -> Option<Hook> {
+    /// Waits for the next call, but not for longer than `within`.
+    fn next(&self, within: Option<Duration>) -> Result<Hook, RecvTimeoutError> {
         let is_idle = |queue: &mut CallQueue| {
             queue.is_awaited = queue.calls.is_empty() && !queue.is_closed;
             queue.is_awaited
         };
-        let queue = self.changed.wait_while(self.lock(), is_idle);
-        queue.unwrap_or_else(PoisonError::into_inner).calls.pop_front()
+        let mut queue = match within {
+            Some(within) => {
+                let waited = self.changed.wait_timeout_while(self.lock(), within, is_idle);
+                waited.unwrap_or_else(PoisonError::into_inner).0
+            }
+            None => self
+                .changed
+                .wait_while(self.lock(), is_idle)
+                .unwrap_or_else(PoisonError::into_inner),
+        };
+
+        let lack = if queue.is_closed {
+            RecvTimeoutError::Disconnected
+        } else {
+            RecvTimeoutError::Timeout
+        };
+        queue.calls.pop_front().ok_or(lack)
     }
 
     fn close(&self) {
@@ -213,62 +249,105 @@ impl CallQueue {
 
 impl Worker {
     fn run(&mut self, calls: &Calls) {
-        while let Some(call) = calls.next() {
-            match call {
-                Hook::Start { id, revision, tree, .. } => {
-                    self.is_decided = false;
-                    self.abort_pipeline();
-                    let configuration = self.configuration(tree, revision);
-                    let done =
-                        self.guarded("start", |participant| participant.start(&configuration));
-                    self.finished(revision, done.map(Ok));
-                    self.answer(id, HookAnswer::Yes);
-                }
-                Hook::Rewrite { id, change } => {
-                    let change = self.change(change, Revision(0));
-                    let answer =
-                        self.guarded("rewrite", |participant| participant.rewrite(&change));
-                    let answer = self.amendment(answer);
-                    self.answer(id, answer);
-                }
-                Hook::Validate { id, change } => {
-                    let change = self.change(change, Revision(0));
-                    let verdict =
-                        self.guarded("validate", |participant| participant.validate(&change));
-                    self.answer(id, yes_or_no(verdict));
-                }
-                Hook::Prepare { id, change } => {
-                    self.prepared.extend(calls.has_pipeline.then_some(id));
-                    let change = self.change(change, Revision(0));
-                    let verdict =
-                        self.guarded("prepare", |participant| participant.prepare(&change));
-                    self.answer(id, yes_or_no(verdict));
-                }
-                Hook::Decided { of } => {
-                    self.is_decided =
-                        self.prepared.front() == Some(&of) && self.prepared.pop_front().is_some();
-                }
-                Hook::Commit { revision, change, .. } => {
-                    if !std::mem::take(&mut self.is_decided) {
-                        self.abort_pipeline();
-                    }
-                    let change = self.change(change, revision);
-                    let done = self.guarded("commit", |participant| participant.commit(&change));
-                    self.finished(revision, done);
-                }
-                Hook::Abort { of } => {
-                    if !calls.has_pipeline || self.prepared.back() == Some(&of) {
-                        self.abort();
-                    }
-                }
-                // Only applications get these.
-                Hook::Voting | Hook::Late { .. } | Hook::Refused => {}
+        loop {
+            let look = self.failed.as_ref().map(|_| Duration::from_millis(LINKED_REPAIR_LOOK_MS));
+            match calls.next(look) {
+                Ok(call) => self.carry_out(call, calls.has_pipeline),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
             }
+            self.repair_if_due();
         }
+    }
+
+    fn carry_out(&mut self, call: Hook, has_pipeline: bool) {
+        match call {
+            Hook::Start { id, revision, tree, .. } => {
+                self.is_decided = false;
+                self.has_prepared = false;
+                self.abort_pipeline();
+                let version = Version { revision, tree };
+                let configuration = self.begin_whole(&version);
+                let done = self.guarded("start", |participant| participant.start(&configuration));
+                self.finished(version, done.map(Ok));
+                self.answer(id, HookAnswer::Yes);
+            }
+            Hook::Rewrite { id, change } => {
+                let change = self.change(change, Revision(0));
+                let answer = self.guarded("rewrite", |participant| participant.rewrite(&change));
+                let answer = self.amendment(answer);
+                self.answer(id, answer);
+            }
+            Hook::Validate { id, change } => {
+                let change = self.change(change, Revision(0));
+                let verdict = self.guarded("validate", |participant| participant.validate(&change));
+                self.answer(id, yes_or_no(verdict));
+            }
+            Hook::Prepare { id, change } => {
+                self.prepared.extend(has_pipeline.then_some(id));
+                self.has_prepared = !has_pipeline;
+                let change = self.change(change, Revision(0));
+                let verdict = self.guarded("prepare", |participant| participant.prepare(&change));
+                self.answer(id, yes_or_no(verdict));
+            }
+            Hook::Decided { of } => {
+                self.is_decided =
+                    self.prepared.front() == Some(&of) && self.prepared.pop_front().is_some();
+            }
+            Hook::Commit { revision, change, .. } => self.commit(revision, change),
+            Hook::Abort { of } => {
+                if !has_pipeline || self.prepared.back() == Some(&of) {
+                    self.abort();
+                }
+            }
+            // Only applications get these.
+            Hook::Voting | Hook::Late { .. } | Hook::Refused => {}
+        }
+    }
+
+    fn commit(&mut self, revision: Revision, change: Proposed) {
+        self.has_prepared = false;
+        if !std::mem::take(&mut self.is_decided) {
+            self.abort_pipeline();
+        }
+
+        let version = Version { revision, tree: change.after.clone() };
+        self.record.with(|it, now| it.begin_change(now, change.before.clone(), version.clone()));
+        let change = self.change(change, revision);
+        let done = self.guarded("commit", |participant| participant.commit(&change));
+        if let Some(Err(Alarm(error))) = &done {
+            tracing::error!(
+                participant = self.name,
+                revision = revision.0,
+                %error,
+                "the participant could not apply a committed change, which stays in the \
+                 configuration"
+            );
+        }
+        self.finished(version, done);
+    }
+
+    fn repair_if_due(&mut self) {
+        let is_free = !self.has_prepared && !self.is_decided && self.prepared.is_empty();
+        let is_due = |_: &mut Version| {
+            is_free && self.record.with(|it, now| it.repair_due().is_some_and(|due| due <= now))
+        };
+        let Some(version) = self.failed.take_if(is_due) else { return };
+
+        let configuration = self.begin_whole(&version);
+        let done = self.guarded("repair", |participant| participant.repair(&configuration));
+        self.finished(version, done);
+    }
+
+    fn begin_whole(&self, version: &Version) -> Configuration {
+        let (schema, freshness) = (&self.schema, Freshness::Current);
+        self.record.with(|it, now| it.begin_whole(now, schema, version.clone(), freshness));
+        self.configuration(version.tree.clone(), version.revision)
     }
 
     fn abort(&mut self) {
         self.prepared.pop_back();
+        self.has_prepared = false;
         self.guarded("abort", |participant| participant.abort());
     }
 
@@ -280,22 +359,22 @@ impl Worker {
     }
 
     /// Notes the outcome of a revision. `None` stands for a panic.
-    fn finished(&self, revision: Revision, done: Option<Result<(), Alarm>>) {
-        let outcome = match &done {
-            Some(Ok(())) => CommitOutcome::Applied,
-            None => CommitOutcome::Failed(PANICKED),
-            Some(Err(Alarm(error))) => {
-                tracing::error!(
-                    participant = self.name,
-                    revision = revision.0,
-                    %error,
-                    "the participant could not apply a committed change, which stays in the \
-                     configuration"
-                );
-                CommitOutcome::Failed(error)
-            }
+    fn finished(&mut self, version: Version, done: Option<Result<(), Alarm>>) {
+        let reason = match done {
+            Some(Ok(())) => None,
+            Some(Err(Alarm(error))) => Some(printable(&error)),
+            None => Some(PANICKED.to_owned()),
         };
-        self.record.finished(revision, &outcome);
+        let error = reason.as_deref().map(|reason| CommitError { reason, named: None });
+        let outcome = error.map_or(CommitOutcome::Applied, CommitOutcome::Failed);
+
+        let query = self.record.with(|it, _| it.paths_needed(outcome));
+        let paths = match query.zip(self.subscriptions.as_ref()) {
+            Some((query, subscriptions)) => query.run(&self.schema, subscriptions),
+            None => ChangedPaths::default(),
+        };
+        self.record.finished(&self.schema, version.revision, outcome, paths);
+        self.failed = self.record.with(|it, _| it.can_be_repaired()).then_some(version);
     }
 
     /// Calls the participant. Returns `None` if the participant panics.
@@ -377,6 +456,15 @@ fn followed_nodes(schema: &Schema, paths: &[String]) -> Vec<Option<NodeId>> {
     paths.map(|nodes| nodes.last().copied()).collect()
 }
 
+/// Returns the paths of a participant as subscriptions to items.
+fn subscriptions_of(schema: &Schema, paths: &[String]) -> Option<Attach> {
+    let paths = paths.iter().map(String::as_str).chain(paths.is_empty().then_some("/"));
+    let subscriptions = Vec::from_iter(paths.map(|path| json!({ "path": path, "form": "items" })));
+    let parameters =
+        json!({ "protocol": 1, "application": "linked", "subscriptions": subscriptions });
+    Attach::parse(schema, &parameters.to_string()).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Input, ParticipantThreads, Registry};
@@ -423,7 +511,12 @@ mod tests {
         let id = ParticipantId(0);
         let registration = quorate_model::api::participant::Registration::new("slow");
         let mut participants = ParticipantThreads::start(
-            vec![super::Registered { registration, participant: slow, has_pipeline: false }],
+            vec![super::Registered {
+                registration,
+                participant: slow,
+                has_pipeline: false,
+                can_repair: false,
+            }],
             &schema,
             &Registry::new(answer_sender, []),
         )

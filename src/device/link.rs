@@ -49,8 +49,10 @@ struct Responses {
 #[derive(Clone)]
 pub(crate) struct OpenQuestion {
     pub(crate) id: u64,
-    /// The call of the agent, and the configuration before and after the change. `None` for a `commit`.
-    pub(crate) vote: Option<(CallId, [Tree; 2])>,
+    /// The call of the agent. `None` for a `commit`.
+    pub(crate) vote: Option<CallId>,
+    /// The configuration before and after the change.
+    pub(crate) sides: [Tree; 2],
 }
 
 /// A request to an application, whose response has not ended. Dropping it sends `cancel`.
@@ -169,7 +171,7 @@ impl ApplicationLink {
     /// Hands a piece of a response to its receiver. Without a receiver, it came too late.
     pub(crate) async fn received(&self, id: u64, piece: ResponsePiece) {
         if !matches!(piece, ResponsePiece::Part(_)) {
-            self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
+            self.remove_question(id);
         }
         let receiver = {
             let Responses { expected, cancelled, .. } = &mut *lock(&self.0.responses);
@@ -197,6 +199,11 @@ impl ApplicationLink {
     /// Notes a request with a change. It is open until its answer is received.
     pub(crate) fn add_question(&self, question: OpenQuestion) {
         self.0.questions.send_modify(|open| open.push_back(question));
+    }
+
+    /// Ends a question that is not sent after all.
+    pub(crate) fn remove_question(&self, id: u64) {
+        self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
     }
 
     /// Returns the requests with changes that the application has not answered.

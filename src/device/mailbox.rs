@@ -54,11 +54,6 @@ impl Mailbox {
         }
     }
 
-    /// Returns whether the ok of a client waits for the application.
-    pub(crate) fn is_awaited(&self) -> bool {
-        self.attach.is_awaited
-    }
-
     /// Adds a task. Returns false if the application is too far behind.
     pub(crate) fn push(&self, task: ChangeTask) -> bool {
         let keeps_up = if self.attach.merge_ms > 0 {

@@ -12,8 +12,11 @@ mod offered;
 pub(crate) mod order;
 pub(crate) mod output;
 mod provider;
+pub(crate) mod receipts;
 pub(crate) mod record;
 pub(crate) mod registry;
+mod remembered;
+mod reporting;
 pub(crate) mod traces;
 mod watching;
 

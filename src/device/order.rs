@@ -29,7 +29,7 @@ impl CommitOrder {
         for name in &attach.after {
             while !self.overtaken.contains_key(name) {
                 // Listen before the check, so that no answer in between is missed.
-                let progress = registry.progress.notified();
+                let progress = registry.signals.progress.notified();
                 if registry.has_passed(name, revision) {
                     break;
                 }

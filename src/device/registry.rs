@@ -2,13 +2,15 @@
 //! waits for one of them.
 
 use super::mailbox::{CommitInvolvement, Mailbox};
-use super::record::ApplicationRecord;
+use super::receipts::Receipt;
+use super::record::{ApplicationRecord, RecordSignals};
+use super::remembered::ApplicationsFile;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
+use crate::application::convergence::{Terms, Version};
 use crate::application::message::invalid;
 use crate::limits::APPLICATION_RECORDS_MAX;
-use crate::limits::OTHER_MEMBER_APPLIES_MS;
-use crate::runtime::lock;
+use crate::runtime::{lock, memory};
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
     CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, VoterEvent,
@@ -20,9 +22,8 @@ use quorate_model::yang::schema::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
 
 /// Users filter log lines by this name, so it does not follow the path of the module.
 const LOG_TARGET: &str = "quorate::service::applications::registry";
@@ -30,50 +31,37 @@ const LOG_TARGET: &str = "quorate::service::applications::registry";
 /// The applications and the linked participants of this node.
 #[derive(Clone)]
 pub(crate) struct Registry {
-    state: Arc<Mutex<RegistryState>>,
+    pub(super) state: Arc<Mutex<RegistryState>>,
     /// The answers and events for the agent.
     pub(crate) inputs: mpsc::Sender<Input>,
-    /// Notified whenever an application has answered a revision.
-    pub(crate) progress: Arc<Notify>,
+    pub(crate) signals: Arc<RecordSignals>,
+    /// `None` if the node remembers nothing across a restart.
+    pub(super) file: Option<Arc<ApplicationsFile>>,
 }
 
 #[derive(Default)]
-struct RegistryState {
-    /// `None` until the node has a configuration that it may hand out.
-    newest: Option<WholeContent>,
+pub(super) struct RegistryState {
+    /// `None` until the node has a configuration that it may hand out. It is stale from a start
+    /// without a leader until `become_current`.
+    pub(super) newest: Option<WholeContent>,
     /// The required applications, and those that have been connected, by their names.
-    known: BTreeMap<String, KnownApplication>,
+    pub(super) known: BTreeMap<String, KnownApplication>,
     /// The mailboxes of the connected ones.
     connected: BTreeMap<ParticipantId, Arc<Mailbox>>,
     linked: BTreeMap<ParticipantId, (Arc<ApplicationRecord>, Option<Duration>)>,
     /// The nodes that linked participants follow. `None` is the root.
     followed_by_linked: BTreeSet<Option<NodeId>>,
     connections_so_far: u32,
-    /// The sessions with an open request. They are listed only if the ok may have to wait.
+    /// The sessions with an open request. They are listed only if some member has applications.
     /// The receipts exist when the request has made a revision.
-    requests: BTreeMap<SessionId, Option<Vec<Receipt>>>,
-    /// True if an application has ever asked that the ok waits for it.
-    is_any_awaited: bool,
+    pub(super) requests: BTreeMap<SessionId, Option<Vec<Receipt>>>,
 }
 
-struct KnownApplication {
-    record: Arc<ApplicationRecord>,
+pub(super) struct KnownApplication {
+    pub(super) record: Arc<ApplicationRecord>,
     /// The last registration, if there was one.
-    attach: Option<Arc<Attach>>,
+    pub(super) attach: Option<Arc<Attach>>,
     mailbox: Option<Arc<Mailbox>>,
-}
-
-/// The promise of an application to apply a change.
-struct Receipt {
-    record: Arc<ApplicationRecord>,
-    applied: oneshot::Receiver<()>,
-    deadline: Duration,
-}
-
-/// A request of a session whose ok may have to wait for applications.
-pub(crate) struct AwaitedRequest<'a> {
-    registry: &'a Registry,
-    session: SessionId,
 }
 
 /// The place of a connected application. Dropping it makes the application absent.
@@ -101,29 +89,24 @@ impl Registry {
         inputs: mpsc::Sender<Input>,
         required: impl IntoIterator<Item = &'a str>,
     ) -> Self {
-        let known = |name: &str| (name.to_owned(), KnownApplication::new(name, true));
-        let known = required.into_iter().map(known).collect();
-        let state = RegistryState { known, ..RegistryState::default() };
-        Self { state: Arc::new(Mutex::new(state)), inputs, progress: Arc::default() }
+        let registry = Self { state: Arc::default(), inputs, signals: Arc::default(), file: None };
+        for name in required {
+            let mut state = lock(&registry.state);
+            state.know(name, &registry.signals).record.update(|it| it.is_required = true);
+        }
+        registry
     }
 
     /// Lists the application that checks logins, also before it attaches.
     pub(crate) fn expect_logins(&self, name: &str) {
-        let known = &mut lock(&self.state).known;
-        known
-            .entry(name.to_owned())
-            .or_insert_with(|| KnownApplication::new(name, false))
-            .record
-            .update(|it| it.checks_logins = true);
+        lock(&self.state).know(name, &self.signals).record.update(|it| it.checks_logins = true);
     }
 
     /// Treats an application as if it had been attached in this way, and were absent now.
     pub(crate) fn expect(&self, attach: Attach) {
         let mut state = lock(&self.state);
-        state.is_any_awaited |= attach.is_awaited;
-
-        let known = state.known.entry(attach.name.clone());
-        let known = known.or_insert_with(|| KnownApplication::new(&attach.name, false));
+        let known = state.know(&attach.name, &self.signals);
+        known.record.with(|convergence, _| convergence.expect(Terms::of(&attach)));
         known.attach = Some(Arc::new(attach));
     }
 
@@ -135,10 +118,10 @@ impl Registry {
         deadline: Option<Duration>,
         followed: Vec<Option<NodeId>>,
     ) -> Arc<ApplicationRecord> {
-        let (record, mut state) =
-            (Arc::new(ApplicationRecord::new(name, false)), lock(&self.state));
+        let record = Arc::new(ApplicationRecord::new(name, Arc::clone(&self.signals)));
         record.becomes(ApplicationPresence::Linked);
-        state.is_any_awaited |= deadline.is_some();
+
+        let mut state = lock(&self.state);
         state.followed_by_linked.extend(followed);
         state.linked.insert(id, (Arc::clone(&record), deadline));
         record
@@ -151,17 +134,23 @@ impl Registry {
         }
     }
 
-    /// Adds a connected application. Its first task is the whole configuration.
+    /// Adds a connected application. Its first task is the whole configuration. `process` names its
+    /// process, unless that is unknown.
     ///
     /// # Errors
     /// Another connection or a linked participant has this name, or the application would wait for itself.
-    pub(crate) fn enrol(&self, attach: Attach) -> Result<Enrolment, RequestError> {
+    pub(crate) fn enrol(
+        &self,
+        attach: Attach,
+        process: Option<String>,
+    ) -> Result<Enrolment, RequestError> {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         let name = &attach.name;
         if let Some(other) = state
             .records()
-            .map(ApplicationRecord::shown)
-            .find(|it| it.name == *name && it.presence != ApplicationPresence::Absent)
+            .filter(|it| it.name == *name)
+            .map(|it| it.shown())
+            .find(|it| it.presence != ApplicationPresence::Absent)
         {
             let process = other.process.unwrap_or_else(std::process::id);
             let message =
@@ -174,19 +163,18 @@ impl Registry {
             )));
         }
         state.make_room();
-        state.is_any_awaited |= attach.is_awaited;
         let id = state.next_id();
         let (mailbox, newest) = (Arc::new(Mailbox::new(&attach)), state.newest.clone());
-        let known = state.known.entry(name.clone());
-        let known = known.or_insert_with(|| KnownApplication::new(name, false));
+        let known = state.know(name, &self.signals);
         let earlier = known.attach.replace(Arc::clone(&attach));
         known.mailbox = Some(Arc::clone(&mailbox));
         let record = Arc::clone(&known.record);
         record.becomes(ApplicationPresence::Starting);
-        newest.iter().for_each(|content| known.start(content));
+        let instance = attach.instance.clone().or(process);
+        record.with(|convergence, _| convergence.connected(Terms::of(&attach), instance));
+        newest.iter().for_each(|content| known.start(Some(content), content));
         state.connected.insert(id, Arc::clone(&mailbox));
-        let votes = attach.phases.iter().any(|phase| *phase != ChangePhase::Commit);
-        let is_known_to_agent = votes || record.shown().is_required;
+        let is_known_to_agent = attach.votes() || record.update(|it| it.is_required);
         Ok(Enrolment {
             registry: self.clone(),
             id,
@@ -200,7 +188,10 @@ impl Registry {
 
     /// Returns whether an application has answered everything up to a revision.
     pub(super) fn has_passed(&self, name: &str, revision: Revision) -> bool {
-        lock(&self.state).known.get(name).is_some_and(|it| it.record.has_passed(revision))
+        lock(&self.state)
+            .known
+            .get(name)
+            .is_some_and(|it| it.record.with(|it, _| it.has_passed(revision)))
     }
 
     /// Lets an application get its merged revisions now, because another one waits for it.
@@ -213,7 +204,41 @@ impl Registry {
 
     /// Returns the state of each application and linked participant.
     pub(crate) fn shown(&self) -> Vec<ApplicationState> {
-        lock(&self.state).records().map(ApplicationRecord::shown).collect()
+        let records: Vec<_> = lock(&self.state).records().cloned().collect();
+        records.iter().map(|record| record.shown()).collect()
+    }
+
+    /// Returns whether the node has an application or a linked participant.
+    pub(crate) fn has_any(&self) -> bool {
+        lock(&self.state).records().next().is_some()
+    }
+
+    /// Returns running, as the applications get it.
+    pub(crate) fn newest(&self) -> Option<WholeContent> {
+        lock(&self.state).newest.clone()
+    }
+
+    /// Returns the applications that have had a registration, each with the last one.
+    pub(crate) fn registered(&self) -> Vec<(Arc<ApplicationRecord>, Arc<Attach>)> {
+        let state = lock(&self.state);
+        let all = state.known.values();
+        all.filter_map(|it| Some((Arc::clone(&it.record), it.attach.clone()?))).collect()
+    }
+
+    /// Notes that the node has caught up with its cluster.
+    pub(crate) fn become_current(&self) {
+        let mut state = lock(&self.state);
+        state.newest.iter_mut().for_each(|newest| newest.is_stale = false);
+        for record in state.records().filter(|record| record.with(|it, _| it.owes_removal())) {
+            record.advance(|convergence, now| convergence.became_current(now));
+        }
+    }
+
+    /// Returns the content for a repair, if one is due. No revision can be on its way to the application.
+    pub(crate) fn content_for_repair(&self, record: &ApplicationRecord) -> Option<WholeContent> {
+        let state = lock(&self.state);
+        let is_due = record.with(|it, now| it.repair_due().is_some_and(|due| due <= now));
+        state.newest.clone().filter(|_| is_due)
     }
 
     /// Returns the nodes that connected applications and linked participants follow.
@@ -243,10 +268,17 @@ impl Registry {
         match call.call {
             Hook::Start { revision, tree, stale: is_stale, .. } => {
                 let content = WholeContent { revision, tree, is_stale };
-                state.known.values().for_each(|known| known.start(&content));
-                state.newest = Some(content);
+                let before = state.newest.replace(content.clone());
+                state.known.values().for_each(|known| known.start(before.as_ref(), &content));
+                self.signals.progress.notify_waiters();
+                self.signals.news.notify_one();
             }
-            Hook::Commit { revision, change, bytes } => state.commit(revision, change, bytes),
+            Hook::Commit { revision, change, bytes } => {
+                state.commit(revision, change, bytes);
+                if state.records().next().is_some() {
+                    self.signals.progress.notify_waiters();
+                }
+            }
             Hook::Validate { id, change } => vote(ChangePhase::Validate, id, change),
             Hook::Prepare { id, change } => vote(ChangePhase::Prepare, id, change),
             Hook::Abort { of } => drop(mailbox.inspect(|it| it.abort(of))),
@@ -261,38 +293,62 @@ impl Registry {
         }
         None
     }
-
-    /// Notes that a session sends a request to the agent. Returns `None` if its ok need not wait.
-    pub(crate) fn begin_request(&self, session: SessionId) -> Option<AwaitedRequest<'_>> {
-        let mut state = lock(&self.state);
-        state.is_any_awaited.then(|| {
-            state.requests.insert(session, None);
-            AwaitedRequest { registry: self, session }
-        })
-    }
 }
 
 impl KnownApplication {
-    fn new(name: &str, is_required: bool) -> Self {
-        Self {
-            record: Arc::new(ApplicationRecord::new(name, is_required)),
-            attach: None,
-            mailbox: None,
+    /// Hands out the whole configuration, which replaces `before`.
+    fn start(&self, before: Option<&WholeContent>, content: &WholeContent) {
+        let is_concerned = |(attach, before): (&Attach, &WholeContent)| {
+            attach.has(ChangePhase::Commit) && attach.may_be_concerned(&before.tree, &content.tree)
+        };
+        if self.mailbox.is_some() || self.attach.as_deref().zip(before).is_some_and(is_concerned) {
+            let before = before.map(WholeContent::version);
+            self.record.with(|convergence, _| convergence.told(before, content.version()));
+        }
+
+        if let Some(mailbox) = &self.mailbox {
+            mailbox.push(ChangeTask::First(content.clone()));
         }
     }
 
-    fn start(&self, content: &WholeContent) {
-        if let Some(mailbox) = &self.mailbox {
-            self.record.told(content.revision, None);
-            mailbox.push(ChangeTask::First(content.clone()));
-        }
+    /// Returns whether an operator or the lack of room can remove it from the list.
+    pub(super) fn is_removable(&self) -> bool {
+        self.mailbox.is_none() && self.record.update(|it| !it.is_required && !it.checks_logins)
     }
 }
 
 impl RegistryState {
-    fn records(&self) -> impl Iterator<Item = &ApplicationRecord> {
-        let linked = self.linked.values().map(|(record, _)| &**record);
-        linked.chain(self.known.values().map(|known| &*known.record))
+    /// Returns the application with this name, which is added if necessary.
+    pub(super) fn know(
+        &mut self,
+        name: &str,
+        signals: &Arc<RecordSignals>,
+    ) -> &mut KnownApplication {
+        self.known.entry(name.to_owned()).or_insert_with(|| KnownApplication {
+            record: Arc::new(ApplicationRecord::new(name, Arc::clone(signals))),
+            attach: None,
+            mailbox: None,
+        })
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &Arc<ApplicationRecord>> {
+        self.with_waits().map(|(record, _)| record)
+    }
+
+    /// Returns all records, each with the time for which the ok of a client waits for it.
+    pub(super) fn with_waits(
+        &self,
+    ) -> impl Iterator<Item = (&Arc<ApplicationRecord>, Option<Duration>)> {
+        let wait = |it: &Attach| it.is_awaited.then(|| Duration::from_millis(it.deadline_ms));
+        let linked = self.linked.values().map(|(record, deadline)| (record, *deadline));
+        let known =
+            self.known.values().map(move |it| (&it.record, it.attach.as_deref().and_then(wait)));
+        linked.chain(known)
+    }
+
+    /// Returns the revision of running.
+    pub(super) fn revision(&self) -> Option<Revision> {
+        self.newest.as_ref().map(|newest| newest.revision)
     }
 
     /// Returns whether `after` leads from a new application through connected ones back to itself.
@@ -327,18 +383,18 @@ impl RegistryState {
     /// too many.
     fn make_room(&mut self) {
         if self.known.len() >= APPLICATION_RECORDS_MAX {
-            let absent = self.known.values().filter(|known| known.mailbox.is_none());
-            let optional = absent
-                .map(|known| known.record.shown())
-                .filter(|it| !it.is_required && !it.checks_logins);
-            if let Some(oldest) = optional.min_by_key(|it| it.since) {
-                self.known.remove(&oldest.name);
+            let removable = self.known.values().filter(|known| known.is_removable());
+            let oldest = removable.min_by_key(|known| known.record.update(|it| it.since));
+            if let Some(name) = oldest.map(|known| known.record.name.clone()) {
+                self.known.remove(&name);
             }
         }
     }
 
     fn commit(&mut self, revision: Revision, change: Proposed, bytes: u64) {
-        self.newest = Some(WholeContent { revision, tree: change.after.clone(), is_stale: false });
+        let is_stale = self.newest.as_ref().is_some_and(|newest| newest.is_stale);
+        let newest = WholeContent { revision, tree: change.after.clone(), is_stale };
+        let before = self.newest.replace(newest);
         let request = change.session.and_then(|session| self.requests.get_mut(&session));
         // The confirmation of a confirmed commit changes nothing, so it counts as a repetition.
         let is_new = |_: &_| !change.before.root.known_equal(&change.after.root);
@@ -351,6 +407,14 @@ impl RegistryState {
             let Some(attach) = attach else { continue };
             let is_concerned = attach.has(ChangePhase::Commit)
                 && attach.may_be_concerned(&change.before, &change.after);
+            if is_concerned {
+                let after = Version { revision, tree: change.after.clone() };
+                record.with(|it, _| it.told(before.as_ref().map(WholeContent::version), after));
+            }
+            if mailbox.is_none() {
+                let bytes_max = memory::shares().backlog();
+                record.with(|it, _| it.outlasted(&change.after, bytes, bytes_max));
+            }
             if !is_concerned && !attach.has(ChangePhase::Prepare) {
                 continue;
             }
@@ -359,7 +423,9 @@ impl RegistryState {
             let task = if is_concerned {
                 let deadline = Duration::from_millis(attach.deadline_ms);
                 let client = receipts.as_deref_mut().filter(|_| attach.is_awaited && !is_own);
-                record.told(revision, client.map(|all| Receipt::add(all, record, deadline)));
+                client
+                    .into_iter()
+                    .for_each(|all| all.push(Receipt::new(record, revision, deadline)));
                 let change = Arc::clone(&change);
                 Some(ChangeTask::Commit(NewRevision {
                     revision,
@@ -382,25 +448,25 @@ impl RegistryState {
         }
     }
 
-    /// Returns the names of the awaited applications that have failed, or are absent and behind.
-    fn out_of_step(&self) -> Vec<String> {
-        let is_awaited =
-            |it: &&KnownApplication| it.attach.as_ref().is_some_and(|it| it.is_awaited);
-        let attached = self.known.values().filter(is_awaited).map(|known| &known.record);
-        let linked = self.linked.values().filter_map(|(record, deadline)| deadline.map(|_| record));
-        attached.chain(linked).filter(|it| it.is_out_of_step()).map(|it| it.shown().name).collect()
-    }
-
     fn note_linked(&mut self, call: &HookCall) {
         let Some((record, deadline)) = self.linked.get(&call.participant) else { return };
-        if let Hook::Commit { revision, change, .. } = &call.call {
-            let client = change.session.and_then(|session| self.requests.get_mut(&session));
-            let client = client
-                .map(Option::get_or_insert_default)
-                .zip(*deadline)
-                .map(|(all, time)| Receipt::add(all, record, time));
-            record.told(*revision, client);
-        }
+        let before = self.newest.as_ref().map(WholeContent::version);
+        let after = match &call.call {
+            Hook::Start { revision, tree, .. } => {
+                Version { revision: *revision, tree: tree.clone() }
+            }
+            Hook::Commit { revision, change, .. } => {
+                let client = change.session.and_then(|session| self.requests.get_mut(&session));
+                if let Some((all, deadline)) =
+                    client.map(Option::get_or_insert_default).zip(*deadline)
+                {
+                    all.push(Receipt::new(record, *revision, deadline));
+                }
+                Version { revision: *revision, tree: change.after.clone() }
+            }
+            _ => return,
+        };
+        record.with(|convergence, _| convergence.told(before, after));
     }
 
     /// Returns the record and the mailbox of a connected application.
@@ -423,104 +489,22 @@ impl RegistryState {
     }
 }
 
-impl Receipt {
-    fn add(
-        all: &mut Vec<Self>,
-        record: &Arc<ApplicationRecord>,
-        deadline: Duration,
-    ) -> oneshot::Sender<()> {
-        let (sender, applied) = oneshot::channel();
-        all.push(Self { record: Arc::clone(record), applied, deadline });
-        sender
-    }
-}
-
-impl AwaitedRequest<'_> {
-    /// Waits until the applications have applied what the request has committed, each up to its
-    /// deadline. Returns the names of those that have not, separated by spaces. The agent hands out a
-    /// revision before it answers the request, so all receipts are there.
-    ///
-    /// If a request that `changes_running` has made no revision, it may repeat an earlier one. Then the
-    /// result names the applications that are known not to have running.
-    pub(crate) async fn unapplied(self, changes_running: bool) -> Option<String> {
-        let receipts = lock(&self.registry.state).requests.remove(&self.session).flatten();
-        let (began, mut names) = (Instant::now(), Vec::new());
-        if receipts.is_none() && changes_running {
-            names = lock(&self.registry.state).out_of_step();
-        }
-        for Receipt { record, applied, deadline } in receipts.into_iter().flatten() {
-            match timeout_at(began + deadline, applied).await {
-                Ok(Ok(())) => continue,
-                Ok(Err(_failed)) => {}
-                Err(_late) => {
-                    record.note_overdue();
-                }
-            }
-            names.push(record.shown().name);
-        }
-        (!names.is_empty()).then(|| names.join(" "))
-    }
-}
-
-impl Registry {
-    /// Waits a while until the applications have answered a revision that another member's client has
-    /// made. Returns the names of those that the ok of a client waits for, and that do not use it.
-    pub(crate) async fn unapplied_at(&self, revision: Revision) -> Vec<String> {
-        let until = Instant::now() + Duration::from_millis(OTHER_MEMBER_APPLIES_MS);
-        loop {
-            let (has_arrived, mut names, busy) = {
-                let state = lock(&self.state);
-                let has_arrived = state.newest.as_ref().is_some_and(|it| it.revision >= revision);
-                let is_busy = |it: &&KnownApplication| {
-                    it.mailbox.as_ref().is_some_and(|it| it.is_awaited())
-                        && !it.record.has_passed(revision)
-                };
-                let busy = state.known.values().filter(is_busy).map(|it| it.record.shown().name);
-                (has_arrived, state.out_of_step(), busy.collect::<Vec<_>>())
-            };
-            if has_arrived && busy.is_empty() || Instant::now() >= until {
-                names.retain(|name| !busy.contains(name));
-                return [names, busy].concat();
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    }
-
-    /// Returns the reasons that these applications have given for their failures. Spaces separate the
-    /// names.
-    pub(crate) fn reasons_of(&self, names: &str) -> Option<String> {
-        let mut reasons = Vec::new();
-        for application in self.shown() {
-            if !names.split(' ').any(|name| name == application.name) {
-                continue;
-            }
-            // The last reason of an absent application concerns an earlier change.
-            match application.presence {
-                ApplicationPresence::Absent => {
-                    reasons.push(format!("{} is not attached to the agent", application.name));
-                }
-                _ => reasons.extend(application.alarm_reason),
-            }
-        }
-        (!reasons.is_empty()).then(|| reasons.join("; "))
-    }
-}
-
-impl Drop for AwaitedRequest<'_> {
-    fn drop(&mut self) {
-        lock(&self.registry.state).requests.remove(&self.session);
-    }
-}
-
 impl Enrolment {
+    /// Lets the node remember the application, because its `attach` is accepted.
+    pub(crate) fn confirm(&self) {
+        self.record.update(|it| {
+            it.is_remembered = !self.attach.subscriptions.is_empty();
+            it.votes = self.attach.votes();
+        });
+    }
+
     /// Restores the earlier registration, because the `attach` is refused after all.
     pub(crate) fn take_back(&mut self) {
         let known = &mut lock(&self.registry.state).known;
         match known.get_mut(&self.attach.name) {
             Some(it)
                 if self.earlier.is_some()
-                    || it.record.shown().is_required
-                    || it.record.shown().checks_logins =>
+                    || it.record.update(|it| it.is_required || it.checks_logins) =>
             {
                 it.attach = self.earlier.take();
             }

@@ -38,6 +38,11 @@ impl Service for NetconfOrShell {
 
 /// Answers a request that another member has relayed, in the protocol of its client.
 async fn relayed_reply(session: &ClientSession, message: Vec<u8>) -> RelayedMessage {
+    if let Some(reply) =
+        crate::service::applications::members::reply_to(session.service(), &message).await
+    {
+        return reply;
+    }
     #[cfg(feature = "http")]
     if let Some(reply) = http::relayed::reply_to(session, &message).await {
         return reply;

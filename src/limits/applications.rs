@@ -59,3 +59,39 @@ pub(crate) const APPLICATION_LOGINS_MAX: usize = 16;
 pub(crate) const LOGIN_GROUPS_MAX: usize = 64;
 /// Bytes in the name of such a user or group.
 pub(crate) const LOGIN_NAME_BYTES_MAX: usize = 255;
+/// Failed paths, and deletions, that the agent lists for one application. One entry for each
+/// subscription stands for the rest.
+pub(crate) const UNAPPLIED_PATHS_MAX: usize = 1000;
+/// Those of them that the other members get.
+pub(crate) const REPORTED_PATHS_MAX: usize = 32;
+/// Bytes of the deletions that the agent keeps for one application, to send them again.
+pub(crate) const RESENT_BYTES_MAX: usize = 1 << 20;
+/// Versions of the configuration that an application may have applied without saying so.
+pub(crate) const DEVICE_VERSIONS_MAX: usize = 32;
+/// The shortest and the longest pause before a repair, in milliseconds.
+pub(crate) const REPAIR_PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=60_000;
+/// A repair delays votes, so the pause after it is this many times as long as the repair.
+pub(crate) const REPAIR_REST_FACTOR: u64 = 10;
+/// The longest such pause, in milliseconds.
+pub(crate) const REPAIR_REST_MS_MAX: u64 = 100_000;
+/// Milliseconds after which a commit without an answer raises an alarm, unless the deadline is longer.
+pub(crate) const COMMIT_HANGS_MS: u64 = 30_000;
+/// Milliseconds after which the agent is told that a commit holds up the votes of its application.
+pub(crate) const COMMIT_SLOW_MS: u64 = 100;
+/// Milliseconds for which a required application must have failed until its member should not lead.
+pub(crate) const APPLICATION_STUCK_MS: u64 = 30_000;
+/// The shortest and the longest time for which the member avoids leading after that, in milliseconds.
+pub(crate) const STUCK_BACK_OFF_MS: std::ops::RangeInclusive<u64> = 5_000..=600_000;
+/// Milliseconds that another member has to report an outcome, in addition to the deadlines of its
+/// applications.
+pub(crate) const OUTCOME_REPORT_MS: u64 = 2_000;
+/// Milliseconds for which `retry-application` waits for the repair.
+pub(crate) const RETRY_WAIT_MS: u64 = 20_000;
+/// Milliseconds between two writes of the file about applications.
+pub(crate) const APPLICATIONS_STORE_MS: u64 = 1_000;
+/// Bytes of all paths and reasons that the other members get.
+pub(crate) const REPORTED_PATHS_BYTES_MAX: usize = 32 << 10;
+/// Milliseconds between two reports about applications, at least.
+pub(crate) const APPLICATIONS_REPORT_PAUSE_MS: u64 = 20;
+/// Milliseconds between two checks whether the repair of a linked participant is due.
+pub(crate) const LINKED_REPAIR_LOOK_MS: u64 = 100;

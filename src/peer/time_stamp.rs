@@ -11,7 +11,8 @@ const MARK: &[u8] = b"\xfftime";
 
 /// Returns whether a message carries the time.
 pub(super) fn is_carrier(message: &PeerMessage) -> bool {
-    matches!(message, PeerMessage::Shared(shared) if matches!(**shared, SharedMessage::Report(..)))
+    let PeerMessage::Shared(shared) = message else { return false };
+    matches!(**shared, SharedMessage::Report(..) | SharedMessage::DeviceReport(..))
 }
 
 /// Adds the time to the encoding of such a message.

@@ -117,7 +117,7 @@ impl ClientSession {
         id: u64,
     ) -> Result<(Authorized, [Tree; 2]), RequestError> {
         let question = link.questions().borrow().iter().find(|question| question.id == id).cloned();
-        let Some((_, sides)) = question.and_then(|question| question.vote) else {
+        let Some(sides) = question.map(|question| question.sides) else {
             return Err(invalid_value("this question is not open"));
         };
 

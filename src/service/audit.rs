@@ -432,6 +432,10 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         | ClusterRequest::Flip { site: name }
         | ClusterRequest::Forget { member: name }
         | ClusterRequest::EndLogins { user: name } => Some(name.clone()),
+        ClusterRequest::RetryApplication { name, member }
+        | ClusterRequest::ForgetApplication { name, member } => Some(
+            member.as_ref().map_or_else(|| name.clone(), |member| format!("{name} on {member}")),
+        ),
         ClusterRequest::Rollback { revision } | ClusterRequest::FallBack { revision } => {
             Some(revision.to_string())
         }

@@ -5,12 +5,12 @@
 
 mod access;
 mod alarms;
+pub(crate) mod applications;
 pub(crate) mod audit;
 pub(crate) mod auth;
 mod cluster_rights;
 pub(crate) mod events;
 mod exports;
-pub(crate) mod follower;
 pub(crate) mod home_targets;
 mod operations;
 mod own_password;
@@ -34,6 +34,7 @@ pub(crate) use self::session::ClientSession;
 
 use self::access::SharedAccess;
 use self::alarms::AlarmState;
+use self::applications::members::MemberOutcomes;
 use self::auth::accounts::Accounts;
 use self::auth::system_users::SystemUsers;
 use self::events::EventStream;
@@ -171,6 +172,7 @@ pub(crate) struct SessionService {
     /// The sign-outs through this member. They hold here even if they could not be replicated.
     own_sign_outs: Arc<Mutex<SignOutTable>>,
     applications: Registry,
+    member_outcomes: Arc<MemberOutcomes>,
     device: Device,
     publisher: Arc<Publisher>,
     events: EventStream,
@@ -210,6 +212,7 @@ impl SessionService {
             publisher: Publisher::new(device.clone()),
             subscribers: subscribers::Subscribers::default(),
             access: Arc::default(),
+            member_outcomes: Arc::default(),
             own_sign_outs: Arc::default(),
             web_requests: Arc::default(),
             addresses: MovingAddresses::default(),
@@ -279,6 +282,7 @@ impl SessionService {
             runtime.spawn(boxed(publisher::run(self.clone()))),
             runtime.spawn(boxed(report_hangs(self.agent.clone(), self.shutdown()))),
             runtime.spawn(boxed(alarms::report_alarms(self.clone(), self.shutdown()))),
+            runtime.spawn(boxed(applications::watch::run(self.clone()))),
             runtime.spawn(boxed(self.events.clone().keep_durable(self.shutdown()))),
             runtime.spawn(boxed(self.clone().clean_up_access())),
             runtime.spawn(boxed(self.clone().keep_cookie_key())),

@@ -46,6 +46,9 @@ pub(crate) struct ClientSession {
     pub(super) is_relayed: bool,
     /// True if the agent never learns of the session. It can only read.
     pub(super) is_probe: bool,
+    /// True for an application with subscriptions. Its requests may come from its hooks, so they never
+    /// wait for the hooks of other members.
+    pub(crate) follows_changes: bool,
     /// True if it serves a configured subscription.
     pub(super) is_configured: bool,
     /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
@@ -80,6 +83,7 @@ impl ClientSession {
             id_elsewhere: None,
             is_relayed: false,
             is_probe: false,
+            follows_changes: false,
             is_configured: false,
             ends_with_logout: AtomicBool::new(false),
             logged_failures: AtomicU32::new(0),

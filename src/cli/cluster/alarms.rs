@@ -3,16 +3,21 @@
 use super::advice::{Line, Severity};
 use super::state::ClusterStatus;
 use crate::cli::client::XmlElement;
+use crate::runtime::clock;
 use quorate_model::management::alarms::{duration, rank};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
+const FAILED: &str = "participant-failed";
+
 /// The alarms whose resources are names that mean something else on each member.
-const OF_OWN_RESOURCES: [&str; 13] = [
+const OF_OWN_RESOURCES: [&str; 15] = [
     "application-missing",
     "application-late",
+    "application-absent",
     "application-behind",
-    "participant-failed",
+    "deletions-missed",
+    FAILED,
     "set-aside",
     "transport-failed",
     "certificate-expires",
@@ -49,6 +54,32 @@ impl AlarmStatus {
     pub(super) fn all_of(state: &XmlElement, list: &str) -> Vec<Self> {
         let mut all: Vec<Self> = state.all(list).map(Self::of).collect();
         all.sort_by_key(|alarm| rank(&alarm.id));
+        all
+    }
+
+    /// Returns the alarms of the other members. Their unapplied paths arrive a moment earlier, and a
+    /// script that checks the status right after its commit must not miss these.
+    pub(super) fn of_members(state: &XmlElement) -> Vec<Self> {
+        let mut all = Self::all_of(state, "member-alarm");
+        let is_foreign = |it: &&XmlElement| it.value("member") != state.value("member-name");
+
+        for row in state.all("unapplied").filter(is_foreign) {
+            let member = row.value("member").map(str::to_owned);
+            let name = row.value("application").unwrap_or_default();
+            let is_it = |it: &Self| it.member == member && it.resource == name && it.id == FAILED;
+            if row.value("cause") == Some("failed") && !all.iter().any(is_it) {
+                all.push(Self {
+                    member,
+                    id: FAILED.to_owned(),
+                    resource: name.to_owned(),
+                    severity: "major".to_owned(),
+                    cause: format!("The application {name} could not apply a change."),
+                    remedy: "See: quorate applications".to_owned(),
+                    since: clock::wall().date_and_time(),
+                    ..Self::default()
+                });
+            }
+        }
         all
     }
 

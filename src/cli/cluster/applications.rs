@@ -1,12 +1,15 @@
-//! `quorate applications`: lists the applications of this node.
+//! `quorate applications`: lists the applications of this node, and what those of all members lack.
 
+use super::call;
 use super::state::{self, ClusterStatus};
 use crate::cli::client::{NetconfClient, XmlElement};
 use crate::cli::inspector::{Form, Inspector};
 use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
 use clap::Args;
 use quorate_model::base::table::Table;
+use quorate_protocols::shell::applications::{UNAPPLIED_LEAFS, unapplied_table};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -20,9 +23,17 @@ Each member has its own applications. STATE is one of:
   linked    Rust code in the process of the agent
 
 BEHIND counts the revisions that concern the application and that it has not answered.
-LAST ERROR can contain data, so the access rules hide it unless they permit it explicitly.";
+MISSED counts its missed deadlines.
 
-/// List the applications of this node.
+A second table lists the paths at which a device may differ from running, for all connected members.
+CAUSE is one of:
+  failed    the application has reported a failure
+  pending   it is absent, or has not answered
+  missed    the node was deleted while it was away
+
+These paths and LAST ERROR can contain data, so the access rules hide them unless they permit them explicitly.";
+
+/// List the applications of this node, and what they have not applied.
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(in crate::cli) struct ApplicationsArguments {
@@ -35,7 +46,16 @@ pub(in crate::cli) struct ApplicationsArguments {
     /// Show the messages of an application until Ctrl-C, without secrets.
     #[arg(long, value_name = "NAME", conflicts_with = "coverage")]
     trace: Option<String>,
-    /// The application socket, for these two flags. By default, it is next to the NETCONF socket.
+    /// Give an application that has failed the whole configuration again, now and on all members.
+    #[arg(long, value_name = "NAME", group = "action", conflicts_with_all = ["coverage", "trace", "json"])]
+    retry: Option<String>,
+    /// End the alarms of an application that no retry can end. If it is absent, remove it from the list.
+    #[arg(long, value_name = "NAME", group = "action", conflicts_with_all = ["coverage", "trace", "json"])]
+    forget: Option<String>,
+    /// The member for --retry or --forget.
+    #[arg(long, value_name = "NAME", requires = "action", allow_hyphen_values = true)]
+    member: Option<String>,
+    /// The application socket, for --coverage and --trace. By default, it is next to the NETCONF socket.
     #[arg(long, value_name = "PATH")]
     applications: Option<PathBuf>,
     /// The agent's local socket for NETCONF.
@@ -59,6 +79,22 @@ pub(super) struct ApplicationStatus {
     alarm: Option<String>,
     last_error: Option<String>,
     last_error_time: Option<String>,
+    /// The paths that the applications with this name lack, on all members.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unapplied: Vec<UnappliedStatus>,
+}
+
+/// An entry of the list `unapplied`, by the names of its leafs.
+pub(super) type UnappliedStatus = BTreeMap<&'static str, String>;
+
+/// Returns the list `unapplied` of `cluster-state`.
+pub(super) fn unapplied_of(state: &XmlElement) -> Vec<UnappliedStatus> {
+    let leafs = |entry: &XmlElement| {
+        let each =
+            UNAPPLIED_LEAFS.iter().filter_map(|leaf| Some((*leaf, entry.value(leaf)?.to_owned())));
+        each.collect()
+    };
+    state.all("unapplied").map(leafs).collect()
 }
 
 impl ApplicationsArguments {
@@ -75,12 +111,43 @@ impl ApplicationsArguments {
         }
 
         let mut client = NetconfClient::connect(&self.socket)?;
-        let state = state::read(&mut client, "application")?;
-        let all = state.map(|state| ClusterStatus::of(&state).applications).unwrap_or_default();
-        let text = if self.json { serde_json::to_string_pretty(&all)? + "\n" } else { table(&all) };
+        let text = match (&self.retry, &self.forget) {
+            (Some(name), _) => {
+                self.act(&mut client, "retry-application", name)?;
+                let members = self.member.as_deref().unwrap_or("the connected members");
+                format!("No failure of {name} is left on {members}.\n")
+            }
+            (None, Some(name)) => {
+                self.act(&mut client, "forget-application", name)?;
+                format!("{name} has no alarm left that only an operator can end.\n")
+            }
+            (None, None) => self.list(&mut client)?,
+        };
         client.close()?;
         io::stdout().write_all(text.as_bytes())?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    fn act(&self, client: &mut NetconfClient, operation: &str, name: &str) -> anyhow::Result<()> {
+        let member = self.member.as_deref().map(|member| ("member", member));
+        call(client, operation, [("name", name)].into_iter().chain(member).collect()).map(drop)
+    }
+
+    fn list(&self, client: &mut NetconfClient) -> anyhow::Result<String> {
+        let state = state::read(client, "")?.map(|state| ClusterStatus::of(&state));
+        let ClusterStatus { mut applications, unapplied, .. } = state.unwrap_or_default();
+        if !self.json {
+            let row = |it: &UnappliedStatus| {
+                UNAPPLIED_LEAFS.map(|leaf| it.get(leaf).cloned().unwrap_or_default())
+            };
+            return Ok(table(&applications) + &unapplied_table(unapplied.iter().map(row).collect()));
+        }
+
+        for application in &mut applications {
+            let is_own = |it: &&UnappliedStatus| it.get("application") == Some(&application.name);
+            application.unapplied = unapplied.iter().filter(is_own).cloned().collect();
+        }
+        Ok(serde_json::to_string_pretty(&applications)? + "\n")
     }
 }
 
@@ -100,13 +167,14 @@ impl ApplicationStatus {
             alarm: text("alarm"),
             last_error: text("last-error"),
             last_error_time: text("last-error-time"),
+            unapplied: Vec::new(),
         }
     }
 }
 
 fn table(applications: &[ApplicationStatus]) -> String {
     if applications.is_empty() {
-        return "No application has attached since this node started.\n".to_owned();
+        return "No application has attached to this node.\n".to_owned();
     }
     let mut table = Table::new(&[
         "NAME",

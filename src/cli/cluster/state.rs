@@ -1,7 +1,7 @@
 //! The container `cluster-state`, as the agent reports it.
 
 use super::alarms::AlarmStatus;
-use super::applications::ApplicationStatus;
+use super::applications::{ApplicationStatus, UnappliedStatus, unapplied_of};
 use super::local::NodeLocalStatus;
 use super::pair::PairStatus;
 use crate::cli::client::{NetconfClient, XmlElement};
@@ -67,6 +67,7 @@ pub(in crate::cli) struct ClusterStatus {
     pub(super) alarms: Vec<AlarmStatus>,
     #[serde(rename = "member-alarm")]
     pub(super) member_alarms: Vec<AlarmStatus>,
+    pub(super) unapplied: Vec<UnappliedStatus>,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -329,7 +330,8 @@ impl ClusterStatus {
             replicated_state: state.all("replicated-state").map(CopyStatus::of).collect(),
             alarm_count: state.get("alarm-count"),
             alarms: AlarmStatus::all_of(state, "alarm"),
-            member_alarms: AlarmStatus::all_of(state, "member-alarm"),
+            member_alarms: AlarmStatus::of_members(state),
+            unapplied: unapplied_of(state),
         }
     }
 }

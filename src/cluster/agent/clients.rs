@@ -175,6 +175,8 @@ impl Agent {
                 self.register_participants();
             }
             VoterEvent::Gone => self.member.application_left(&mut self.around, connection),
+            VoterEvent::Applying => self.member.application_applies(connection),
+            VoterEvent::Applied => self.member.application_has_applied(now, connection),
         }
         self.member.go_on_asking(&mut self.around);
     }

@@ -36,6 +36,12 @@ impl Agent {
         self.around.applied
     }
 
+    /// Returns the last applied entry, if this node needs other members to learn that it is committed.
+    pub fn applied_in_cluster(&self) -> Option<LogPosition> {
+        let (index, term) = (self.around.applied, self.around.applied_term);
+        (!self.around.peers.alone).then_some(LogPosition { index, term })
+    }
+
     /// Returns the index of the last entry in the newest snapshot on this node.
     pub fn snapshot_index(&self) -> LogIndex {
         self.around.facts.snapshot_index

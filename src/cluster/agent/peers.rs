@@ -18,6 +18,7 @@ use crate::agent::context::{Context, Phase};
 use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::claims::Heard;
+use crate::agent::sharing::KnownDevices;
 use crate::limits::{KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
 use crate::raft::{LogPosition, MessageKind, Outgoing};
@@ -80,6 +81,8 @@ pub(in crate::agent) struct Peers {
     pub(in crate::agent) stuck_since: Option<Timestamp>,
     /// A committed entry for which the disk of this member had no room, until it is applied.
     missed: Option<LogIndex>,
+    /// A copy of the applications that `Sharing` knows.
+    pub(in crate::agent) devices: KnownDevices,
 }
 
 /// The present ability of this member to write, to lead and to answer reads.
@@ -133,6 +136,7 @@ impl Peers {
             preferences: preference::Preferences::default(),
             logs: BTreeMap::new(),
             claims: BTreeMap::new(),
+            devices: KnownDevices::default(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             keepalive_sent: Timestamp::default(),

@@ -9,7 +9,7 @@ use crate::agent::member::overload::Slowness;
 use crate::agent::peers::Peers;
 use crate::agent::peers::settings::SettingDifferences;
 use crate::agent::session::candidate::NodeCandidate;
-use crate::agent::sharing::KnownReports;
+use crate::agent::sharing::{KnownDevices, KnownReports};
 use crate::agent::split::ForeignMembers;
 use crate::agent::surroundings::Surroundings;
 use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
@@ -86,6 +86,7 @@ impl Agent {
         };
         View {
             running: shown(&running),
+            has_member_applications: self.around.peers.devices.has_others(),
             changed_bytes: self.around.state.kept.newest().map_or(0, |kept| kept.weight()),
             provisional: self
                 .member
@@ -190,6 +191,7 @@ impl Agent {
             before_unconfirmed: self.member.before_unconfirmed(&self.around),
             slowness: self.member.slowness(),
             running_bytes_max: parameters.memory.configuration(),
+            devices: self.around.peers.devices.clone(),
             attend_trouble: self.around.peers.attend_trouble(&self.around.context),
             held_addresses: self.around.peers.held_addresses(),
             address_claim: self.around.peers.address.claim(self.around.leading_term().is_some()),
@@ -320,6 +322,7 @@ struct Snapshot {
     before_unconfirmed: Option<Revision>,
     slowness: Slowness,
     running_bytes_max: usize,
+    devices: KnownDevices,
     attend_trouble: Option<AttendTrouble>,
     held_addresses: Option<String>,
     address_claim: AddressClaim,
@@ -346,6 +349,7 @@ impl Snapshot {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn cluster_state(&self) -> ClusterState {
         let Self { state, status, facts, .. } = self;
         let cluster_identity = state.cluster_identity.as_ref();
@@ -401,6 +405,7 @@ impl Snapshot {
             layout: state.running.layout_paths(),
             former_members: former_members(state),
             member_alarms: self.reports.alarms(state),
+            member_applications: self.devices.of_others(state),
             waits: self.reports.waits(),
             copies: self.copy_summaries(),
             own_data: self.own_data.clone(),

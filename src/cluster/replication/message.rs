@@ -519,7 +519,10 @@ impl PeerMessage {
     /// Returns whether it is one of the reports that members repeat.
     pub fn is_report(&self) -> bool {
         let Self::Shared(shared) = self else { return false };
-        matches!(**shared, SharedMessage::Report(..) | SharedMessage::Holds(_))
+        matches!(
+            **shared,
+            SharedMessage::Report(..) | SharedMessage::DeviceReport(..) | SharedMessage::Holds(_)
+        )
     }
 
     /// Returns whether this is a request whose encoded form is longer than `bytes`.

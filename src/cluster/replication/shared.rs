@@ -3,6 +3,7 @@
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId};
 use quorate_model::base::report::MemberReport;
+use quorate_model::base::unapplied::ApplicationReport;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -28,6 +29,8 @@ pub enum SharedMessage {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
+    /// A `Report` with the applications of the sender. From the feature level `CONVERGENCE` on.
+    DeviceReport(Serial, MemberReport, Vec<ApplicationReport>),
 }
 
 /// The member and the name of the application that alone changes some replicated state.

@@ -18,6 +18,7 @@ mod alone;
 mod applications;
 mod clients;
 mod confirmed;
+mod devices;
 mod disaster;
 mod effects;
 mod electorate;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 const APPLICATION: &str = "leases";
 const ROUNDS: u8 = 24;
 /// The messages in a thousand that go astray.
-const STRAY: u64 = 250;
+pub(super) const STRAY: u64 = 250;
 
 /// The open requests of the nodes to their agents, and what they have led to.
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub(super) struct SimSharing {
     pushed: Option<(CopyName, Serial)>,
 }
 
-enum Purpose {
+pub(super) enum Purpose {
     Take,
     Relay(Vec<u8>),
     /// A push of this round, until it is confirmed.
@@ -40,7 +40,7 @@ enum Purpose {
 
 /// Returns the time in which stray messages arrive, and in which each member repeats itself to all
 /// others. An idle member does that for one of them in each period.
-fn settle_us(members: &[usize]) -> u64 {
+pub(super) fn settle_us(members: &[usize]) -> u64 {
     let periods = u64::try_from(members.len().max(3)).expect("a cluster is small");
     periods * IDLE_REPEAT_MS * MS
 }
@@ -51,10 +51,16 @@ impl World {
             self.members().into_iter().filter(|n| self.is_member(*n)).collect();
         self.share_reports(&members)?;
         self.relay_requests(&members)?;
-        self.replicate_state(&members)
+        self.replicate_state(&members)?;
+        self.get_stuck(&members)
     }
 
-    fn ask_to_share(&mut self, n: usize, request: ShareRequest, purpose: Option<Purpose>) {
+    pub(super) fn ask_to_share(
+        &mut self,
+        n: usize,
+        request: ShareRequest,
+        purpose: Option<Purpose>,
+    ) {
         self.next_reply += 1;
         let reply = ReplyTo(self.next_reply);
         self.sharing.open.extend(purpose.map(|purpose| (reply, purpose)));

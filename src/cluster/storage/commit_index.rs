@@ -7,6 +7,7 @@
 //!
 //! ```text
 //! two slots of 4096 bytes, written in turn:   index u64, term u64, crc32 of the 16 bytes before
+//! a third slot, which is never synced:        the same
 //! ```
 
 use super::disk::{Disk, DiskError};
@@ -19,27 +20,43 @@ pub(super) const FILE: &str = "committed";
 const SLOT_BYTES: u64 = 4096;
 const ENTRY_BYTES: usize = 20;
 
-/// Writes the position of a committed entry durably. Only one thread may call this at a time.
-pub fn write_commit_index(disk: &dyn Disk, committed: LogPosition) -> Result<(), DiskError> {
+/// Creates the file, unless it exists.
+pub fn create_commit_index(disk: &dyn Disk) -> Result<(), DiskError> {
     if let Err(DiskError::Missing { .. }) = disk.size(FILE) {
-        disk.create(FILE, 2 * SLOT_BYTES)?;
+        disk.create(FILE, 3 * SLOT_BYTES)?;
         disk.sync_directory()?;
     }
+    Ok(())
+}
+
+/// Writes the position of a committed entry durably. Only one thread may call this at a time.
+pub fn write_commit_index(disk: &dyn Disk, committed: LogPosition) -> Result<(), DiskError> {
+    create_commit_index(disk)?;
     let [first, second] = [0, SLOT_BYTES].map(|offset| read_slot(disk, offset));
     // Overwrite the older slot, so that a torn write does not damage the newer one.
     let offset = if first <= second { 0 } else { SLOT_BYTES };
+    disk.write(FILE, offset, &encode(committed))?;
+    disk.sync(FILE)
+}
+
+/// Writes the position without waiting for the disk. It outlasts the process, but perhaps not a loss
+/// of power. The file must exist.
+pub fn note_commit_index(disk: &dyn Disk, committed: LogPosition) -> Result<(), DiskError> {
+    disk.write(FILE, 2 * SLOT_BYTES, &encode(committed))
+}
+
+fn encode(committed: LogPosition) -> Vec<u8> {
     let mut bytes = committed.index.0.to_le_bytes().to_vec();
     bytes.extend_from_slice(&committed.term.0.to_le_bytes());
     let crc = crc32fast::hash(&bytes);
     bytes.extend_from_slice(&crc.to_le_bytes());
-    disk.write(FILE, offset, &bytes)?;
-    disk.sync(FILE)
+    bytes
 }
 
 /// Returns the highest position that was written, or the position before the first entry if there
 /// is none. In every log of the cluster, an entry with this index and term is committed.
 pub(super) fn read_commit_index(disk: &dyn Disk) -> LogPosition {
-    let slots = [0, SLOT_BYTES].map(|offset| read_slot(disk, offset));
+    let slots = [0, SLOT_BYTES, 2 * SLOT_BYTES].map(|offset| read_slot(disk, offset));
     let last = slots.into_iter().flatten().max_by_key(|position| position.index);
     last.unwrap_or_default()
 }
@@ -79,6 +96,17 @@ mod tests {
                 assert_eq!(read_commit_index(&disk), position(index));
             }
         }
-        assert_eq!(disk.size(FILE).unwrap(), 2 * SLOT_BYTES, "the file does not grow");
+        assert_eq!(disk.size(FILE).unwrap(), 3 * SLOT_BYTES, "the file does not grow");
+    }
+
+    #[test]
+    fn a_noted_position_counts_until_the_power_fails() {
+        let disk = SimulatedDisk::new();
+        write_commit_index(&disk, position(7)).unwrap();
+        note_commit_index(&disk, position(9)).unwrap();
+        assert_eq!(read_commit_index(&disk), position(9));
+
+        disk.restart(Unsynced::Lost);
+        assert_eq!(read_commit_index(&disk), position(7));
     }
 }

@@ -11,6 +11,7 @@ use std::io::{self, Write};
 
 const NAMES: &[&str] = &[
     "addresses",
+    "applications.json",
     "forks",
     "host-name",
     "https.pem",

@@ -16,7 +16,7 @@ use quorate_cluster::notification::feed::FeedItem;
 use quorate_cluster::raft::{LogPosition, ReadyNumber};
 use quorate_cluster::replication::message::Lane;
 use quorate_cluster::replication::state::{Authority, State};
-use quorate_model::api::hook::HookCall;
+use quorate_model::api::hook::{Hook, HookCall};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::management::view::{NodePhase, View};
 use std::collections::BTreeSet;
@@ -133,6 +133,13 @@ impl Environment for Engine {
     }
 
     fn call(&mut self, call: HookCall) -> Result<(), EngineError> {
+        if matches!(call.call, Hook::Start { .. } | Hook::Commit { .. })
+            && self.participants.drive_device()
+            && let Some(applied) = self.agent.applied_in_cluster()
+        {
+            self.commit_index.hand_out(applied);
+        }
+
         self.participants.call(call);
         Ok(())
     }

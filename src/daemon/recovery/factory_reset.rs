@@ -10,6 +10,7 @@ use std::path::Path;
 /// The beginnings of the names of the agent's files. Other files are not ours to delete.
 const OWN_FILES: &[&str] = &[
     "addresses",
+    "applications.json",
     "called-by",
     "capabilities",
     "committed",

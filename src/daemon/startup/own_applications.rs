@@ -1,9 +1,14 @@
-//! The applications that come with the agent.
+//! The applications that a node knows before any of them has attached.
 
 use crate::application::attach::Attach;
+use crate::daemon::configuration::Settings;
 use crate::device::registry::Registry;
+use quorate_cluster::agent::input::Input;
+use quorate_cluster::storage::{Disk, MemberIdentity};
 use quorate_model::yang::schema::Schema;
 use serde_json::json;
+use std::sync::Arc;
+use tokio::sync::mpsc;
 
 /// The module that only `quorate-linux` implements.
 const LINUX: &str = "quorate-linux";
@@ -24,8 +29,30 @@ const APPLIERS: [(&str, &[&str]); 2] = [
     ),
 ];
 
+/// Returns the required applications, those that come with the agent, and those of earlier starts.
+pub(super) fn registry(
+    settings: &Settings,
+    schema: &Schema,
+    answers: mpsc::Sender<Input>,
+    disk: &Arc<dyn Disk>,
+    identity: &MemberIdentity,
+) -> Registry {
+    let required = settings.applications.required.iter().map(|it| &*it.name);
+    let mut applications = Registry::new(answers, required);
+    if settings.cluster.leads {
+        expect(schema, &applications);
+    }
+
+    applications.remember_on(
+        Arc::clone(disk),
+        schema,
+        (identity.lineage.0, identity.incarnation.0),
+    );
+    applications
+}
+
 /// Lets the reply to a commit say that `quorate-linux` has not applied it, also before its first `attach`.
-pub(super) fn expect(schema: &Schema, applications: &Registry) {
+fn expect(schema: &Schema, applications: &Registry) {
     if !schema.module_by_name(LINUX).is_some_and(|module| schema.module(module).implemented) {
         return;
     }

@@ -71,6 +71,7 @@ pub(crate) struct Registered {
     pub(crate) registration: Registration,
     pub(crate) participant: SharedParticipant,
     pub(crate) has_pipeline: bool,
+    pub(crate) can_repair: bool,
 }
 
 /// The parts of a node whose agent has been started.
@@ -273,10 +274,7 @@ pub(crate) fn start(
         })
     });
     let applications =
-        Registry::new(answers, settings.applications.required.iter().map(|it| &*it.name));
-    if settings.cluster.leads {
-        super::own_applications::expect(schema, &applications);
-    }
+        super::own_applications::registry(settings, schema, answers, &disk, &identity);
     let participants = ParticipantThreads::start(participants, schema, &applications)?;
     let events = EventStream::start(writer)?;
     let clocks = Arc::clone(handle.clocks());
@@ -488,6 +486,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         partial_locks: Default::default(),
         is_open: false,
         has_access_control: state.has_access_control(),
+        has_member_applications: false,
         copies: Arc::default(),
         changed_bytes: 0,
         misses_commits: false,

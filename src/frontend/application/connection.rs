@@ -11,7 +11,6 @@ use crate::application::message::{self, ApplicationRequest, ReceivedMessage, inv
 use crate::application::offers::Offers;
 use crate::application::types::check_types;
 use crate::device::link::ApplicationLink;
-use crate::device::order::CommitOrder;
 use crate::device::output::QueuedMessage;
 use crate::device::record::ApplicationRecord;
 use crate::device::registry::Enrolment;
@@ -22,15 +21,14 @@ use crate::limits::{
 };
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
-use crate::service::follower::Follower;
+use crate::service::applications::follower::Follower;
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
 use quorate_cluster::level::AMENDMENTS;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::NodeId;
-use std::collections::BTreeMap;
 use std::future::pending;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -55,6 +53,7 @@ struct AttachedApplication {
     listening: Option<Listening>,
     /// The notifications about whose subscribers it is told.
     supervised: Vec<Vec<NodeId>>,
+    protocol: u64,
 }
 
 /// The reason why a connection ends.
@@ -173,7 +172,9 @@ impl ApplicationConnection<'_> {
                 Err(invalid("the first request must be attach"))
             };
             let line = match &attached {
-                Ok(_) => message::response(&id, &welcome(schema, &self.service.node_name)),
+                Ok(AttachedApplication { protocol, .. }) => {
+                    message::response(&id, &welcome(schema, &self.service.node_name, *protocol))
+                }
                 Err(error) => {
                     let (account, reason) = (self.client.identity.user.as_str(), &error.message);
                     tracing::warn!(
@@ -194,14 +195,15 @@ impl ApplicationConnection<'_> {
 
     async fn admit(&self, params: &str) -> Result<AttachedApplication, RequestError> {
         let ApplicationService { sessions, rules, .. } = self.service;
-        let session = ClientSession::new(sessions, self.client.clone());
+        let mut session = ClientSession::new(sessions, self.client.clone());
         let (served, offered) = (&sessions.server().schema, sessions.server().offered());
         self.check_generated_code(&session, params).await?;
         let fitted = offered.map(|offered| without_later_paths(params, served, offered));
         let params = fitted.as_deref().unwrap_or(params);
         let mut attach = Attach::parse(&sessions.server().schema, params)?;
         let (name, account) = (attach.name.clone(), &self.client.identity.user);
-        let (mut enrolment, mut offers) = (None, None);
+        let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
+        session.follows_changes = !attach.subscriptions.is_empty();
         let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
             sessions.applications().note_refused_attach(&name, &error.message);
             if error.tag == ErrorTag::AccessDenied {
@@ -219,11 +221,12 @@ impl ApplicationConnection<'_> {
             };
             let attach = session.work(analyse).await;
             offers = Some(Offers::parse(&sessions.server().schema, params)?);
-            enrolment = Some(sessions.applications().enrol(attach)?);
+            enrolment =
+                Some(sessions.applications().enrol(attach, self.process.and_then(process_name))?);
         }
         let record = match &enrolment {
             Some(enrolment) => Arc::clone(&enrolment.record),
-            None => Arc::new(ApplicationRecord::new(&name, false)),
+            None => Arc::new(ApplicationRecord::new(&name, Arc::default())),
         };
         record.update(|it| (it.process, it.account) = (self.process, Some(account.to_string())));
         let user = ApplicationUser {
@@ -238,12 +241,20 @@ impl ApplicationConnection<'_> {
             enrolment.take_back();
         }
         let offered = offered?;
-        if enrolment.is_some() {
+        if let Some(enrolment) = &enrolment {
+            enrolment.confirm();
             let (account, process) = (account.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
         user.session.note_login();
-        Ok(AttachedApplication { user: Arc::new(user), offered, enrolment, listening, supervised })
+        Ok(AttachedApplication {
+            user: Arc::new(user),
+            offered,
+            enrolment,
+            listening,
+            supervised,
+            protocol,
+        })
     }
 
     async fn check_generated_code(
@@ -344,18 +355,7 @@ impl ApplicationConnection<'_> {
         AttachedApplication { user, enrolment, .. }: &AttachedApplication,
     ) -> Parting {
         let Some(enrolment) = enrolment else { return pending().await };
-        let sessions = &self.service.sessions;
-        let (link, schema) = (&user.link, &sessions.server().schema);
-        let follower = Follower {
-            enrolment,
-            link,
-            schema,
-            sessions,
-            session: &user.session,
-            prepared: BTreeMap::new(),
-            has_started: false,
-            order: CommitOrder::default(),
-        };
+        let follower = Follower::new(enrolment, &user.link, &user.session);
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
 }
@@ -375,6 +375,14 @@ impl AttachedApplication {
             .await
             .unwrap_or_else(|error| Parting::Fault(error.to_string().into()))
     }
+}
+
+/// Returns a name for a process that no process of another boot has.
+fn process_name(process: u32) -> Option<String> {
+    static BOOT: LazyLock<Option<String>> =
+        LazyLock::new(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok());
+    // The id of a process in another namespace is 0.
+    BOOT.as_ref().filter(|_| process != 0).map(|boot| format!("{}/{process}", boot.trim()))
 }
 
 /// Refuses the phase `amend` while a member of an earlier version can lead.

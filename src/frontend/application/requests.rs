@@ -17,6 +17,7 @@ use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
+use crate::service::applications::outcome::Unapplied;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
@@ -71,6 +72,17 @@ fn save_of(params: &str) -> Result<Save, RequestError> {
     }
     let SaveParameters { save } = parameters(params)?;
     Ok(if save == Some(false) { Save::No } else { Save::Yes })
+}
+
+/// Returns the members of the result of a change.
+fn result_of(unapplied: Option<&Unapplied>) -> serde_json::Map<String, serde_json::Value> {
+    let mut result = serde_json::Map::new();
+    if let Some(unapplied) = unapplied {
+        result.insert("applied".to_owned(), json!(false));
+        result.insert("application".to_owned(), json!(unapplied.applications()));
+        result.extend(unapplied.members().map(|members| ("member".to_owned(), json!(members))));
+    }
+    result
 }
 
 /// The parameters of `applied`.
@@ -296,11 +308,9 @@ impl ApplicationUser {
 
         // All these leafs are strings in JSON (RFC 7951, 6.1).
         let output = serde_json::Value::from_iter(accepted.output.unwrap_or_default());
-        let result = match accepted.unapplied {
-            Some(names) => json!({ "output": output, "applied": false, "application": names }),
-            None => json!({ "output": output }),
-        };
-        Ok(result.to_string())
+        let mut result = result_of(accepted.unapplied.as_ref());
+        result.insert("output".to_owned(), output);
+        Ok(json!(result).to_string())
     }
 
     async fn ask_agent(
@@ -330,10 +340,8 @@ impl ApplicationUser {
             never = self.refuse_stuck_votes(), if waits_for_votes => match never {},
         };
         mailbox.inspect(|mailbox| mailbox.set_editing(None));
-        Ok(match outcome.map_err(NotAccepted::into_first)?.unapplied {
-            Some(names) => json!({ "applied": false, "application": names }).to_string(),
-            None => "{}".to_owned(),
-        })
+        let accepted = outcome.map_err(NotAccepted::into_first)?;
+        Ok(json!(result_of(accepted.unapplied.as_ref())).to_string())
     }
 
     /// Breaks a circle of waits while a request of the application is open. The request may come from
@@ -349,8 +357,7 @@ impl ApplicationUser {
             if before.is_none() || before != open_commit() {
                 continue;
             }
-            let sent: Vec<_> =
-                questions.borrow().iter().filter_map(|it| Some(it.vote.as_ref()?.0)).collect();
+            let sent: Vec<_> = questions.borrow().iter().filter_map(|it| it.vote).collect();
             let unsent = self.mailbox.iter().flat_map(|mailbox| mailbox.take_votes());
 
             for call in sent.into_iter().chain(unsent) {

@@ -2,6 +2,7 @@
 
 use super::exchange::reply_encoding;
 use super::subscriptions::WebSubscription;
+use crate::service::applications::outcome::Unapplied;
 use crate::service::write::requests::Accepted;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
@@ -103,9 +104,9 @@ impl HttpReply {
 
     /// Adds the header fields that describe a commit.
     pub(super) fn with_commit(self, accepted: Accepted) -> Self {
-        self.with_some("quorate-revision", accepted.revision)
-            .with_some("quorate-unapplied", accepted.unapplied)
-            .with_some("quorate-unapplied-reason", accepted.unapplied_reason)
+        let fields = accepted.unapplied.iter().flat_map(Unapplied::header_fields);
+        let reply = self.with_some("quorate-revision", accepted.revision);
+        fields.fold(reply, |reply, (name, value)| reply.with(name, value))
     }
 
     /// Adds the header field that names the missing parts of the state, if there are any.

@@ -248,8 +248,9 @@ impl Conversation<'_> {
     }
 
     async fn reply(&mut self, result: Result<Accepted, NotAccepted>) -> Result<(), Ending> {
-        if let Ok(Accepted { unapplied: Some(applications), unapplied_reason, .. }) = &result {
-            self.machine.not_applied_by(applications, unapplied_reason.as_deref());
+        if let Ok(Accepted { unapplied: Some(it), .. }) = &result {
+            let (members, reason) = (it.members(), it.reason());
+            self.machine.not_applied_by(&it.applications(), members.as_deref(), reason.as_deref());
         }
         let reply = match result {
             Ok(Accepted { is_provisional: true, .. }) => self.machine.answered_provisionally(),

@@ -224,7 +224,7 @@ impl<'a> ShellSession<'a> {
         let revision = accepted.revision.filter(|_| has_changes);
         if let Some(revision) = revision {
             self.console.print(&format!("Committed as revision {revision}."));
-            Box::pin(self.await_other_member(revision)).await;
+            Box::pin(self.await_other_member(revision, accepted.unapplied.as_ref())).await;
         }
         match kind {
             TransactionKind::Check | TransactionKind::Validate => {

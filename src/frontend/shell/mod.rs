@@ -433,13 +433,14 @@ impl<'a> ShellSession<'a> {
 
     fn accepted(&mut self, result: Result<Accepted, NotAccepted>) -> ShellResult<Accepted> {
         let accepted = result.map_err(|refusal| ShellStop::Refused(refusal.into_errors()))?;
-        if let Some(applications) = &accepted.unapplied {
+        if let Some(unapplied) = &accepted.unapplied {
+            let places = unapplied.places();
             self.complain(format!(
-                "warning: these applications have not applied the change: {applications}"
+                "warning: these applications have not applied the change: {places}"
             ));
-        }
-        if let Some(reason) = &accepted.unapplied_reason {
-            self.complain(format!("warning: {reason}"));
+            if let Some(reason) = unapplied.reason() {
+                self.complain(format!("warning: {reason}"));
+            }
         }
         Ok(accepted)
     }

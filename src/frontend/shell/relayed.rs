@@ -3,6 +3,7 @@
 use super::console::Console;
 use super::{ShellResult, ShellSession};
 use crate::service::ClientSession;
+use crate::service::applications::outcome::Unapplied;
 use crate::service::relay::{RelayKind, RelayedMessage};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::screen::ScreenSize;
@@ -79,22 +80,29 @@ pub(in crate::frontend) async fn reply_to(
 
 /// Returns the warnings about the applications of this member that have not applied a revision.
 async fn outcome_of(session: &ClientSession, revision: Revision) -> Vec<String> {
-    let applications = session.service().applications();
-    let names = applications.unapplied_at(revision).await.join(" ");
-    if names.is_empty() {
+    let laggards = session.service().applications().await_revision(revision).await;
+    if laggards.is_empty() {
         return Vec::new();
     }
+    let names = Vec::from_iter(laggards.iter().map(|it| &*it.application)).join(" ");
 
     // The reason of an application can contain any data that it has seen.
-    let reason = applications.reasons_of(&names).filter(|_| session.client().admin);
+    let reason = laggards.into_iter().filter_map(|it| it.reason).filter(|_| session.client().admin);
     let fact = format!("these applications have not applied the change: {names}");
     [fact].into_iter().chain(reason).collect()
 }
 
 impl ShellSession<'_> {
     /// Warns unless the applications of another member have applied a revision, if it was made for one.
-    pub(super) async fn await_other_member(&mut self, revision: Revision) {
-        let other = self.candidate.member().filter(|it| !self.session.is_on_member(it));
+    /// The reply to the commit has named those in `unapplied` already.
+    pub(super) async fn await_other_member(
+        &mut self,
+        revision: Revision,
+        unapplied: Option<&Unapplied>,
+    ) {
+        let is_named = |member: &str| unapplied.is_some_and(|it| it.includes(member));
+        let other =
+            self.candidate.member().filter(|it| !self.session.is_on_member(it) && !is_named(it));
         let Some(member) = other.map(str::to_owned) else { return };
 
         let command =

@@ -1,7 +1,7 @@
 //! The configuration and its changes, in the form in which applications receive them.
 
 use crate::base::ids::{Revision, SessionId};
-use crate::base::steps::Stopped;
+use crate::base::steps::{Steps, Stopped};
 use crate::yang::changes::{ChangedContent, Effect, PreviousEntry, Unchanged};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
@@ -199,6 +199,57 @@ pub fn each_item(
         within,
         visit,
     )
+}
+
+/// Visits only the deletions among these items. Siblings come in the reverse order of the schema,
+/// because later nodes usually depend on earlier ones.
+///
+/// # Errors
+/// `visit` has failed, or the steps are used up.
+pub fn each_deletion(
+    schema: &Schema,
+    content: ChangedContent<'_>,
+    within: &[NodeId],
+    steps: &Steps<'_>,
+    visit: &mut dyn FnMut(NodeItem<'_>) -> Visited,
+) -> Visited {
+    DeletionWalk { schema, within, steps, visit, path: InstancePath::default() }.children(content)
+}
+
+struct DeletionWalk<'a, 'v> {
+    schema: &'a Schema,
+    within: &'a [NodeId],
+    steps: &'a Steps<'a>,
+    visit: &'v mut dyn FnMut(NodeItem<'_>) -> Visited,
+    path: InstancePath,
+}
+
+impl DeletionWalk<'_, '_> {
+    /// The recursion is as deep as the schema.
+    fn children(&mut self, content: ChangedContent<'_>) -> Visited {
+        let wanted = self.within.get(self.path.0.len());
+        let nodes = content.nodes().filter(|node| wanted.is_none_or(|wanted| wanted == node));
+        let nodes: Vec<NodeId> = nodes.collect();
+
+        let backwards = nodes.into_iter().rev();
+        for instance in backwards.flat_map(|node| content.instances(node, Unchanged::Skipped)) {
+            self.steps.take(1)?;
+            let is_deleted = instance.effect() == Effect::Deleted;
+            if !is_deleted && instance.content.diff.is_none() {
+                continue;
+            }
+
+            self.path.0.push(instance.step(self.schema));
+            if is_deleted {
+                let (path, kind, [old, new]) = (&self.path, ItemKind::Deleted, instance.values);
+                (self.visit)(NodeItem { path, kind, old, new, previous: None })?;
+            } else {
+                self.children(instance.content)?;
+            }
+            self.path.0.pop();
+        }
+        Ok(())
+    }
 }
 
 /// The recursion is as deep as the schema.

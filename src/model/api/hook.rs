@@ -97,6 +97,10 @@ pub enum VoterEvent {
     Present(Attached),
     /// The connection is closed.
     Gone,
+    /// The application has been applying a change for a while, so it cannot vote yet.
+    Applying,
+    /// It has answered that change. The time for its next vote begins now.
+    Applied,
 }
 
 /// The registration of an application.

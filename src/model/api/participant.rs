@@ -98,6 +98,25 @@ pub trait Participant: Send + 'static {
     fn has_pipeline(&self) -> bool {
         false
     }
+
+    /// Returns true if the participant implements `repair`. It is asked once.
+    fn can_repair(&self) -> bool {
+        false
+    }
+
+    /// Makes the device equal to the whole configuration, which includes removing what is no longer
+    /// configured. After a failed `commit`, the agent calls this until it succeeds: after a second,
+    /// and then with pauses of up to a minute. It is never called while a change is prepared.
+    ///
+    /// Without it, the alarm of a failed `commit` stays until the next `start`, or until an operator
+    /// ends it.
+    ///
+    /// # Errors
+    /// The device still differs from the configuration.
+    fn repair(&mut self, configuration: &Configuration) -> Result<(), Alarm> {
+        let _ = configuration;
+        Err(Alarm("the participant does not implement repair".to_owned()))
+    }
 }
 
 /// The registration of a participant: which changes it takes part in, and how.

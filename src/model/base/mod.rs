@@ -19,6 +19,7 @@ pub mod text;
 pub mod time;
 pub mod timing;
 pub mod token;
+pub mod unapplied;
 pub mod web_logins;
 
 /// The namespace of all elements of NETCONF (RFC 6241, 3.1).

@@ -105,6 +105,8 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "application-late",
     "participant-failed",
     "application-behind",
+    "application-absent",
+    "deletions-missed",
     "member-refused",
     "link-broken",
     "member-silent",

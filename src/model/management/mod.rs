@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod alarms;
+mod application_state;
 pub mod audit;
 pub mod call;
 pub mod changes;

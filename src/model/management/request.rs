@@ -352,6 +352,10 @@ pub enum ClusterRequest {
     EndLogins { user: String },
     /// `flip`. The session carries it out as a series of `SetRole`.
     Flip { site: String },
+    /// Starts a repair of an application that has failed. The default is all members.
+    RetryApplication { name: String, member: Option<String> },
+    /// Ends the alarms of an application that no repair can end. The default is this member.
+    ForgetApplication { name: String, member: Option<String> },
 }
 
 impl ClusterRequest {
@@ -382,6 +386,8 @@ impl ClusterRequest {
             Self::SetLayout { .. } => "set-layout",
             Self::Forget { .. } => "forget-member",
             Self::Flip { .. } => "flip",
+            Self::RetryApplication { .. } => "retry-application",
+            Self::ForgetApplication { .. } => "forget-application",
             Self::SetRole { .. } => "set-role",
             Self::SetReadOnly { .. } => "set-read-only",
             Self::SetHostKeys { .. } => "set-host-keys",

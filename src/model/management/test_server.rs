@@ -128,6 +128,7 @@ pub fn view() -> View {
     };
     View {
         has_access_control: false,
+        has_member_applications: false,
         copies: Arc::default(),
         changed_bytes: 0,
         misses_commits: false,

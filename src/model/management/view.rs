@@ -1,6 +1,7 @@
 //! The state that sessions read. It is immutable and shared.
 
 use super::access::Enforcement;
+pub use super::application_state::{ApplicationPresence, ApplicationState, Repairs};
 use super::copies::{CopySummary, StateCopies};
 use super::failures::FailedChanges;
 use super::member_facts::MemberFacts;
@@ -12,6 +13,7 @@ use crate::base::ids::{Digest, SessionId};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
+use crate::base::unapplied::ApplicationReport;
 use crate::base::web_logins::WebLogins;
 use crate::datastore::ages::Versions;
 use crate::datastore::layout::{DataClass, LayoutPaths};
@@ -57,6 +59,8 @@ pub struct View {
     pub misses_commits: bool,
     /// True if the rules in `/nacm` of running apply.
     pub has_access_control: bool,
+    /// True if `cluster` lists applications of other members. Reading that takes longer.
+    pub has_member_applications: bool,
     /// The open sessions, sorted by id.
     pub sessions: Arc<Vec<SessionState>>,
     pub locks: Vec<LockState>,
@@ -226,6 +230,8 @@ pub struct ClusterState {
     pub former_members: Vec<String>,
     /// The alarms of the other connected members, each with the name of its member.
     pub member_alarms: Vec<(String, ReportedAlarm)>,
+    /// The same for their applications.
+    pub member_applications: Vec<(String, ApplicationReport)>,
     pub waits: Vec<CommitWait>,
     pub copies: Vec<CopySummary>,
     pub own_data: OwnDataState,
@@ -377,44 +383,6 @@ pub struct MemberProgress {
     pub lag: u64,
     /// `probe`, `replicate` or `snapshot`.
     pub state: &'static str,
-}
-
-/// An application or a linked participant of this node.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ApplicationState {
-    pub name: String,
-    pub is_required: bool,
-    /// True if the settings leave logins to it.
-    pub checks_logins: bool,
-    pub presence: ApplicationPresence,
-    /// The time of the last change of `presence`.
-    pub since: WallTime,
-    /// The process and the account of the last connection.
-    pub process: Option<u32>,
-    pub account: Option<String>,
-    /// The revisions that concern the application, and that it has not answered.
-    pub revisions_behind: u64,
-    pub refusals: u64,
-    pub missed_deadlines: u64,
-    /// The failure of the last revision that the application has answered, if it has failed.
-    pub alarm: Option<String>,
-    /// The application's own words for `alarm`. They can contain configuration data.
-    pub alarm_reason: Option<String>,
-    pub last_error: Option<(WallTime, String)>,
-}
-
-/// The part that an application takes at the moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ApplicationPresence {
-    #[default]
-    Absent,
-    /// It has not processed the whole configuration yet, or does not vote yet.
-    Starting,
-    Present,
-    /// It has missed the deadline of a vote, and is not asked until it answers.
-    Late,
-    /// It is code in the process of the agent.
-    Linked,
 }
 
 /// An entry of the commit history.

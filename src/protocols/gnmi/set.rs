@@ -136,8 +136,8 @@ impl SetPlan {
     }
 
     /// Returns the response after the commit.
-    pub fn response(&self, time: EventTime) -> Vec<u8> {
-        self.request.response(timestamp(time))
+    pub fn response(&self, time: EventTime, warning: Option<String>) -> Vec<u8> {
+        self.request.response(timestamp(time), warning)
     }
 
     fn steps_max(&self) -> u64 {

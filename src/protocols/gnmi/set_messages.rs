@@ -54,8 +54,17 @@ struct EncodedResponse {
     prefix: Option<Bytes>,
     #[prost(message, repeated, tag = "2")]
     response: Vec<EncodedResult>,
+    #[prost(message, optional, tag = "3")]
+    message: Option<EncodedWarning>,
     #[prost(int64, tag = "4")]
     timestamp: i64,
+}
+
+/// An `Error` with the code OK. The field is deprecated, but it is the only text that clients print.
+#[derive(Message)]
+struct EncodedWarning {
+    #[prost(string, tag = "2")]
+    message: String,
 }
 
 /// An `UpdateResult`.
@@ -104,14 +113,15 @@ impl EncodedSet {
     }
 
     /// Returns the response after the commit.
-    pub(super) fn response(&self, timestamp: i64) -> Vec<u8> {
+    pub(super) fn response(&self, timestamp: i64, warning: Option<String>) -> Vec<u8> {
         let results = self.operations().map(|operation| EncodedResult {
             path: Some(operation.path.clone()),
             op: operation.kind.into(),
         });
 
         let prefix = self.prefix.clone();
-        EncodedResponse { prefix, response: results.collect(), timestamp }.encode_to_vec()
+        let message = warning.map(|message| EncodedWarning { message });
+        EncodedResponse { prefix, response: results.collect(), message, timestamp }.encode_to_vec()
     }
 }
 

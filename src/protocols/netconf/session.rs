@@ -344,10 +344,18 @@ impl Session {
     }
 
     /// Lets the reply to the open request say that these applications have not applied its change.
-    pub fn not_applied_by(&mut self, applications: &str, reason: Option<&str>) {
+    pub fn not_applied_by(
+        &mut self,
+        applications: &str,
+        members: Option<&str>,
+        reason: Option<&str>,
+    ) {
         if let Some(OpenRpc { attributes, .. }) = &mut self.asked {
             attributes.add_own("applied", "false");
             attributes.add_own("application", applications);
+            if let Some(members) = members {
+                attributes.add_own("member", members);
+            }
             if let Some(reason) = reason {
                 attributes.add_own("reason", reason);
             }

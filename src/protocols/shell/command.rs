@@ -268,9 +268,12 @@ fn stream_name(parser: &mut WordParser<'_>) -> Option<String> {
 }
 
 fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellCommand> {
-    let keywords: [Keyword<ReadRest<OutputSource>>; 11] = [
+    let keywords: [Keyword<ReadRest<OutputSource>>; 12] = [
         Keyword("alarms", "The alarms of the device and of the agent.", |_, _| {
             Ok(OutputSource::Alarms)
+        }),
+        Keyword("applications", "The applications, and what they have not applied.", |_, _| {
+            Ok(OutputSource::Report(StateReport::Applications))
         }),
         Keyword("cluster", "The members, the leader and the alarms.", |_, _| {
             Ok(OutputSource::Report(StateReport::Cluster))

@@ -4,6 +4,7 @@
 //! moves the bytes, and carries the commands out as the user of the session.
 
 pub mod alarms;
+pub mod applications;
 pub mod changes;
 pub mod command;
 pub mod complete;

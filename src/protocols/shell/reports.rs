@@ -15,6 +15,7 @@ use std::sync::Arc;
 /// A table from the operational state of the agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateReport {
+    Applications,
     Cluster,
     History,
     Sessions,
@@ -62,7 +63,7 @@ impl StateReport {
     /// Returns the path of the state that the report shows.
     pub fn path(self) -> &'static str {
         match self {
-            Self::Cluster => "/quorate-cluster:cluster-state",
+            Self::Applications | Self::Cluster => "/quorate-cluster:cluster-state",
             Self::History => "/quorate-cluster:commit-history",
             Self::Sessions => "/ietf-netconf-monitoring:netconf-state/sessions",
         }
@@ -72,6 +73,7 @@ impl StateReport {
     pub fn lines(self, schema: &Schema, content: ContainerRef<'_>) -> Vec<String> {
         let root = NamedData::root(schema, content);
         let lines = match self {
+            Self::Applications => root.container("cluster-state").map(super::applications::lines),
             Self::Cluster => root.container("cluster-state").map(cluster),
             Self::History => root.container("commit-history").map(|history| {
                 let mut commits = history.entries("commit");

@@ -13,6 +13,7 @@ use quorate_model::datastore::ages::ClientEtags;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::etags::{ConditionalRead, UNCHANGED};
 use quorate_model::management::keyed_path::KeyedPath;
+use quorate_model::management::operational::device::DeviceReport;
 use quorate_model::management::read::{Consistency, Read, ReadOutput, Reading};
 use quorate_model::management::request::{Datastore, ViewScope};
 use quorate_model::management::view::{ClusterView, View};
@@ -278,6 +279,13 @@ impl ClientSession {
         if reading.read.has_state() && self.service.device.has_state() {
             // Other reads do not pay for the size of this future.
             (reading, incomplete) = Box::pin(self.with_device_state(reading)).await?;
+        }
+
+        if reading.read.is_operational() {
+            let marks = self.service.applications.uncreated(self.schema(), reading.device.iter());
+            reading
+                .device
+                .extend((!marks.is_empty()).then(|| DeviceReport { marks, ..Default::default() }));
         }
 
         let is_short = reading.is_short();

@@ -1,5 +1,6 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
+use crate::device::receipts::AwaitedRequest;
 use crate::peer::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::startup::Save;
@@ -7,6 +8,7 @@ use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
+use crate::service::applications::outcome::{AwaitedMembers, ChangeEffect, Unapplied};
 use crate::service::auth::host_keys;
 use crate::service::write::commit::changes_running;
 use crate::service::write::flip::SiteFlip;
@@ -68,9 +70,7 @@ pub(crate) struct Accepted {
     /// The names and values of the output of an operation of the cluster.
     pub(crate) output: Option<Vec<(&'static str, String)>>,
     /// The applications that have not applied the change, although the ok has waited for them.
-    pub(crate) unapplied: Option<String>,
-    /// Their reasons, if they have given any, and the user may read them.
-    pub(crate) unapplied_reason: Option<String>,
+    pub(crate) unapplied: Option<Unapplied>,
 }
 
 /// The reason why a request has no ok.
@@ -207,10 +207,24 @@ impl ClientSession {
             self.note_cluster_operation(&access);
         }
 
-        if let ClusterRequest::Flip { site } = &request {
-            return Box::pin(SiteFlip { session: self, access }.to_site(site)).await;
+        match &request {
+            ClusterRequest::Flip { site } => {
+                Box::pin(SiteFlip { session: self, access }.to_site(site)).await
+            }
+            ClusterRequest::RetryApplication { name, member } => {
+                let unapplied =
+                    Box::pin(self.service.retry_application(name, member.as_deref())).await?;
+                match self.as_readable(&access, unapplied) {
+                    Some(unapplied) => Err(unapplied.into_error().into()),
+                    None => Ok(Accepted::default()),
+                }
+            }
+            ClusterRequest::ForgetApplication { name, member } => {
+                Box::pin(self.service.forget_on(name, member.as_deref())).await?;
+                Ok(Accepted::default())
+            }
+            _ => self.submit_to_cluster(access, request, options).await,
         }
-        self.submit_to_cluster(access, request, options).await
     }
 
     /// Passes an authorized operation of the cluster to the agent.
@@ -239,7 +253,8 @@ impl ClientSession {
         save: Save,
         memory: Option<Arc<MemoryReservation>>,
     ) -> Result<Accepted, NotAccepted> {
-        let awaited = self.id().and_then(|id| self.service.applications.begin_request(id));
+        let awaiting = self.id().filter(|_| self.service.has_applications());
+        let awaited = awaiting.map(|id| self.service.applications.begin_request(id));
         let changes_running = changes_running(&event);
 
         // The empty commit of a reader must not save the changes of others. But a user may have
@@ -278,15 +293,22 @@ impl ClientSession {
         }
 
         self.follow_own_password(accepted.revision).await;
-        if let Some(awaited) = awaited {
-            accepted.unapplied = awaited.unapplied(changes_running).await;
-        }
-        if let Some(names) = &accepted.unapplied
-            && self.may_read_reasons(&access)
-        {
-            accepted.unapplied_reason = self.service.applications.reasons_of(names);
+        if let Some(effect) = awaited.and_then(|it| effect_of(it, &accepted, changes_running)) {
+            let members =
+                if self.follows_changes { AwaitedMembers::Own } else { AwaitedMembers::All };
+            let unapplied = Box::pin(self.service.await_applications(effect, members)).await;
+            accepted.unapplied = self.as_readable(&access, unapplied);
         }
         Ok(accepted)
+    }
+
+    /// Returns the applications without their reasons, unless the user may read those.
+    fn as_readable(&self, access: &Authorized, unapplied: Option<Unapplied>) -> Option<Unapplied> {
+        let mut unapplied = unapplied?;
+        if !self.may_read_reasons(access) {
+            unapplied.conceal_reasons();
+        }
+        Some(unapplied)
     }
 
     /// The reason of an application can contain any data that it has seen.
@@ -296,6 +318,22 @@ impl ClientSession {
         let path = "/quorate-cluster:cluster-state/application/last-error";
         let leaf = parse_schema_path(self.schema(), path).and_then(|mut nodes| nodes.pop());
         leaf.is_some_and(|leaf| rights.may_read_all_of(leaf) == Some(true))
+    }
+}
+
+/// Returns what an accepted request means for the applications. If one that `changes_running` has
+/// made no revision, it may repeat an earlier one.
+fn effect_of(
+    awaited: AwaitedRequest<'_>,
+    accepted: &Accepted,
+    changes_running: bool,
+) -> Option<ChangeEffect> {
+    // The change of another member's node-local data is not in the view of this member.
+    let made = accepted.revision.filter(|_| !accepted.confirms);
+    match awaited.receipts() {
+        Some(receipts) => Some(ChangeEffect::Revision(accepted.revision, receipts)),
+        None if changes_running => Some(ChangeEffect::Repetition(made)),
+        None => None,
     }
 }
 

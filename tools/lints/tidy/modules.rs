@@ -139,6 +139,7 @@ pub(crate) const MODULES: &[Module] = &[
             "datastore",
             "management",
             "replication",
+            "storage",
             "api",
             "application",
             "agent",

@@ -17,6 +17,7 @@ mod partial;
 pub(super) mod proposals;
 mod queue;
 mod silence;
+mod stuck;
 mod subjects;
 mod transactions;
 mod vote_ends;
@@ -36,6 +37,8 @@ pub(super) struct LeaderRole {
     votes: Votes,
     silence: silence::Silence,
     pairing: Option<pair::ProposedPairing>,
+    /// The time from which a stuck application may cause the next transfer of leadership.
+    next_handover: Timestamp,
 }
 
 impl LeaderRole {

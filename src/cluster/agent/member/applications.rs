@@ -7,7 +7,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::notice::Notice;
 use crate::agent::question::RequiredData;
 use crate::agent::surroundings::Surroundings;
-use crate::limits::{PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
+use crate::limits::{APPLYING_GRACE_MS, PARTICIPANTS_MAX, VOTER_AWAY_MS, VOTER_QUICK_MS};
 use crate::replication::state::FIRST_APPLICATION;
 use crate::rules::Rule;
 use quorate_model::api::hook::{Attached, CallId, Hook, HookCall, ParticipantId};
@@ -41,6 +41,8 @@ pub(super) struct Application {
     since: Timestamp,
     /// True if its last answer came so soon that calls for several changes may queue up for it.
     pub(super) is_quick: bool,
+    /// True while it applies an earlier change, so that it has not seen its oldest call.
+    is_applying: bool,
 }
 
 /// Whether an application takes part in votes.
@@ -74,8 +76,19 @@ impl Application {
             Attendance::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
             Attendance::Late => None,
             Attendance::Waiting | Attendance::Voting => {
-                self.calls.front().map(|_| self.since.plus_ms(self.registration.deadline_ms))
+                self.calls.front().map(|_| self.since.plus_ms(self.allowed_ms()))
             }
+        }
+    }
+
+    /// Returns the time for its oldest call. While it applies a change, that is nearly all the time
+    /// that the leader grants. It must end in any case, or a hook that hangs would block all changes.
+    fn allowed_ms(&self) -> u64 {
+        let deadline_ms = self.registration.deadline_ms;
+        if self.is_applying {
+            deadline_ms.saturating_mul(2).saturating_add(APPLYING_GRACE_MS)
+        } else {
+            deadline_ms
         }
     }
 }
@@ -143,6 +156,11 @@ impl Applications {
         }
     }
 
+    fn connected_as(&mut self, connection: ParticipantId) -> Option<&mut Application> {
+        let mut all = self.attached.values_mut();
+        all.find(|it| it.connection == connection && it.presence != Attendance::Gone)
+    }
+
     /// Adds an application. It keeps its number if it comes back with the same registration.
     fn attach(&mut self, now: Now, connection: ParticipantId, registration: Attached) {
         let known = self.attached.iter().find(|(_, it)| it.registration == registration);
@@ -153,8 +171,15 @@ impl Applications {
             self.attached.retain(|_, it| it.presence != Attendance::Gone);
         }
         let (presence, calls, since) = (Attendance::Waiting, VecDeque::new(), now.monotonic);
-        let application =
-            Application { registration, connection, presence, calls, since, is_quick: false };
+        let application = Application {
+            registration,
+            connection,
+            presence,
+            calls,
+            since,
+            is_quick: false,
+            is_applying: false,
+        };
         self.attached.insert(number, application);
     }
 }
@@ -183,6 +208,25 @@ impl MemberRole {
         connection: ParticipantId,
     ) {
         self.disconnect(around, |known| known.connection == connection);
+    }
+
+    /// Notes that an application is busy with a commit, so that its votes have to wait.
+    pub(in crate::agent) fn application_applies(&mut self, connection: ParticipantId) {
+        if let Some(it) = self.participants.applications.connected_as(connection) {
+            it.is_applying = true;
+        }
+    }
+
+    /// Begins the time for the vote that has waited for this commit.
+    pub(in crate::agent) fn application_has_applied(
+        &mut self,
+        now: Now,
+        connection: ParticipantId,
+    ) {
+        if let Some(it) = self.participants.applications.connected_as(connection) {
+            it.is_applying = false;
+            it.since = now.monotonic;
+        }
     }
 
     fn disconnect(&mut self, around: &mut Surroundings, is_it: impl Fn(&Application) -> bool) {
@@ -238,7 +282,7 @@ impl MemberRole {
             };
             if let Some(&of) = it.calls.front() {
                 it.presence = Attendance::Late;
-                let reason = format!("it did not answer within {} ms", it.registration.deadline_ms);
+                let reason = format!("it did not answer within {} ms", it.allowed_ms());
                 let call = HookCall { participant: it.connection, call: Hook::Late { of } };
                 around.effects.hooks.push(call);
                 self.refuse_for(around, number, &reason);

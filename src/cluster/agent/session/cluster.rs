@@ -105,6 +105,9 @@ impl SessionRole {
             ClusterRequest::Flip { .. } => {
                 return Err(fault::operation_failed("a flip reaches the agent in steps"));
             }
+            ClusterRequest::RetryApplication { .. } | ClusterRequest::ForgetApplication { .. } => {
+                return Err(fault::operation_failed("the agent does not know the applications"));
+            }
             ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
             ClusterRequest::SetHostKeys { .. } if around.state.cluster_identity.is_none() => {
                 return Err(fault::not_founded());
@@ -240,6 +243,8 @@ impl SessionRole {
             | ClusterRequest::TakeOver { .. }
             | ClusterRequest::Rejoin { .. }
             | ClusterRequest::TakeSnapshot
+            | ClusterRequest::RetryApplication { .. }
+            | ClusterRequest::ForgetApplication { .. }
             | ClusterRequest::FactoryReset => (around.state.level, ""),
         };
         if around.state.level < level {

@@ -7,12 +7,14 @@
 mod audience;
 mod confirmations;
 mod copies;
+mod devices;
 mod relay;
 mod reports;
 #[cfg(test)]
 mod testing;
 mod waits;
 
+pub(in crate::agent) use self::devices::KnownDevices;
 pub(in crate::agent) use self::reports::KnownReports;
 
 pub(crate) use self::copies::KeptCopy;
@@ -35,6 +37,7 @@ use crate::rules::Rules;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::report::{CommitWait, ReportedAlarm};
 use quorate_model::base::time::Timestamp;
+use quorate_model::base::unapplied::ApplicationReport;
 use quorate_model::management::copies::{StateCopies, StateCopy};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use serde::{Deserialize, Serialize};
@@ -73,6 +76,8 @@ pub enum ShareRequest {
     /// A majority holds the data from `Orphan` as state of this member, so that version ends. The answer is
     /// `Ok` when a majority knows that, or else `Errors`.
     Adopted(CopyName, Serial),
+    /// These are the applications of this member now. The answer is `Ok`.
+    Applications(Vec<ApplicationReport>),
 }
 
 /// An answer to a `ShareRequest`.
@@ -192,6 +197,10 @@ impl Sharing {
                 self.reports.set_alarms(around, alarms);
                 around.answer(reply, Answer::Ok);
             }
+            ShareRequest::Applications(all) => {
+                self.reports.set_applications(around, all);
+                around.answer(reply, Answer::Ok);
+            }
             ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
             ShareRequest::Push(name, bytes) => self.copies.push(around, reply, name, bytes),
             ShareRequest::Confirm(name, serial) => self.copies.confirm(around, reply, name, serial),
@@ -213,6 +222,10 @@ impl Sharing {
     fn heard(&mut self, around: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
         match message {
             SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
+            SharedMessage::DeviceReport(serial, it, applications) => {
+                self.reports.heard(around, from, serial, it);
+                self.reports.heard_applications(around, from, serial, applications);
+            }
             SharedMessage::Request(serial, it) => self.relay.asked(around, Asker(from, serial), it),
             SharedMessage::Reply(serial, it) => self.relay.replied(around, from, serial, it),
             SharedMessage::Holds(all) => self.copies.heard_holds(around, from, all),
@@ -271,5 +284,6 @@ impl Agent {
             ShareEvent::LinkChanged(member) => self.sharing.link_changed(around, member),
             ShareEvent::Tick => self.sharing.look(around, waits),
         }
+        self.around.peers.devices = self.sharing.reports.devices();
     }
 }

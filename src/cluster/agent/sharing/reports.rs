@@ -2,11 +2,14 @@
 
 use super::ShareContext;
 use super::audience::Audience;
+use super::devices::KnownDevices;
+use crate::level::CONVERGENCE;
 use crate::replication::shared::{Serial, SharedMessage};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::report::{CommitWait, MemberReport, ReportedAlarm};
+use quorate_model::base::unapplied::ApplicationReport;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -14,6 +17,7 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(super) struct ReportExchange {
     known: KnownReports,
+    devices: KnownDevices,
     /// The serial of the own report. `None` until this node has stated its alarms.
     serial: Option<Serial>,
     audience: Audience,
@@ -31,8 +35,25 @@ impl ReportExchange {
         self.known.clone()
     }
 
+    pub(super) fn devices(&self) -> KnownDevices {
+        self.devices.clone()
+    }
+
     pub(super) fn set_alarms(&mut self, around: &mut ShareContext<'_>, alarms: Vec<ReportedAlarm>) {
         Arc::make_mut(&mut self.known.own).alarms = alarms;
+        self.tell_news(around);
+    }
+
+    pub(super) fn set_applications(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        applications: Vec<ApplicationReport>,
+    ) {
+        self.devices.own = Arc::new(applications);
+        self.tell_news(around);
+    }
+
+    fn tell_news(&mut self, around: &mut ShareContext<'_>) {
         self.serial.get_or_insert_default().advance(around.boot);
         self.audience.forget_all();
         self.tell(around);
@@ -48,6 +69,22 @@ impl ReportExchange {
         let is_new = self.known.others.get(&from).is_none_or(|(known, _)| *known < serial);
         if is_new && around.connected.contains(&from) {
             Arc::make_mut(&mut self.known.others).insert(from, (serial, report));
+            *around.view_is_stale = true;
+        }
+    }
+
+    /// Keeps the applications that came with the newest report. After a rise of the feature level, a
+    /// report that is known already comes again with them.
+    pub(super) fn heard_applications(
+        &mut self,
+        around: &mut ShareContext<'_>,
+        from: Incarnation,
+        serial: Serial,
+        applications: Vec<ApplicationReport>,
+    ) {
+        let is_newest = self.known.others.get(&from).is_some_and(|(known, _)| *known == serial);
+        if is_newest && self.devices.others.get(&from) != Some(&applications) {
+            Arc::make_mut(&mut self.devices.others).insert(from, applications);
             *around.view_is_stale = true;
         }
     }
@@ -77,6 +114,7 @@ impl ReportExchange {
     fn forget_absent(&mut self, around: &mut ShareContext<'_>) {
         if !self.known.others.keys().all(|it| around.connected.contains(it)) {
             Arc::make_mut(&mut self.known.others).retain(|it, _| around.connected.contains(it));
+            Arc::make_mut(&mut self.devices.others).retain(|it, _| around.connected.contains(it));
             *around.view_is_stale = true;
         }
     }
@@ -84,7 +122,13 @@ impl ReportExchange {
     fn tell(&mut self, around: &mut ShareContext<'_>) {
         let Some(serial) = self.serial.filter(|_| around.may_send()) else { return };
         for to in self.audience.take_untold(around.connected) {
-            around.send(to, SharedMessage::Report(serial, MemberReport::clone(&self.known.own)));
+            let report = MemberReport::clone(&self.known.own);
+            let message = if around.state.level >= CONVERGENCE {
+                SharedMessage::DeviceReport(serial, report, Vec::clone(&self.devices.own))
+            } else {
+                SharedMessage::Report(serial, report)
+            };
+            around.send(to, message);
         }
     }
 }

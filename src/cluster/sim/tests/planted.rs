@@ -242,6 +242,7 @@ fn planted_bugs_of_sharing_are_detected() {
         ("relayed-once", 1012, "S40"),
         ("copy-on-majority", 1012, "S41"),
         ("push-outranks-adoption", 1012, "S41"),
+        ("successor-has-applied", 1012, "S51"),
     ] {
         notices(rule, 3, seed, &[by]);
     }

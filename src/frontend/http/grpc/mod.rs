@@ -11,11 +11,14 @@ use super::WebClient;
 use super::sessions::SessionLease;
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 use crate::runtime::admission::MemoryAccount;
+use crate::runtime::lock;
 use crate::runtime::tasks::boxed;
+use crate::service::applications::outcome::Unapplied;
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
@@ -24,6 +27,7 @@ use quorate_protocols::gnmi::status::{shortened, status_of, too_wide};
 use quorate_protocols::limits::GNMI_PATH_STEPS_MAX;
 use quorate_protocols::restconf::fault::HttpFault;
 use std::sync::Arc;
+use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use tonic::body::Body;
 use tonic::codec::CompressionEncoding;
@@ -114,8 +118,13 @@ async fn begin(
     let compression = requests::compression(&head)?;
     let stall_timeout = session.service().limits().write_stall_timeout;
     let (responses, reply) = ResponseSender::channel(stall_timeout);
-    let mut call =
-        GnmiCall { memory: session.memory(), session, responses, is_stale: false.into() };
+    let mut call = GnmiCall {
+        memory: session.memory(),
+        session,
+        responses,
+        is_stale: false.into(),
+        unapplied: Mutex::default(),
+    };
 
     let input = if method == Method::Subscribe {
         CallInput::Stream(Box::new(requests::stream(body, compression)))
@@ -152,6 +161,8 @@ struct GnmiCall {
     responses: ResponseSender,
     /// True if the call has read data that may lack acknowledged changes.
     is_stale: AtomicBool,
+    /// The applications that have not applied a Set.
+    unapplied: Mutex<Option<Unapplied>>,
 }
 
 /// Returns the error behind a Set that has failed before it became a request, as far as its code tells.
@@ -181,6 +192,11 @@ impl GnmiCall {
             }
         };
 
+        for (name, text) in lock(&self.unapplied).iter().flat_map(Unapplied::header_fields) {
+            if let Ok(value) = utf8_percent_encode(&text, CONTROLS).to_string().parse() {
+                status.metadata_mut().insert(name, value);
+            }
+        }
         if method != Method::Set && self.is_stale.into_inner() {
             status.metadata_mut().insert("quorate-stale", MetadataValue::from_static("true"));
         }

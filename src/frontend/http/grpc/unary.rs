@@ -6,7 +6,8 @@ use super::GnmiCall;
 use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
-use crate::runtime::clock;
+use crate::runtime::{clock, lock};
+use crate::service::applications::outcome::Unapplied;
 use crate::service::write::candidate::PrivateCandidate;
 use crate::service::write::requests::RequestOptions;
 use crate::service::write::resources::for_writer;
@@ -69,10 +70,10 @@ impl GnmiCall {
         }
 
         let mut attempts = self.session.attempts();
-        loop {
+        let unapplied = loop {
             attempts.begin().await.map_err(|error| self.status(error))?;
             match self.commit(&plan, size).await {
-                Ok(()) => break,
+                Ok(unapplied) => break unapplied,
                 // After a conflict with another commit, the Set is repeated on the new data.
                 Err(status) if status.code() == Code::Aborted => {}
                 // A user without the right to write may still be allowed to change their password.
@@ -80,16 +81,18 @@ impl GnmiCall {
                     if status.code() == Code::PermissionDenied && size == SetSize::Short =>
                 {
                     match Box::pin(self.set_own_password(&plan)).await {
-                        Some(Ok(())) => break,
+                        Some(Ok(())) => break None,
                         Some(Err(error)) => return Err(self.status(error)),
                         None => return Err(status),
                     }
                 }
                 Err(status) => return Err(status),
             }
-        }
+        };
 
-        Ok(plan.response(clock::event_time()))
+        let warning = unapplied.as_ref().map(|it| format!("committed, but {}", it.summary()));
+        *lock(&self.unapplied) = unapplied;
+        Ok(plan.response(clock::event_time(), warning))
     }
 
     /// Returns `None` unless the Set does nothing but change the password of its user.
@@ -115,7 +118,11 @@ impl GnmiCall {
     }
 
     /// Makes one attempt to commit a Set.
-    async fn commit(&self, plan: &Arc<SetPlan>, size: SetSize) -> Result<(), Status> {
+    async fn commit(
+        &self,
+        plan: &Arc<SetPlan>,
+        size: SetSize,
+    ) -> Result<Option<Unapplied>, Status> {
         let session = &self.session;
         let cluster =
             session.check("commit").await.map_err(|error| self.status(for_writer(error)))?;
@@ -143,7 +150,7 @@ impl GnmiCall {
             ..RequestOptions::new(Save::Yes)
         };
         match session.request(Incoming::unmarked(request), options).await {
-            Ok(_) => Ok(()),
+            Ok(accepted) => Ok(accepted.unapplied),
             Err(refusal) => Err(status_of(session.schema(), &refusal.into_errors())),
         }
     }

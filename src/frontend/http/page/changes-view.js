@@ -58,7 +58,9 @@ async function commit(comment, seconds) {
 
   const unapplied = headers.get("Quorate-Unapplied");
   const reason = headers.get("Quorate-Unapplied-Reason");
-  if (unapplied) toast(notice("warning", `Committed, but not applied by ${unapplied}${reason ? `: ${reason}` : "."}`));
+  const members = headers.get("Quorate-Unapplied-Member");
+  const place = members ? ` on ${members}` : "";
+  if (unapplied) toast(notice("warning", `Committed, but not applied by ${unapplied}${place}${reason ? `: ${reason}` : "."}`));
   else if (seconds === 0) toast(notice("good", `Committed as revision ${revision}.`));
 }
 

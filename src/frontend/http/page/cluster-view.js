@@ -1,6 +1,6 @@
 // The members, the leader, the alarms and the sessions.
 
-/** @import { Alarm, ClusterState, Member, Pair } from "./live.js" */
+/** @import { Alarm, ClusterState, Member, Pair, Unapplied } from "./live.js" */
 import { alarmsCard, allAlarms, deviceAlarms } from "./alarms.js";
 import { invoke } from "./api.js";
 import { div, fill, html } from "./dom.js";
@@ -10,6 +10,8 @@ import { ask } from "./overlays.js";
 import { sessionsCard } from "./sessions.js";
 import { roleOf, topology } from "./topology.js";
 import { badge, button, card, emptyState, heading, localTime, spinner, table } from "./widgets.js";
+
+const UNAPPLIED_ROWS_MAX = 50;
 
 /** @type {[number, string][]} */
 const TIME_UNITS = [
@@ -97,6 +99,31 @@ function health(state, alarms) {
   return alarms.some(({ severity }) => severity !== "info") ? badge("Needs attention", "warning") : badge("Healthy", "good");
 }
 
+/** @param {Unapplied} unapplied */
+function askToRetry({ member, application }) {
+  const text = "The application gets the whole configuration again.";
+  ask(`Retry ${application} on ${member}?`, [text], "Retry", () =>
+    invoke("quorate-cluster", "retry-application", { name: application, member }),
+  );
+}
+
+/** @param {Unapplied[]} all */
+function unappliedCard(all) {
+  const rows = all
+    .slice(0, UNAPPLIED_ROWS_MAX)
+    .map((it) => [
+      it.member,
+      it.application,
+      div("code", it.path),
+      it.change,
+      it.reason ?? it.cause,
+      it.cause === "failed" && button("Retry…", () => askToRetry(it)),
+    ]);
+  const rest = all.length - rows.length;
+  const columns = ["Member", "Application", "Path", "Change", "Reason", "Actions"];
+  return card("Not applied", table("Not applied", columns, rows), rest > 0 && div("muted small", `${rest} more: see quorate applications`));
+}
+
 /** @param {ClusterState} state */
 function overview(state) {
   const members = (state.member ?? []).map((member) => memberRow(state, member));
@@ -116,6 +143,7 @@ function overview(state) {
       card("Members", table("Members", ["Name", "Role", "Lag", "Clock", "Address", "Actions"], members)),
     ),
     alarmsCard(),
+    state.unapplied && unappliedCard(state.unapplied),
     applications && card("Applications", table("Applications", ["Name", "Presence", "Revisions behind"], applications)),
   );
 }

@@ -12,11 +12,12 @@ import { Cell } from "./cell.js";
  *   id: string, resource: string, cause: string, detail?: string, remedy?: string, since?: string, member?: string,
  *   severity: "info" | "indeterminate" | "warning" | "minor" | "major" | "critical"
  * }} Alarm
+ * @typedef {{member: string, application: string, cause: string, path: string, change: string, reason?: string}} Unapplied
  * @typedef {{role: string, partner?: string, active?: string, "failover-possible"?: boolean, obstacle?: string}} Pair
  * @typedef {{
  *   "cluster-name"?: string, "member-name": string, leader?: string, term: string, revision: string, policy: string, phase: string,
  *   "read-only"?: boolean, "last-leadership-change"?: string, "confirmed-commit"?: {user?: string}, transactions?: {"last-commit"?: string},
- *   "node-local"?: {local?: string[]}, pair?: Pair, "replicated-state"?: object[],
+ *   "node-local"?: {local?: string[]}, pair?: Pair, "replicated-state"?: object[], unapplied?: Unapplied[],
  *   member?: Member[], alarm?: Alarm[], "member-alarm"?: Alarm[], application?: {name: string, presence: string, "revisions-behind"?: string}[]
  * }} ClusterState
  */

@@ -4,12 +4,15 @@ use super::samples::{active_card, full, member, own, progress, silent, state, th
 use super::transports::{TransportSource, TransportState};
 use super::{ALARM_IDS, NodeAlarm, alarms};
 use crate::attend::AttendTrouble;
+use crate::base::ids::Revision;
 use crate::base::limits::ALARM_LAG_ENTRIES;
 use crate::base::models::{ModelOffer, SwitchProspect};
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
+use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use crate::management::access::Enforcement;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
+use crate::management::view::Repairs;
 use crate::management::view::{
     ApplicationPresence, ApplicationState, ClusterState, MemberState, NodePhase, OwnDataState,
 };
@@ -172,14 +175,36 @@ fn applications() -> Vec<ApplicationState> {
         ..ApplicationState::default()
     };
     let alarm = Some("could not apply revision 7".to_owned());
+    let failed = |name, repairs| ApplicationState {
+        alarm: alarm.clone(),
+        alarm_reason: Some("SECRET".to_owned()),
+        repairs,
+        ..application(name, false, ApplicationPresence::Present)
+    };
+    let missed = UnappliedPath {
+        path: "/port[name='SECRET']".to_owned(),
+        change: UnappliedChange::Delete,
+        cause: UnappliedCause::Missed,
+        revision: Revision(7),
+        reason: None,
+    };
+    let present = application("k", false, ApplicationPresence::Present);
     vec![
         application("a", true, ApplicationPresence::Absent),
         application("b", true, ApplicationPresence::Starting),
         application("c", true, ApplicationPresence::Late),
         application("d", false, ApplicationPresence::Late),
-        ApplicationState { alarm, ..application("e", false, ApplicationPresence::Present) },
+        failed("e", Repairs::Periodic),
         ApplicationState { revisions_behind: 1, ..application("f", false, Default::default()) },
         application("g", false, ApplicationPresence::Absent),
+        ApplicationState {
+            is_remembered: true,
+            votes: true,
+            ..application("h", false, Default::default())
+        },
+        failed("i", Repairs::OnDemand),
+        failed("j", Repairs::Never),
+        ApplicationState { unapplied: vec![missed], ..present },
     ]
 }
 

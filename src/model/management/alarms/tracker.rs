@@ -82,14 +82,15 @@ impl AlarmTracker {
         changes
     }
 
-    /// Returns those of the present alarms that the other members get: the ones that block changes, and the
-    /// ones that are raised. So a member that only starts or reconnects alarms nobody.
+    /// Returns those of the present alarms that the other members get: the ones that block changes, failed
+    /// commits, and the ones that are raised. So a member that only starts or reconnects alarms nobody.
     pub fn report(&mut self, now: Now, alarms: Vec<NodeAlarm>) -> Vec<ReportedAlarm> {
         let mut all = Vec::new();
         for alarm in alarms {
             let key = (alarm.id, alarm.resource.clone());
             // Starting members must know at once who cannot vote in their place (PROTOCOL M8).
-            let is_urgent = alarm.blocks_changes || alarm.id == APPLICATION_MISSING;
+            let is_urgent = alarm.blocks_changes
+                || [APPLICATION_MISSING, "participant-failed"].contains(&alarm.id);
             if is_urgent {
                 let due = Some(now.monotonic.plus_ms(self.patience_ms()));
                 let cause =

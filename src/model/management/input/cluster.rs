@@ -23,6 +23,8 @@ use std::str::FromStr;
 
 /// The length of `user` in `end-logins`.
 const USER_CHARS: RangeInclusive<usize> = 1..=256;
+/// The length of the name of an application or a linked participant.
+const APPLICATION_CHARS: RangeInclusive<usize> = 1..=256;
 
 const BOOLEAN: [(&str, bool); 2] = [("true", true), ("false", false)];
 
@@ -52,6 +54,14 @@ pub trait ClusterInput: OperationInput {
             "test-fence" => self.without_parameters(ClusterRequest::TestFence)?,
             "replace-cookie-key" => self.without_parameters(ClusterRequest::ReplaceCookieKey)?,
             "end-logins" => self.end_logins()?,
+            "retry-application" => {
+                let (name, member) = self.application_of_member(name)?;
+                ClusterRequest::RetryApplication { name, member }
+            }
+            "forget-application" => {
+                let (name, member) = self.application_of_member(name)?;
+                ClusterRequest::ForgetApplication { name, member }
+            }
             "take-over" => self.take_over()?,
             "rejoin" => self.rejoin()?,
             "fall-back" => ClusterRequest::FallBack { revision: self.only_revision(name)? },
@@ -192,6 +202,22 @@ pub trait ClusterInput: OperationInput {
             _ => Err(unknown_element(name).into()),
         })?;
         Ok(ClusterRequest::EndLogins { user: required(user, "user")? })
+    }
+
+    fn application_of_member(
+        &mut self,
+        operation: &str,
+    ) -> Result<(String, Option<String>), Self::Fault> {
+        let (mut application, mut member) = (None, None);
+        self.parameters(operation, NAMESPACE, &mut |input, name| {
+            match name {
+                "name" => application = Some(input.chars(name, APPLICATION_CHARS)?),
+                "member" => member = Some(input.chars(name, 1..=NODE_NAME_BYTES_MAX)?),
+                _ => return Err(unknown_element(name).into()),
+            }
+            Ok(())
+        })?;
+        Ok((required(application, "name")?, member))
     }
 
     fn rejoin(&mut self) -> Result<ClusterRequest, Self::Fault> {

@@ -1,7 +1,7 @@
-//! The lists `application` and `call-home-target` in `cluster-state`.
+//! The lists `application`, `unapplied` and `call-home-target` in `cluster-state`.
 
 use super::grow::Grow;
-use crate::management::view::{ApplicationPresence, ApplicationState};
+use crate::management::view::{ApplicationPresence, ApplicationState, ClusterState};
 use serde::Serialize;
 
 /// A manager that an application wants this node to call.
@@ -71,4 +71,22 @@ pub(super) fn application(entry: &mut Grow<'_>, state: &ApplicationState) {
     if let Some((time, text)) = &state.last_error {
         entry.leaf("last-error", text).leaf("last-error-time", time.date_and_time());
     }
+}
+
+/// Adds the list `unapplied`, with the paths of this member and of the connected ones.
+pub(super) fn add_unapplied(top: &mut Grow<'_>, cluster: &ClusterState, own: &[ApplicationState]) {
+    let own = own.iter().map(|it| (&cluster.node_name, &it.name, &it.unapplied));
+    let others = cluster.member_applications.iter();
+    let others = others.map(|(member, it)| (member, &it.name, &it.unapplied));
+    let all: Vec<_> = own
+        .chain(others)
+        .flat_map(|(member, name, paths)| paths.iter().map(move |path| (member, name, path)))
+        .collect();
+
+    top.list("unapplied", &all, |entry, (member, application, it)| {
+        entry.leaf("member", member).leaf("application", application);
+        entry.leaf("cause", it.cause.name()).leaf("path", &it.path);
+        entry.leaf("change", it.change.name()).leaf("revision", it.revision.0.to_string());
+        entry.leaf_if("reason", it.reason.as_deref());
+    });
 }

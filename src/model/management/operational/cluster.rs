@@ -5,7 +5,7 @@
 //! in incarnations and terms.
 
 use super::SuppliedState;
-use super::applications::{application, home_target};
+use super::applications::{add_unapplied, application, home_target};
 use super::grow::Grow;
 use crate::datastore::layout::DataClass;
 use crate::datastore::store::Datastore;
@@ -70,6 +70,7 @@ pub(crate) fn add_current(
             top.container("pair", |entry| pair(entry, cards));
         }
         top.list("application", &supplied.applications, application);
+        add_unapplied(&mut top, cluster, &supplied.applications);
         top.list("call-home-target", &supplied.home_targets, home_target);
         super::alarms::add(&mut top, &supplied.alarms);
         super::alarms::add_of_members(&mut top, &cluster.member_alarms);

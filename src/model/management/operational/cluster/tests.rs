@@ -139,6 +139,7 @@ fn leader() -> ClusterState {
         exceeded_memory: None,
         exceeded_safe_memory: None,
         attend_trouble: None,
+        member_applications: Vec::new(),
         held_addresses: None,
         address_claim: Default::default(),
         keeps_data: false,

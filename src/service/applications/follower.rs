@@ -2,15 +2,17 @@
 
 use crate::application::attach::ChangePhase;
 use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
-use crate::application::changes::{ChangeRequest, PieceSink, last_line};
+use crate::application::changed_paths::ChangedPaths;
+use crate::application::changes::{ChangeRequest, MissedDeletions, PieceSink, last_line};
+use crate::application::convergence::{CommitError, CommitOutcome, Freshness, Version};
 use crate::application::edits::amendment;
 use crate::application::message::{self, ApplicationError, ResponsePiece};
 use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenQuestion};
 use crate::device::order::CommitOrder;
 use crate::device::output::{Printed, Printing};
-use crate::device::record::CommitOutcome;
 use crate::device::registry::Enrolment;
-use crate::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
+use crate::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS, COMMIT_SLOW_MS};
+use crate::runtime::clock;
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
@@ -25,29 +27,45 @@ use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Users filter log lines by this name, so it does not follow the path of the module.
 const LOG_TARGET: &str = "quorate::service::applications::follower";
 
 /// Carries out the tasks of one connected application.
 pub(crate) struct Follower<'a> {
-    pub(crate) enrolment: &'a Enrolment,
-    pub(crate) link: &'a ApplicationLink,
-    pub(crate) schema: &'a Arc<Schema>,
-    pub(crate) sessions: &'a SessionService,
-    pub(crate) session: &'a ClientSession,
+    enrolment: &'a Enrolment,
+    link: &'a ApplicationLink,
+    schema: &'a Arc<Schema>,
+    sessions: &'a SessionService,
+    session: &'a ClientSession,
     /// The changes that the application has prepared.
-    pub(crate) prepared: BTreeMap<CallId, PreparedChange>,
+    prepared: BTreeMap<CallId, PreparedChange>,
     /// True if the application has processed the whole configuration once.
-    pub(crate) has_started: bool,
-    pub(crate) order: CommitOrder,
+    has_started: bool,
+    order: CommitOrder,
+}
+
+/// Tells the agent while a commit holds up the votes of an application, so that this time does not
+/// count against their deadlines.
+struct VoteClock<'a> {
+    enrolment: &'a Enrolment,
+    sessions: &'a SessionService,
+    is_paused: AtomicBool,
+}
+
+/// The next thing to do.
+enum Work {
+    Task(ChangeTask),
+    Repair(WholeContent),
 }
 
 /// A change that the application has prepared.
-pub(crate) struct PreparedChange {
+struct PreparedChange {
     /// The id of the request.
     id: u64,
     printed: Option<PrintedChange>,
@@ -71,6 +89,7 @@ struct SentChange {
 #[derive(Clone, Copy)]
 enum ChangeSubject {
     Revision(Revision),
+    Repair(Revision),
     Vote(ChangePhase, CallId),
 }
 
@@ -84,42 +103,94 @@ enum ChangeAnswer {
 }
 
 /// Whether a change that touches no subscription is sent.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum IfEmpty {
-    /// It is the whole content.
-    SendAsFirst,
+    /// It is the whole content, and these deletions come with it.
+    SendAsFirst(MissedDeletions),
     Send,
     Skip,
 }
 
-impl Follower<'_> {
+impl VoteClock<'_> {
+    /// Runs a step of a commit.
+    async fn during<T>(
+        &self,
+        step: impl Future<Output = Result<T, Disconnected>>,
+    ) -> Result<T, Disconnected> {
+        let mut step = pin!(step);
+        let attach = &self.enrolment.attach;
+        if attach.votes() && !self.is_paused.load(Ordering::Relaxed) {
+            let patience = Duration::from_millis(COMMIT_SLOW_MS.min(attach.deadline_ms / 4));
+            if let Ok(result) = timeout(patience, &mut step).await {
+                return result;
+            }
+            self.is_paused.store(true, Ordering::Relaxed);
+            self.tell(VoterEvent::Applying).await?;
+        }
+        step.await
+    }
+
+    /// Lets the time run again, because the commit is answered.
+    async fn resume(&self) -> Result<(), Disconnected> {
+        if self.is_paused.swap(false, Ordering::Relaxed) {
+            self.tell(VoterEvent::Applied).await?;
+        }
+        Ok(())
+    }
+
+    async fn tell(&self, event: VoterEvent) -> Result<(), Disconnected> {
+        let input = Input::Voter(self.enrolment.id, event);
+        self.sessions.applications().inputs.send(input).await.map_err(|_ended| Disconnected)
+    }
+}
+
+impl<'a> Follower<'a> {
+    pub(crate) fn new(
+        enrolment: &'a Enrolment,
+        link: &'a ApplicationLink,
+        session: &'a ClientSession,
+    ) -> Self {
+        let sessions = session.service();
+        Self {
+            enrolment,
+            link,
+            schema: &sessions.server().schema,
+            sessions,
+            session,
+            prepared: BTreeMap::new(),
+            has_started: false,
+            order: CommitOrder::default(),
+        }
+    }
+
     /// Carries out the tasks until the mailbox is closed.
     ///
     /// # Errors
     /// The connection or the agent has ended.
     pub(crate) async fn run(mut self) -> Result<(), Disconnected> {
-        let (mailbox, mut is_quick) = (&self.enrolment.mailbox, false);
-        while let Some(task) = mailbox.next().await {
-            let is_commit = matches!(task, ChangeTask::Commit(_));
-            let Some(first) = self.begin(task).await? else { continue };
+        let Self { enrolment, sessions, .. } = self;
+        let votes = VoteClock { enrolment, sessions, is_paused: AtomicBool::new(false) };
+        let (mailbox, mut is_quick) = (&enrolment.mailbox, false);
+        while let Some(work) = self.next_work().await {
+            let is_commit = matches!(work, Work::Task(ChangeTask::Commit(_)));
+            let Some(first) = self.begin_work(work, &votes).await? else { continue };
             // One write for several requests saves most of the work of both sides.
             let (began, mut sent) = (Instant::now(), vec![first]);
             // If an ok waits for the application, its `commit` must not queue up behind many votes.
             let is_vote = |it: &SentChange| matches!(it.subject, ChangeSubject::Vote(..));
             while is_quick
-                && !(self.enrolment.attach.is_awaited && sent.last().is_some_and(is_vote))
+                && !(enrolment.attach.is_awaited && sent.last().is_some_and(is_vote))
                 && sent.len() < APPLICATION_PIPELINE_MAX
                 && let Some(task) = mailbox.next_change()
             {
-                sent.extend(self.begin(task).await?);
+                sent.extend(self.begin_work(Work::Task(task), &votes).await?);
             }
             let has_asked = sent.iter().any(|it| it.asking.is_some());
             for request in sent {
-                self.finish(request).await?;
+                self.finish(request, &votes).await?;
             }
             // While a commit waits for its turn, the answers to earlier requests would not be handled.
-            is_quick = self.enrolment.attach.has_pipeline
-                && self.enrolment.attach.after.is_empty()
+            is_quick = enrolment.attach.has_pipeline
+                && enrolment.attach.after.is_empty()
                 && began.elapsed() <= Duration::from_millis(APPLICATION_PIPELINE_MS);
             if is_commit && has_asked {
                 mailbox.collect().await;
@@ -128,10 +199,55 @@ impl Follower<'_> {
         Ok(())
     }
 
+    /// Waits for a task, or until a repair is due. The whole content would end what is prepared, so a
+    /// repair waits for that.
+    async fn next_work(&self) -> Option<Work> {
+        let Enrolment { record, mailbox, .. } = self.enrolment;
+        loop {
+            let due = record.with(|it, _| it.repair_due()).filter(|_| self.prepared.is_empty());
+            if due.is_some()
+                && let Some(content) = self.sessions.applications().content_for_repair(record)
+            {
+                return Some(Work::Repair(content));
+            }
+
+            let pause = async {
+                let ms = due.map_or(0, |due| due.ms_since(clock::now()));
+                sleep(Duration::from_millis(ms.max(1))).await;
+            };
+            tokio::select! {
+                biased;
+                task = mailbox.next() => return task.map(Work::Task),
+                () = record.repair_planned.notified() => {}
+                () = pause, if due.is_some() => {}
+            }
+        }
+    }
+
+    async fn begin_work(
+        &mut self,
+        work: Work,
+        votes: &VoteClock<'_>,
+    ) -> Result<Option<SentChange>, Disconnected> {
+        match work {
+            Work::Repair(content) => {
+                let subject = ChangeSubject::Repair(content.revision);
+                votes.during(Box::pin(self.first(subject, content))).await.map(Some)
+            }
+            Work::Task(task @ (ChangeTask::First(_) | ChangeTask::Commit(_))) => {
+                votes.during(self.begin(task)).await
+            }
+            Work::Task(task) => self.begin(task).await,
+        }
+    }
+
     /// Sends the message for a task. Returns the request, if the task has a result.
     async fn begin(&mut self, task: ChangeTask) -> Result<Option<SentChange>, Disconnected> {
         match task {
-            ChangeTask::First(content) => return self.first(content).await.map(Some),
+            ChangeTask::First(content) => {
+                let subject = ChangeSubject::Revision(content.revision);
+                return Box::pin(self.first(subject, content)).await.map(Some);
+            }
             ChangeTask::Commit(revision) => return self.commit(revision).await.map(Some),
             ChangeTask::Vote { phase, call, change } => {
                 return self.vote(phase, call, *change).await.map(Some);
@@ -154,20 +270,27 @@ impl Follower<'_> {
     async fn finish(
         &mut self,
         SentChange { subject, asking, printed }: SentChange,
+        votes: &VoteClock<'_>,
     ) -> Result<(), Disconnected> {
-        let answer = answer_to(asking).await?;
-        match subject {
-            ChangeSubject::Vote(phase, call) => self.voted(phase, call, answer, printed).await,
-            ChangeSubject::Revision(revision) => {
-                self.finished(revision, &answer);
-                // The first revision is always the whole content.
-                if std::mem::replace(&mut self.has_started, true) {
-                    Ok(())
-                } else {
-                    self.announce().await
-                }
+        let revision = match subject {
+            ChangeSubject::Vote(phase, call) => {
+                let answer = answer_to(asking).await?;
+                return self.voted(phase, call, answer, printed).await;
             }
-        }
+            ChangeSubject::Revision(revision) | ChangeSubject::Repair(revision) => revision,
+        };
+
+        let finishing = async {
+            let answer = answer_to(asking).await?;
+            self.log_outcome(subject, &answer);
+            self.finished(revision, &answer).await;
+            Ok(())
+        };
+        votes.during(finishing).await?;
+        votes.resume().await?;
+
+        // The first revision is always the whole content.
+        if std::mem::replace(&mut self.has_started, true) { Ok(()) } else { self.announce().await }
     }
 
     async fn announce(&self) -> Result<(), Disconnected> {
@@ -195,17 +318,36 @@ impl Follower<'_> {
         if names.is_empty() { String::new() } else { format!("\"overtaken\":{},", json!(names)) }
     }
 
-    async fn first(&mut self, content: WholeContent) -> Result<SentChange, Disconnected> {
-        let WholeContent { revision, tree, is_stale } = content;
-        let subject = ChangeSubject::Revision(revision);
-        if !self.enrolment.attach.has(ChangePhase::Commit) {
+    /// Sends the whole content.
+    async fn first(
+        &mut self,
+        subject: ChangeSubject,
+        content: WholeContent,
+    ) -> Result<SentChange, Disconnected> {
+        let Enrolment { record, attach, .. } = self.enrolment;
+        self.sessions.recall_versions(record, attach).await;
+
+        // Content that was taken before the node caught up stays stale.
+        let is_newest =
+            self.sessions.applications().newest().is_some_and(|it| it.revision == content.revision);
+        let is_stale = content.is_stale && !(is_newest && self.sessions.has_caught_up());
+        let freshness = if is_stale { Freshness::Stale } else { Freshness::Current };
+        let missed =
+            record.with(|it, now| it.begin_whole(now, self.schema, content.version(), freshness));
+        if !attach.has(ChangePhase::Commit) {
             return Ok(SentChange { subject, asking: None, printed: None });
         }
-        let overtaken = self.turn(revision).await;
-        let is_stale = is_stale && self.sessions.agent.view().cluster.leader.is_none();
-        let stale = if is_stale { "\"stale\":true," } else { "" };
-        let members = format!("\"first\":true,{stale}{overtaken}\"revision\":{},", revision.0);
-        self.ask(subject, members, [Tree::empty(tree.seed), tree], IfEmpty::SendAsFirst).await
+
+        let WholeContent { revision, tree, .. } = content;
+        let members = [
+            "\"first\":true,",
+            if matches!(subject, ChangeSubject::Repair(_)) { "\"repair\":true," } else { "" },
+            if is_stale { "\"stale\":true," } else { "" },
+            &self.turn(revision).await,
+            &format!("\"revision\":{},", revision.0),
+        ];
+        let sides = [Tree::empty(tree.seed), tree];
+        self.ask(subject, members.concat(), sides, IfEmpty::SendAsFirst(missed)).await
     }
 
     async fn commit(&mut self, commit: NewRevision) -> Result<SentChange, Disconnected> {
@@ -222,6 +364,8 @@ impl Follower<'_> {
         ];
         let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
         let sides = [merged_since.as_ref().unwrap_or(&change).before.clone(), change.after.clone()];
+        let after = Version { revision, tree: change.after.clone() };
+        self.enrolment.record.with(|it, now| it.begin_change(now, sides[0].clone(), after));
         let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
         let is_same = |it: &PrintedChange| {
             it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
@@ -230,29 +374,54 @@ impl Follower<'_> {
             return self.ask(subject, members, sides, if_empty).await;
         };
         let asking = self.link.expect_response();
-        self.link.add_question(OpenQuestion { id: asking.id(), vote: None });
+        self.link.add_question(OpenQuestion { id: asking.id(), vote: None, sides });
         self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
         Ok(SentChange { subject, asking: Some(asking), printed: None })
     }
 
-    fn finished(&self, revision: Revision, answer: &ChangeAnswer) {
+    /// A repair that fails is no news, and may come every minute.
+    fn log_outcome(&self, subject: ChangeSubject, answer: &ChangeAnswer) {
+        let application = &self.enrolment.attach.name;
+        match (subject, answer) {
+            (ChangeSubject::Revision(revision), ChangeAnswer::Failed(error)) => tracing::error!(
+                target: LOG_TARGET,
+                application,
+                revision = revision.0,
+                reason = error.message,
+                "an application could not apply a committed change, which stays in the configuration"
+            ),
+            (ChangeSubject::Repair(revision), ChangeAnswer::Failed(error)) => tracing::debug!(
+                target: LOG_TARGET,
+                application,
+                revision = revision.0,
+                reason = error.message,
+                "a repair has failed"
+            ),
+            (ChangeSubject::Repair(revision), ChangeAnswer::Accepted(..)) => tracing::info!(
+                target: LOG_TARGET,
+                application,
+                revision = revision.0,
+                "an application has applied the whole configuration again"
+            ),
+            _ => {}
+        }
+    }
+
+    async fn finished(&self, revision: Revision, answer: &ChangeAnswer) {
         let outcome = match answer {
             ChangeAnswer::NotAsked => CommitOutcome::Skipped,
             ChangeAnswer::Accepted(..) => CommitOutcome::Applied,
-            ChangeAnswer::Failed(ApplicationError { message, .. }) => {
-                tracing::error!(
-                    target: LOG_TARGET,
-                    application = self.enrolment.attach.name,
-                    revision = revision.0,
-                    reason = message,
-                    "an application could not apply a committed change, which stays in the \
-                     configuration"
-                );
-                CommitOutcome::Failed(message)
+            ChangeAnswer::Failed(ApplicationError { message, named, .. }) => {
+                CommitOutcome::Failed(CommitError { reason: message, named: named.as_deref() })
             }
         };
-        self.enrolment.record.finished(revision, &outcome);
-        self.sessions.applications().progress.notify_waiters();
+
+        let Enrolment { record, attach, .. } = self.enrolment;
+        let paths = match record.with(|it, _| it.paths_needed(outcome)) {
+            Some(query) => Box::pin(self.sessions.changed_paths(attach, query)).await,
+            None => ChangedPaths::default(),
+        };
+        record.finished(self.schema, revision, outcome, paths);
     }
 
     async fn vote(
@@ -338,38 +507,34 @@ impl Follower<'_> {
         if_empty: IfEmpty,
     ) -> Result<SentChange, Disconnected> {
         let (phase, call) = match subject {
-            ChangeSubject::Revision(_) => (ChangePhase::Commit, None),
+            ChangeSubject::Revision(_) | ChangeSubject::Repair(_) => (ChangePhase::Commit, None),
             ChangeSubject::Vote(phase, call) => (phase, Some(call)),
         };
         let asking = self.link.expect_response();
         let (id, schema) = (asking.id(), Arc::clone(self.schema));
         let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
         let repeated = members.clone();
+        let may_skip = matches!(if_empty, IfEmpty::Skip);
+        let whole = if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
-            let (schema, subscriptions, method) = (&*schema, &attach.subscriptions, phase.name());
-            let (members, before, after) = (&repeated, &before, &after);
-            ChangeRequest {
-                schema,
-                subscriptions,
-                id,
-                method,
-                members,
-                before,
-                after,
-                is_first: if_empty == IfEmpty::SendAsFirst,
-            }
-            .write(steps, sink)
+            let (schema, attach, method) = (&*schema, &*attach, phase.name());
+            let (members, before, after, whole) = (&repeated, &before, &after, whole.as_ref());
+            ChangeRequest { schema, attach, id, method, members, before, after, whole }
+                .write(steps, sink)
         });
+
+        // The libraries run their hooks on each part, and a hook may read the sides.
+        self.link.add_question(OpenQuestion { id, vote: call, sides: sides.clone() });
         let changes = loop {
             match printing.next().await.ok_or(Disconnected)? {
                 Printed::More(line) => self.link.send(line).await?,
                 Printed::Last(changes) => break changes,
             }
         };
-        if changes.is_empty() && if_empty == IfEmpty::Skip {
+        if changes.is_empty() && may_skip {
+            self.link.remove_question(id);
             return Ok(SentChange { subject, asking: None, printed: None });
         }
-        self.link.add_question(OpenQuestion { id, vote: call.map(|call| (call, sides.clone())) });
         self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
         let is_whole = matches!(printing, Printing::Short(_));
         let printed = is_whole.then_some(PrintedChange { sides, changes });

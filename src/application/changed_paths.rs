@@ -1,0 +1,226 @@
+//! The paths of a change, for the list of what an application has not applied.
+
+use super::attach::{Attach, ChangeForm, Subscription};
+use super::changes::{ChangeRequest, MissedDeletions, last_line};
+use crate::limits::UNAPPLIED_PATHS_MAX;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::base::unapplied::UnappliedChange;
+use quorate_model::yang::path::InstanceStep;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::{NodeKind, Schema};
+use quorate_model::yang::tree::Tree;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::collections::BTreeSet;
+
+/// The first entries and items of a change.
+#[derive(Debug, Default)]
+pub(crate) struct ChangedPaths {
+    pub(crate) deletions: Vec<Deletion>,
+    pub(crate) has_more_deletions: bool,
+    pub(crate) others: Vec<(String, UnappliedChange)>,
+    pub(crate) has_more_others: bool,
+    /// The deletions inside entries that still exist. No `commit` can state them.
+    pub(crate) inner: Vec<Deletion>,
+}
+
+/// A deleted entry or item.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Deletion {
+    pub(crate) path: String,
+    /// The path of its subscription.
+    pub(crate) subscription: String,
+    pub(crate) is_item: bool,
+    /// Its JSON in a `commit`. If that is empty, the deletion cannot be sent again.
+    pub(crate) text: String,
+}
+
+/// A question for the paths of a change.
+#[derive(Debug)]
+pub(crate) enum PathQuery {
+    /// All paths between two configurations.
+    All([Tree; 2]),
+    /// The nodes of earlier versions that a configuration lacks, or only those with these paths.
+    Deleted { versions: Vec<Tree>, after: Tree, only: Option<BTreeSet<String>> },
+    /// All paths between any of these versions and a configuration.
+    Pending { versions: Vec<Tree>, after: Tree },
+    /// The deleted nodes, with those inside entries.
+    Missed { versions: Vec<Tree>, after: Tree },
+}
+
+#[derive(Deserialize)]
+struct PrintedLine<'a> {
+    #[serde(borrow)]
+    params: PrintedParameters<'a>,
+}
+
+#[derive(Deserialize)]
+struct PrintedParameters<'a> {
+    #[serde(borrow)]
+    changes: Vec<PrintedSubscription<'a>>,
+}
+
+#[derive(Deserialize)]
+struct PrintedSubscription<'a> {
+    path: String,
+    #[serde(borrow, alias = "items")]
+    entries: Vec<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+struct PrintedElement {
+    path: String,
+    op: Option<String>,
+    #[serde(alias = "old")]
+    before: Option<IgnoredAny>,
+    #[serde(alias = "new")]
+    after: Option<IgnoredAny>,
+}
+
+impl Deletion {
+    /// Returns whether it belongs to this subscription.
+    pub(super) fn is_of(&self, subscription: &Subscription) -> bool {
+        self.subscription == subscription.text
+            && self.is_item == (subscription.form == ChangeForm::Items)
+    }
+}
+
+impl PathQuery {
+    /// Returns the paths. It reads them from the text of a `commit`, so that they are exactly those
+    /// that the application gets. That takes as long as printing them.
+    pub(crate) fn run(&self, schema: &Schema, attach: &Attach) -> ChangedPaths {
+        let (before, after, missed) = match self {
+            Self::All([before, after]) => (before, after, None),
+            Self::Pending { versions, after } => return pending(schema, attach, versions, after),
+            Self::Missed { versions, after } => return missed(schema, attach, versions, after),
+            Self::Deleted { versions, after, .. } => {
+                let of_versions = versions.clone();
+                (after, after, Some(MissedDeletions { of_versions, repeated: Vec::new() }))
+            }
+        };
+        let attach = &attach.clone().with_newest_protocol();
+        let (id, method, members, whole) = (0, "commit", "", missed.as_ref());
+        let request = ChangeRequest { schema, attach, id, method, members, before, after, whole };
+
+        let mut paths = ChangedPaths::default();
+        let mut read = |line: Vec<u8>| self.read(&line, &mut paths);
+        // An error only says that no more paths are needed.
+        let rest = request.write(&Steps::only(u64::MAX), &mut read);
+        rest.and_then(|rest| read(last_line(id, method, members, &rest))).unwrap_or_default();
+        paths
+    }
+
+    /// Adds the paths in a line. The deletions come first.
+    fn read(&self, line: &[u8], paths: &mut ChangedPaths) -> Result<(), Stopped> {
+        let PrintedLine { params } = serde_json::from_slice(line).map_err(|_invalid| Stopped)?;
+        for PrintedSubscription { path: subscription, entries } in params.changes {
+            for text in entries.into_iter().map(RawValue::get) {
+                let element: PrintedElement =
+                    serde_json::from_str(text).map_err(|_invalid| Stopped)?;
+                match (element.change(), self) {
+                    (UnappliedChange::Delete, Self::Deleted { only: Some(only), .. })
+                        if !only.contains(&element.path) => {}
+                    (UnappliedChange::Delete, _) => paths.add_deletion(Deletion {
+                        path: element.path,
+                        subscription: subscription.clone(),
+                        is_item: element.op.is_some(),
+                        text: text.to_owned(),
+                    })?,
+                    (change, Self::All(_)) => paths.add_other(element.path, change)?,
+                    (_, Self::Deleted { .. } | Self::Pending { .. } | Self::Missed { .. }) => {
+                        return Err(Stopped);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Answers `PathQuery::Pending`. A path can occur twice.
+fn pending(schema: &Schema, attach: &Attach, versions: &[Tree], after: &Tree) -> ChangedPaths {
+    let mut all = ChangedPaths::default();
+    for version in versions {
+        if all.deletions.len() + all.others.len() >= UNAPPLIED_PATHS_MAX {
+            all.has_more_others = true;
+            break;
+        }
+
+        let paths = PathQuery::All([version.clone(), after.clone()]).run(schema, attach);
+        all.deletions.extend(paths.deletions);
+        all.others.extend(paths.others);
+        all.has_more_others |= paths.has_more_others;
+    }
+    all
+}
+
+/// Answers `PathQuery::Missed`. A leaf inside an entry does not count, because the entry shows that it is gone.
+fn missed(schema: &Schema, attach: &Attach, versions: &[Tree], after: &Tree) -> ChangedPaths {
+    let query =
+        PathQuery::Deleted { versions: versions.to_vec(), after: after.clone(), only: None };
+    let mut paths = query.run(schema, attach);
+
+    let mut as_items = attach.clone();
+    as_items.subscriptions.retain(|it| it.form == ChangeForm::Entries);
+    as_items.subscriptions.iter_mut().for_each(|it| it.form = ChangeForm::Items);
+
+    let is_inner = |item: &Deletion| {
+        let steps = path_text::parse(schema, &item.path).map(|path| path.0).unwrap_or_default();
+        let is_below = |it: &Subscription| item.is_of(it) && steps.len() > it.path.len();
+        let is_leaf = |it: &InstanceStep| matches!(schema.node(it.node).kind, NodeKind::Leaf(_));
+        as_items.subscriptions.iter().any(is_below) && !steps.last().is_some_and(is_leaf)
+    };
+    let is_stated = |item: &Deletion| {
+        let mut stated = paths.deletions.iter().map(|it| &it.path);
+        stated.any(|it| lies_in(it, &item.path) || lies_in(&item.path, it))
+    };
+
+    let items = query.run(schema, &as_items).deletions.into_iter();
+    let inner = items.filter(|it| is_inner(it) && !is_stated(it));
+    paths.inner = inner.map(|it| Deletion { text: String::new(), ..it }).collect();
+    paths
+}
+
+/// Returns whether a path is `outer`, or one below it.
+fn lies_in(path: &str, outer: &str) -> bool {
+    path.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+impl ChangedPaths {
+    fn add_deletion(&mut self, deletion: Deletion) -> Result<(), Stopped> {
+        if self.deletions.len() >= UNAPPLIED_PATHS_MAX {
+            self.has_more_deletions = true;
+            self.has_more_others = true;
+            return Err(Stopped);
+        }
+        self.deletions.push(deletion);
+        Ok(())
+    }
+
+    fn add_other(&mut self, path: String, change: UnappliedChange) -> Result<(), Stopped> {
+        // A new entry stands for its content.
+        let last = self.others.last().filter(|(_, change)| *change == UnappliedChange::Create);
+        if last.is_some_and(|(outer, _)| outer.ends_with(']') && lies_in(&path, outer)) {
+            return Ok(());
+        }
+
+        if self.others.len() >= UNAPPLIED_PATHS_MAX {
+            self.has_more_others = true;
+            return Err(Stopped);
+        }
+        self.others.push((path, change));
+        Ok(())
+    }
+}
+
+impl PrintedElement {
+    fn change(&self) -> UnappliedChange {
+        match (self.op.as_deref(), &self.before, &self.after) {
+            (Some("deleted"), ..) | (None | Some("default"), _, None) => UnappliedChange::Delete,
+            (Some("created"), ..) | (None, None, _) => UnappliedChange::Create,
+            _ => UnappliedChange::Modify,
+        }
+    }
+}

@@ -1,0 +1,464 @@
+//! Keeps the device of one application equal to running, or knows what it lacks.
+//!
+//! The inputs of this state machine are revisions, requests, answers, connections and the time. Its
+//! outputs are the time of the next repair, the deletions that come with a whole content, the outcome
+//! for a client that waits, and the list of unapplied paths with its alarm.
+
+mod fitness;
+mod schedule;
+mod status;
+mod terms;
+#[cfg(test)]
+mod tests;
+mod unapplied;
+mod versions;
+
+pub(crate) use self::schedule::Occasion;
+pub(crate) use self::status::StoredConvergence;
+pub(crate) use self::terms::Terms;
+pub(crate) use self::unapplied::CommitError;
+pub(crate) use self::versions::{RevisionSpan, Version};
+
+use self::fitness::FitnessWatch;
+use self::schedule::RepairSchedule;
+use self::unapplied::{FoundDeletions, UnappliedList, WholeOutcome};
+use self::versions::DeviceVersions;
+use super::attach::Leftovers;
+use super::changed_paths::{ChangedPaths, PathQuery};
+use super::changes::MissedDeletions;
+use super::planted::{Bug, is_planted};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::path_edit::key_path;
+use quorate_model::management::view::Repairs;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+
+/// The state of one application. It outlasts the connections of the application.
+///
+/// Invariant: `behind` is 0 if and only if `wanted` is `None`. `open` is empty unless it is connected.
+#[derive(Debug, Default)]
+pub(crate) struct Convergence {
+    terms: Terms,
+    /// The process or library instance that has connected last, if it is known.
+    instance: Option<String>,
+    link: Link,
+    /// The newest revision that concerns the application.
+    told: Revision,
+    /// Its content, until the application has answered it.
+    wanted: Option<Version>,
+    /// The revisions that it has not answered.
+    behind: u64,
+    /// The last revision that it has answered, unless it must answer this one again.
+    answered: Option<Revision>,
+    /// The commits that it has not answered, oldest first.
+    open: VecDeque<OpenCommit>,
+    /// The newest revision that concerned the application when it last missed the deadline of an ok.
+    overdue: Option<Revision>,
+    failure: Option<Failure>,
+    /// A later outcome of a revision, which has overtaken the first one on its way here.
+    restated: Option<(Revision, Option<String>)>,
+    unapplied: UnappliedList,
+    /// The paths between the device and this version, while the application is away or hangs.
+    pending: Option<(Version, ChangedPaths)>,
+    versions: DeviceVersions,
+    /// True if the last whole content was stale, so that the leftovers are still there.
+    owes_removal: bool,
+    repairs: RepairSchedule,
+    fitness: FitnessWatch,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Link {
+    #[default]
+    Absent,
+    /// It has not answered the whole content yet.
+    Starting,
+    Following,
+}
+
+#[derive(Debug)]
+struct OpenCommit {
+    since: Timestamp,
+    after: Version,
+    kind: CommitKind,
+}
+
+#[derive(Debug)]
+enum CommitKind {
+    Change { before: Tree },
+    Whole { is_stale: bool, repair: Option<Occasion> },
+}
+
+/// The failures since the device was last known to equal running.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Failure {
+    /// The first and the last revision that has failed.
+    first: Revision,
+    last: Revision,
+    /// The newest revision that the application had when it, or a repair, failed.
+    through: Revision,
+    reason: String,
+    /// True if the application has reported it with `applied`. Then its hooks have succeeded, so a
+    /// repair would prove nothing.
+    is_stated: bool,
+}
+
+/// The answer to the oldest open commit.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum CommitOutcome<'a> {
+    Applied,
+    /// The revision has changed nothing that the application follows, so it was not sent.
+    Skipped,
+    Failed(CommitError<'a>),
+}
+
+/// Whether a whole content may lack acknowledged changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    Current,
+    Stale,
+}
+
+impl<'a> CommitOutcome<'a> {
+    fn error(self) -> Option<CommitError<'a>> {
+        if let Self::Failed(error) = self { Some(error) } else { None }
+    }
+}
+
+impl Convergence {
+    /// Takes the terms of an application that is expected, but not connected.
+    pub(crate) fn expect(&mut self, terms: Terms) {
+        self.terms = terms;
+    }
+
+    /// Begins a connection. An unknown `instance` counts as a new process.
+    pub(crate) fn connected(&mut self, terms: Terms, instance: Option<String>) {
+        if instance.is_none() || instance != self.instance {
+            self.versions.inherit();
+            self.unapplied.inherit();
+            self.failure.iter_mut().for_each(|failure| failure.is_stated = false);
+        }
+
+        self.terms = terms;
+        self.instance = instance;
+        self.link = Link::Starting;
+    }
+
+    pub(crate) fn disconnected(&mut self) {
+        self.link = Link::Absent;
+        self.pending = None;
+        self.versions.interrupt();
+        for open in std::mem::take(&mut self.open).into_iter().filter(|_| self.terms.applies) {
+            self.versions.keep(open.after);
+        }
+    }
+
+    /// Notes that a revision concerns the application. `before` is running up to now, if it is known.
+    pub(crate) fn told(&mut self, before: Option<Version>, after: Version) {
+        if self.wanted.is_none() && self.terms.applies {
+            self.versions.set_answered(before);
+        }
+
+        self.told = after.revision;
+        self.answered.take_if(|answered| *answered >= after.revision);
+        self.behind += 1;
+        self.wanted = Some(after);
+    }
+
+    /// Notes a change of this size during the absence of the application, whether or not it concerns it.
+    pub(crate) fn outlasted(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
+        self.versions.outlast(bytes, bytes_max);
+        self.wanted.iter_mut().for_each(|wanted| wanted.tree = newest.clone());
+    }
+
+    /// Returns the revisions from before the start of the agent that `recalled` needs.
+    pub(crate) fn to_recall(&self) -> Option<RevisionSpan> {
+        self.versions.to_recall()
+    }
+
+    /// Takes those of these revisions that matter. `newest` is set if it differs from one of them.
+    pub(crate) fn recalled(
+        &mut self,
+        found: Vec<Version>,
+        is_complete: bool,
+        newest: Option<Version>,
+    ) {
+        if self.versions.recalled(found, is_complete) && self.wanted.is_none() {
+            newest.into_iter().for_each(|newest| self.told(None, newest));
+        }
+    }
+
+    /// Notes that the commit of a change is on its way.
+    pub(crate) fn begin_change(&mut self, now: Timestamp, before: Tree, after: Version) {
+        self.open.push_back(OpenCommit { since: now, after, kind: CommitKind::Change { before } });
+    }
+
+    /// Notes that the whole content is on its way. Returns the deletions that come with it.
+    pub(crate) fn begin_whole(
+        &mut self,
+        now: Timestamp,
+        schema: &Schema,
+        after: Version,
+        freshness: Freshness,
+    ) -> MissedDeletions {
+        let repair = self.repairs.take().filter(|_| self.wanted.is_none());
+        let is_stale = freshness == Freshness::Stale;
+        self.versions.interrupt();
+
+        let mut missed = MissedDeletions::default();
+        if !is_stale {
+            let repeated = self.unapplied.to_repeat(&self.terms);
+            missed.repeated =
+                repeated.filter(|it| !has(schema, &after, &it.path)).cloned().collect();
+            if self.terms.leftovers == Leftovers::Send {
+                missed.of_versions = self.versions.other_than(&after.tree);
+            }
+        }
+
+        self.open.push_back(OpenCommit {
+            since: now,
+            after,
+            kind: CommitKind::Whole { is_stale, repair },
+        });
+        missed
+    }
+
+    /// Returns the paths that `answered` needs for this outcome. Finding them can take long.
+    pub(crate) fn paths_needed(&self, outcome: CommitOutcome<'_>) -> Option<PathQuery> {
+        let OpenCommit { after, kind, .. } = self.open.front()?;
+        let (error, after) = (outcome.error(), after.tree.clone());
+        match kind {
+            CommitKind::Change { before } => {
+                let named = error.and_then(|it| it.named).filter(|it| !it.has_more);
+                if error.is_some() && named.is_none() {
+                    return Some(PathQuery::All([before.clone(), after]));
+                }
+
+                let only = match self.unapplied.has_doubts() {
+                    true => None,
+                    false => Some(named?.paths.keys().cloned().collect()),
+                };
+                Some(PathQuery::Deleted { versions: vec![before.clone()], after, only })
+            }
+            CommitKind::Whole { is_stale, .. } => {
+                let versions = self.versions.other_than(&after);
+                if versions.is_empty() || *is_stale && self.terms.removes_leftovers() {
+                    return None;
+                }
+                let knows_entries = self.terms.remembers_entries && !self.versions.is_inherited();
+                if !knows_entries && self.terms.may_keep_leftovers() {
+                    return Some(PathQuery::Missed { versions, after });
+                }
+
+                let is_moot = self.terms.removes_leftovers() && error.is_none();
+                (!is_moot).then_some(PathQuery::Deleted { versions, after, only: None })
+            }
+        }
+    }
+
+    /// Takes the answer to the oldest open commit.
+    pub(crate) fn answered(
+        &mut self,
+        now: Timestamp,
+        schema: &Schema,
+        outcome: CommitOutcome<'_>,
+        paths: ChangedPaths,
+    ) {
+        let Some(OpenCommit { since, after, kind }) = self.open.pop_front() else { return };
+        // The application works on one commit at a time.
+        self.open.front_mut().into_iter().for_each(|next| next.since = now);
+        let is_repair = matches!(kind, CommitKind::Whole { repair: Some(_), .. });
+        let listed = self.unapplied.len();
+
+        self.unapplied.add_skipped_deletions(&self.terms, after.revision, &paths);
+        match kind {
+            CommitKind::Change { .. } => self.change_answered(now, after.revision, outcome, paths),
+            CommitKind::Whole { is_stale, .. } => {
+                self.whole_answered(&after, is_stale, outcome.error(), paths);
+            }
+        }
+        self.unapplied.drop_recreated(&self.terms, |path| has(schema, &after, path));
+
+        if let Some(CommitError { reason, .. }) = outcome.error() {
+            let is_new = self.failure.is_none() || !is_repair && self.unapplied.len() > listed;
+            self.fail(after.revision, reason, is_repair);
+            if is_repair {
+                self.repairs.rest(since, now);
+            }
+            if self.terms.repairs == Repairs::Periodic {
+                self.repairs.plan_after_pause(now, is_new);
+            }
+        }
+
+        let revision = after.revision;
+        if !is_repair {
+            self.pass(after);
+        }
+        if let Some((later, error)) = self.restated.take_if(|(later, _)| *later <= revision)
+            && later == revision
+        {
+            self.restate(revision, error);
+        }
+    }
+
+    fn change_answered(
+        &mut self,
+        now: Timestamp,
+        revision: Revision,
+        outcome: CommitOutcome<'_>,
+        paths: ChangedPaths,
+    ) {
+        match outcome {
+            CommitOutcome::Skipped => {}
+            CommitOutcome::Failed(error) => {
+                self.unapplied.commit_failed(&self.terms, revision, error, paths);
+                self.repairs.note_failed_change();
+            }
+            CommitOutcome::Applied if is_planted(Bug::SuccessEndsAlarm) => self.end_failure(),
+            CommitOutcome::Applied => {
+                let Some(failure) = &mut self.failure else { return };
+                failure.is_stated = false;
+                self.unapplied.drop_repeated(&self.terms, |_| true);
+                self.repairs.note_applied_change();
+                self.request_repair(now, Occasion::Change);
+            }
+        }
+    }
+
+    fn whole_answered(
+        &mut self,
+        after: &Version,
+        is_stale: bool,
+        error: Option<CommitError<'_>>,
+        paths: ChangedPaths,
+    ) {
+        self.link = Link::Following;
+        self.owes_removal = is_stale && self.terms.applies && self.terms.removes_leftovers();
+
+        let mut found = FoundDeletions { paths, has_gap: false, is_inherited: false };
+        if !self.owes_removal {
+            let versions = std::mem::take(&mut self.versions);
+            found.has_gap = versions.has_gap() && self.terms.applies;
+            found.is_inherited = versions.is_inherited();
+        }
+        let (terms, revision, is_repair) = (&self.terms, after.revision, self.wanted.is_none());
+        let outcome = WholeOutcome { terms, revision, is_stale, is_repair, error };
+        self.unapplied.whole_answered(outcome, found);
+
+        if error.is_none() {
+            self.failure.take_if(|it| !(it.is_stated && self.terms.remembers_entries));
+            self.repairs = RepairSchedule::default();
+            if let Some(stated) = &self.failure {
+                self.unapplied.add_unknown_failures(&self.terms, stated.last);
+            }
+        }
+    }
+
+    fn fail(&mut self, revision: Revision, reason: &str, is_repair: bool) {
+        let earlier = self.failure.take();
+        self.failure = Some(Failure {
+            first: earlier.as_ref().map_or(revision, |it| it.first.min(revision)),
+            last: earlier.filter(|_| is_repair).map_or(revision, |it| it.last),
+            through: revision,
+            reason: reason.to_owned(),
+            is_stated: false,
+        });
+    }
+
+    fn end_failure(&mut self) {
+        self.failure = None;
+        self.unapplied.clear_failures();
+        self.repairs = RepairSchedule::default();
+    }
+
+    /// Notes that the application has answered a version, with whatever outcome.
+    fn pass(&mut self, version: Version) {
+        self.answered = Some(version.revision);
+        self.overdue.take_if(|overdue| *overdue <= version.revision);
+
+        if self.wanted.as_ref().is_none_or(|wanted| wanted.is(&version)) {
+            self.wanted = None;
+            self.pending = None;
+            self.behind = 0;
+            self.versions.set_answered(None);
+        } else {
+            let revisions = self.told.0.saturating_sub(version.revision.0);
+            self.behind = self.behind.saturating_sub(1).min(revisions).max(1);
+            self.versions.set_answered(self.terms.applies.then_some(version));
+        }
+    }
+
+    /// Takes the request `applied`: a later outcome of a revision that the application has answered.
+    pub(crate) fn restate(&mut self, revision: Revision, error: Option<String>) {
+        let is_open = self.open.iter().any(|it| it.after.revision == revision);
+        if is_open
+            || self.answered.is_none()
+            || self.wanted.is_some() && self.answered < Some(revision)
+        {
+            self.restated = Some((revision, error));
+            return;
+        }
+
+        // The outcome of an older revision says nothing about a newer failure.
+        if self.failure.as_ref().is_some_and(|failure| failure.last > revision) {
+            return;
+        }
+        let Some(reason) = error else { return self.end_failure() };
+
+        self.fail(revision, &reason, false);
+        self.failure.iter_mut().for_each(|failure| failure.is_stated = true);
+        self.repairs = RepairSchedule::default();
+        if self.unapplied.len() == 0 {
+            self.unapplied.add_unknown_failures(&self.terms, revision);
+        }
+    }
+
+    /// Plans a repair now, if the application has failed and accepts repairs.
+    pub(crate) fn request_repair(&mut self, now: Timestamp, occasion: Occasion) {
+        if self.can_be_repaired() {
+            self.repairs.plan(now, occasion);
+        }
+    }
+
+    /// Notes that the node has current data. An application that had stale ones can remove its
+    /// leftovers now.
+    pub(crate) fn became_current(&mut self, now: Timestamp) {
+        if self.owes_removal && self.failure.is_none() && self.open.is_empty() {
+            self.repairs.plan(now, Occasion::Pause);
+        }
+    }
+
+    /// Returns when the next repair is due. It never overtakes a revision.
+    pub(crate) fn repair_due(&self) -> Option<Timestamp> {
+        let is_idle = self.link == Link::Following && self.wanted.is_none() && self.open.is_empty();
+        self.repairs.due().filter(|_| is_idle)
+    }
+
+    /// Notes that an ok no longer waits for this revision. Returns false if the application has
+    /// answered it, and only its repair takes long.
+    pub(crate) fn miss_deadline(&mut self, revision: Revision) -> bool {
+        let is_missed = !self.has_passed(revision);
+        if is_missed {
+            self.overdue = Some(self.told);
+        }
+        is_missed
+    }
+
+    /// Ends the alarms that no repair can end, because an operator has corrected the device.
+    pub(crate) fn forget(&mut self) {
+        self.unapplied.clear_missed();
+        if !self.can_be_repaired() {
+            self.end_failure();
+        }
+    }
+}
+
+/// Returns whether a version has the node at a path.
+fn has(schema: &Schema, version: &Version, path: &str) -> bool {
+    path_text::parse(schema, path).is_some_and(|it| version.tree.has(&key_path(schema, &it)))
+}

@@ -1,0 +1,76 @@
+//! The time of the next repair.
+
+use crate::limits::{REPAIR_PAUSE_MS, REPAIR_REST_FACTOR, REPAIR_REST_MS_MAX};
+use quorate_model::base::time::Timestamp;
+
+/// The next repair of one application.
+#[derive(Debug, Default)]
+pub(super) struct RepairSchedule {
+    next: Option<(Timestamp, Occasion)>,
+    /// The last pause before a periodic repair.
+    pause_ms: u64,
+    /// The end of the rest after the last repair.
+    rested_at: Timestamp,
+    /// True if the last change has failed.
+    has_failed_change: bool,
+}
+
+/// The reason for a repair. A later one outranks an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Occasion {
+    /// The pause after a failure is over.
+    Pause,
+    /// A later change has succeeded, or a client has repeated a change.
+    Change,
+    /// An operator asks for it, so it does not wait for the rest.
+    Command,
+}
+
+impl RepairSchedule {
+    pub(super) fn due(&self) -> Option<Timestamp> {
+        let (at, occasion) = self.next?;
+        Some(if occasion == Occasion::Command { at } else { at.max(self.rested_at) })
+    }
+
+    /// Returns whether a client has caused the repair, and it begins so soon that the client can wait.
+    pub(super) fn is_imminent(&self, now: Timestamp) -> bool {
+        self.next.is_some_and(|(_, occasion)| occasion != Occasion::Pause)
+            && self.due().is_some_and(|due| due <= now.plus_ms(*REPAIR_PAUSE_MS.start()))
+    }
+
+    pub(super) fn plan(&mut self, at: Timestamp, occasion: Occasion) {
+        let (planned_at, planned_for) = self.next.unwrap_or((at, occasion));
+        self.next = Some((planned_at.min(at), planned_for.max(occasion)));
+    }
+
+    /// Plans a periodic repair. A new kind of failure begins with the shortest pause again.
+    pub(super) fn plan_after_pause(&mut self, now: Timestamp, is_new_failure: bool) {
+        let doubled = if is_new_failure { 0 } else { self.pause_ms.saturating_mul(2) };
+        if is_new_failure || self.next.is_none() {
+            self.pause_ms = doubled.clamp(*REPAIR_PAUSE_MS.start(), *REPAIR_PAUSE_MS.end());
+            self.plan(now.plus_ms(self.pause_ms), Occasion::Pause);
+        }
+    }
+
+    /// Ends the plan, because a whole content is on its way. Returns the occasion.
+    pub(super) fn take(&mut self) -> Option<Occasion> {
+        self.next.take().map(|(_, occasion)| occasion)
+    }
+
+    pub(super) fn note_failed_change(&mut self) {
+        self.has_failed_change = true;
+    }
+
+    /// The first success after a failed change ends the rest, because it has probably removed the cause.
+    pub(super) fn note_applied_change(&mut self) {
+        if std::mem::take(&mut self.has_failed_change) {
+            self.rested_at = Timestamp::default();
+        }
+    }
+
+    /// Begins the rest after a repair.
+    pub(super) fn rest(&mut self, began: Timestamp, now: Timestamp) {
+        let rest_ms = now.ms_since(began).saturating_mul(REPAIR_REST_FACTOR);
+        self.rested_at = now.plus_ms(rest_ms.min(REPAIR_REST_MS_MAX));
+    }
+}

@@ -1,0 +1,236 @@
+//! The answers of the state machine to clients, to operators, to other members and to the disk.
+
+use super::fitness::Condition;
+use super::unapplied::UnappliedList;
+use super::versions::{DeviceVersions, StoredVersions};
+use super::{CommitKind, Convergence, Failure, Link, Occasion, OpenCommit, Version};
+use crate::application::changed_paths::{ChangedPaths, PathQuery};
+use crate::application::planted::{Bug, is_planted};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::time::Timestamp;
+use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange, UnappliedPath};
+use quorate_model::management::alarms::duration;
+use quorate_model::management::view::{ApplicationPresence, ApplicationState, Repairs};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The part of the state that outlasts a restart of the agent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredConvergence {
+    instance: Option<String>,
+    versions: StoredVersions,
+    failure: Option<Failure>,
+    unapplied: UnappliedList,
+    /// The revision that it has not answered in time.
+    overdue: Option<Revision>,
+}
+
+impl Convergence {
+    /// Returns the state after a restart.
+    pub(crate) fn of_stored(stored: StoredConvergence) -> Self {
+        let StoredConvergence { instance, versions, failure, unapplied, overdue } = stored;
+        let versions = DeviceVersions::of_stored(versions);
+        Self { instance, versions, failure, unapplied, overdue, ..Self::default() }
+    }
+
+    /// Returns the state for the disk. `newest` is the revision of running.
+    pub(crate) fn stored(&self, now: Timestamp, newest: Option<Revision>) -> StoredConvergence {
+        StoredConvergence {
+            instance: self.instance.clone(),
+            versions: self.versions.stored(newest, self.link != Link::Absent),
+            failure: self.failure.clone(),
+            unapplied: self.unapplied.clone(),
+            overdue: self.overdue.or(self.hanging(now).map(|it| it.after.revision)),
+        }
+    }
+
+    /// Notes that the stored revisions belong to another history, as after a rejoin.
+    pub(crate) fn lose_history(&mut self) {
+        self.versions.lose();
+        self.overdue = self.overdue.map(|_| Revision(0));
+        for failure in self.failure.iter_mut() {
+            (failure.first, failure.through) = (Revision(0), Revision(0));
+        }
+    }
+
+    /// Returns whether the application has answered everything up to a revision that concerns it.
+    pub(crate) fn has_passed(&self, revision: Revision) -> bool {
+        self.answered >= Some(self.told.min(revision))
+    }
+
+    /// Returns whether this revision, or a later one, has concerned the application.
+    pub(crate) fn is_concerned_since(&self, revision: Revision) -> bool {
+        self.told >= revision
+    }
+
+    /// Returns whether the device uses a revision that concerns it, or `None` if the client must wait.
+    pub(crate) fn outcome(&self, now: Timestamp, revision: Revision) -> Option<bool> {
+        if !self.has_passed(revision) {
+            return (self.link == Link::Absent || self.hanging(now).is_some()).then_some(false);
+        }
+        (!self.is_being_repaired(now)).then(|| self.has_applied(revision))
+    }
+
+    /// Returns whether the application has answered a revision, and has not failed with it.
+    pub(crate) fn has_applied(&self, revision: Revision) -> bool {
+        let has_failed = |it: &Failure| (it.first..=it.through).contains(&revision);
+        self.has_passed(revision) && !self.failure.as_ref().is_some_and(has_failed)
+    }
+
+    /// Returns whether a repair that a client has caused is about to show the state of the device.
+    pub(crate) fn is_being_repaired(&self, now: Timestamp) -> bool {
+        let is_caused = |it: &OpenCommit| matches!(it.kind, CommitKind::Whole { repair: Some(by), .. } if by != Occasion::Pause);
+        let is_next =
+            self.link != Link::Absent && self.wanted.is_none() && self.repairs.is_imminent(now);
+        (is_next || self.open.iter().any(is_caused)) && self.hanging(now).is_none()
+    }
+
+    /// Returns whether the application is known not to use the newest revision that concerns it.
+    pub(crate) fn is_out_of_step(&self, now: Timestamp) -> bool {
+        self.has_failed() || self.is_held_up(now)
+    }
+
+    /// Returns whether a repair could end an alarm.
+    pub(crate) fn can_be_repaired(&self) -> bool {
+        self.failure.is_some() && self.terms.repairs != Repairs::Never
+    }
+
+    /// Returns the revision up to which the device is known to have running, which is at `newest`.
+    pub(crate) fn applied_through(&self, newest: Revision) -> Revision {
+        match &self.wanted {
+            _ if self.has_failed() => Revision(0),
+            Some(_) => self.answered.unwrap_or_default(),
+            None => newest,
+        }
+    }
+
+    /// Returns whether it waits for current data to remove its leftovers.
+    pub(crate) fn owes_removal(&self) -> bool {
+        self.owes_removal
+    }
+
+    /// Returns the paths that the application has named as not created.
+    pub(crate) fn uncreated(&self) -> impl Iterator<Item = &str> {
+        self.unapplied.uncreated()
+    }
+
+    fn has_failed(&self) -> bool {
+        self.failure.is_some() || self.unapplied.failed_deletion().is_some()
+    }
+
+    /// Returns whether a revision waits, and nobody knows for how long.
+    fn is_held_up(&self, now: Timestamp) -> bool {
+        self.overdue.is_some()
+            || self.hanging(now).is_some()
+            || self.link == Link::Absent && self.wanted.is_some()
+    }
+
+    fn hanging(&self, now: Timestamp) -> Option<&OpenCommit> {
+        let hangs = |it: &&OpenCommit| now.ms_since(it.since) >= self.terms.hang_ms;
+        self.open.front().filter(hangs).filter(|_| !is_planted(Bug::HangUnnoticed))
+    }
+
+    /// Returns the question whose answer `set_pending` needs, if the present list is outdated.
+    pub(crate) fn pending_needed(&self, now: Timestamp) -> Option<(Version, PathQuery)> {
+        let wanted = self.wanted.as_ref().filter(|_| self.versions.held().next().is_some())?;
+        let is_known = self.pending.as_ref().is_some_and(|(known, _)| known.is(wanted));
+        let query = || PathQuery::Pending {
+            versions: self.versions.held().map(|it| it.tree.clone()).collect(),
+            after: wanted.tree.clone(),
+        };
+        (self.is_held_up(now) && !is_known).then(|| (wanted.clone(), query()))
+    }
+
+    pub(crate) fn set_pending(&mut self, version: Version, mut paths: ChangedPaths) {
+        paths.deletions.iter_mut().for_each(|it| it.text = String::new());
+        self.pending = self.wanted.is_some().then_some((version, paths));
+    }
+
+    /// Returns the fitness of a required application. Call this regularly.
+    pub(crate) fn fitness(
+        &mut self,
+        now: Timestamp,
+        newest: Revision,
+        presence: ApplicationPresence,
+    ) -> Fitness {
+        let is_away = self.link != Link::Following || presence == ApplicationPresence::Late;
+        let failed = self.failure.as_ref().map(|it| it.first);
+        let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
+        let condition = match (self.hanging(now), failed) {
+            (Some(open), _) => Condition::Hangs(open.after.revision),
+            (None, Some(revision)) => Condition::Broken(revision),
+            (None, None) if is_away => Condition::Broken(newest),
+            (None, None) => Condition::Works(self.applied_through(newest)),
+        };
+        self.fitness.look(now, condition)
+    }
+
+    /// Returns the application's own words for its alarm.
+    pub(crate) fn reason(&self) -> Option<&str> {
+        let of_deletion = || self.unapplied.failed_deletion().map(|(_, reason)| reason);
+        self.failure.as_ref().map(|it| &*it.reason).or_else(of_deletion)
+    }
+
+    /// Fills in the state for operators.
+    pub(crate) fn show(&self, now: Timestamp, shown: &mut ApplicationState) {
+        // Every user can read the alarm, so it must not contain the reason.
+        let failed = self.failure.as_ref().map(|it| it.last);
+        let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
+        let hanging = self.hanging(now).map(|it| it.after.revision);
+        shown.alarm = match (hanging, failed) {
+            (Some(revision), _) => Some(format!(
+                "has not answered revision {revision} within {}",
+                duration(self.terms.hang_ms)
+            )),
+            (None, Some(revision)) => Some(format!("could not apply revision {revision}")),
+            (None, None) => self.overdue.map(|it| format!("has not applied revision {it}")),
+        };
+        shown.alarm_reason = self.reason().filter(|_| hanging.is_none()).map(str::to_owned);
+
+        shown.revisions_behind = self.behind;
+        shown.repairs = match &self.failure {
+            Some(failure) if failure.is_stated => Repairs::ByApplication,
+            Some(_) => self.terms.repairs,
+            None => Repairs::Never,
+        };
+
+        let mut seen = BTreeSet::new();
+        let all = self.unapplied.shown().chain(self.pending_paths(now));
+        shown.unapplied = all.filter(|it| seen.insert((it.cause, it.path.clone()))).collect();
+
+        // One row is enough for a reason that belongs to the whole commit.
+        let mut failed = shown.unapplied.iter_mut().filter(|it| it.cause == UnappliedCause::Failed);
+        if let Some(unnamed) = failed.find(|it| it.reason.is_none()) {
+            unnamed.reason = self.reason().map(str::to_owned);
+        }
+    }
+
+    fn pending_paths(&self, now: Timestamp) -> Vec<UnappliedPath> {
+        if !self.is_held_up(now) || !self.terms.applies {
+            return Vec::new();
+        }
+
+        let revision = self.pending.as_ref().map_or(self.told, |(version, _)| version.revision);
+        let cause = UnappliedCause::Pending;
+        let listed = |path: &String, change| UnappliedPath {
+            path: path.clone(),
+            change,
+            cause,
+            revision,
+            reason: None,
+        };
+
+        let mut all = Vec::new();
+        let paths = self.pending.as_ref().map(|(_, paths)| paths);
+        if let Some(ChangedPaths { deletions, others, .. }) = paths {
+            all.extend(deletions.iter().map(|it| listed(&it.path, UnappliedChange::Delete)));
+            all.extend(others.iter().map(|(path, change)| listed(path, *change)));
+        }
+        if all.is_empty() || self.versions.has_gap() || paths.is_some_and(|it| it.has_more_others) {
+            all.extend(
+                self.terms.roots.iter().map(|it| listed(&it.path, UnappliedChange::Unknown)),
+            );
+        }
+        all
+    }
+}

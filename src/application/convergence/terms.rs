@@ -1,0 +1,83 @@
+//! The promises of an application that decide how its device returns to running.
+
+use crate::application::attach::{Attach, ChangeForm, ChangePhase, Leftovers};
+use crate::application::changed_paths::Deletion;
+use crate::limits::COMMIT_HANGS_MS;
+use quorate_model::management::view::Repairs;
+
+/// The terms of the last connection.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Terms {
+    /// False if the application gets no `commit`.
+    pub(super) applies: bool,
+    pub(super) repairs: Repairs,
+    pub(super) leftovers: Leftovers,
+    /// True if it remembers the applied entries, repeats the failed ones with each commit, and
+    /// deletes those that a whole content lacks.
+    pub(super) remembers_entries: bool,
+    pub(super) hang_ms: u64,
+    /// The subscriptions, each as a deletion of unknown nodes.
+    pub(super) roots: Vec<Deletion>,
+}
+
+impl Terms {
+    /// Returns the terms of an application on the socket.
+    pub(crate) fn of(attach: &Attach) -> Self {
+        let roots = attach.subscriptions.iter().map(|it| Deletion {
+            path: it.text.clone(),
+            subscription: it.text.clone(),
+            is_item: it.form == ChangeForm::Items,
+            text: String::new(),
+        });
+        let roots: Vec<_> = roots.collect();
+
+        // Every item comes again with a repair, so a hook could restart its daemon each minute.
+        let is_periodic = attach.accepts_retries || roots.iter().all(|it| !it.is_item);
+        // The libraries of the first protocol can only be recognized by their pipeline.
+        let is_earlier_library =
+            attach.protocol == 1 && attach.has_pipeline && attach.leftovers == Leftovers::Report;
+        Self {
+            applies: attach.has(ChangePhase::Commit),
+            repairs: if is_periodic { Repairs::Periodic } else { Repairs::OnDemand },
+            leftovers: attach.leftovers,
+            remembers_entries: attach.instance.is_some() || is_earlier_library,
+            hang_ms: COMMIT_HANGS_MS.max(attach.deadline_ms),
+            roots,
+        }
+    }
+
+    /// Returns the terms of a linked participant with these paths. It has no deletions to miss, because
+    /// it starts with the agent.
+    pub(crate) fn of_linked(paths: &[String], deadline_ms: u64, can_repair: bool) -> Self {
+        let root = |path: &str| Deletion { path: path.to_owned(), ..Deletion::default() };
+        let roots = paths.iter().map(|path| root(path)).chain(paths.is_empty().then(|| root("/")));
+        Self {
+            applies: true,
+            repairs: if can_repair { Repairs::Periodic } else { Repairs::Never },
+            leftovers: Leftovers::Sweep,
+            remembers_entries: false,
+            hang_ms: COMMIT_HANGS_MS.max(deadline_ms),
+            roots: roots.collect(),
+        }
+    }
+
+    /// Returns whether the answer to each commit covers all that has failed before.
+    pub(super) fn repeats_all_failures(&self) -> bool {
+        self.remembers_entries && self.roots.iter().all(|it| !it.is_item)
+    }
+
+    /// Returns whether a new process can leave parts of earlier entries in the device.
+    pub(super) fn may_keep_leftovers(&self) -> bool {
+        matches!(self.leftovers, Leftovers::Report | Leftovers::Send)
+    }
+
+    /// Returns whether its hook does not get the deletion of an entry that this process has never applied.
+    pub(super) fn skips_unknown_deletions(&self) -> bool {
+        self.remembers_entries && self.leftovers == Leftovers::Report
+    }
+
+    /// Returns whether the application removes leftovers itself, or gets their deletions.
+    pub(super) fn removes_leftovers(&self) -> bool {
+        matches!(self.leftovers, Leftovers::Send | Leftovers::Sweep)
+    }
+}

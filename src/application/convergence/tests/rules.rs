@@ -1,0 +1,190 @@
+//! Single rules of the state machine.
+
+use super::hardware::{Driver, MODULE};
+use super::{Freshness, Revision, World, compile_for_test, json};
+use crate::application::convergence::Occasion;
+use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
+use quorate_model::management::view::ApplicationPresence;
+use serde_json::Value;
+
+fn world(terms: Value, driver: Driver) -> World {
+    let mut world = World::new(&compile_for_test(&[("m", MODULE)]), terms, driver);
+    world.run_for(0);
+    world
+}
+
+fn ports(numbers: impl IntoIterator<Item = usize>) -> Value {
+    json!({ "port": Vec::from_iter(numbers.into_iter().map(|it| json!({ "name": format!("a{it}") }))) })
+}
+
+fn failing(terms: Value, driver: Driver) -> World {
+    let mut world = world(terms, driver);
+    world.driver.fails = true;
+    world.commit(ports([1]));
+    while world.step() {}
+    world
+}
+
+fn listed(world: &World) -> Vec<(UnappliedCause, UnappliedChange)> {
+    world.shown().unapplied.iter().map(|it| (it.cause, it.change)).collect()
+}
+
+#[test]
+fn the_pauses_between_repairs_double_up_to_a_minute() {
+    let mut world = failing(json!({}), Driver::default());
+    let mut pauses = Vec::new();
+    for _ in 0..8 {
+        let due = world.machine.repair_due().unwrap();
+        pauses.push(due.ms_since(world.now) / 1000);
+        world.now = due;
+        while world.step() {}
+    }
+    assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
+}
+
+#[test]
+fn a_repeated_change_does_not_shorten_the_rest_after_a_long_repair() {
+    let mut world = failing(json!({}), Driver::default());
+    world.now = world.machine.repair_due().unwrap();
+    world.step();
+    world.now = world.now.plus_ms(3000);
+    world.step();
+
+    world.machine.request_repair(world.now, Occasion::Change);
+    assert_eq!(world.machine.repair_due(), Some(world.now.plus_ms(30_000)));
+    world.machine.request_repair(world.now, Occasion::Command);
+    assert_eq!(world.machine.repair_due(), Some(world.now));
+}
+
+#[test]
+fn the_first_success_after_a_failed_change_ends_the_rest() {
+    let mut world = failing(json!({}), Driver::default());
+    world.now = world.machine.repair_due().unwrap();
+    world.step();
+    world.now = world.now.plus_ms(3000);
+    world.step();
+
+    world.driver.fails = false;
+    world.commit(ports([]));
+    world.run_for(0);
+    assert_eq!(world.shown().alarm, None);
+}
+
+#[test]
+fn items_are_repaired_periodically_only_with_consent() {
+    for retry in [false, true] {
+        let subscriptions =
+            json!([{ "path": "/m:c/port" }, { "path": "/m:c/bridge", "form": "items" }]);
+        let mut world =
+            failing(json!({ "subscriptions": subscriptions, "retry": retry }), Driver::default());
+        assert_eq!(world.machine.repair_due().is_some(), retry);
+
+        world.driver.fails = false;
+        world.commit(ports([1, 2]));
+        (0..2).for_each(|_| assert!(world.step()));
+        assert_eq!(
+            world.machine.outcome(world.now, Revision(2)),
+            None,
+            "the ok waits for the repair"
+        );
+        while world.step() {}
+        assert_eq!(world.machine.outcome(world.now, Revision(2)), Some(true));
+        assert_eq!(world.shown().alarm, None);
+    }
+}
+
+#[test]
+fn the_outcome_of_an_older_revision_ends_no_alarm() {
+    let mut world = failing(json!({}), Driver::default());
+    world.machine.restate(Revision(0), None);
+    assert!(world.shown().alarm.is_some());
+    world.machine.restate(Revision(1), None);
+    assert_eq!((world.shown().alarm, listed(&world)), (None, vec![]));
+}
+
+#[test]
+fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
+    let mut world = world(json!({}), Driver::new(true, true));
+    world.machine.restate(Revision(0), Some("the card is gone".to_owned()));
+    assert_eq!(world.machine.repair_due(), None);
+
+    world.machine.request_repair(world.now, Occasion::Command);
+    world.run_for(1);
+    assert!(world.shown().alarm.is_some());
+}
+
+#[test]
+fn stale_content_comes_without_deletions_and_is_followed_by_a_repair() {
+    let mut world = world(json!({ "leftovers": "send" }), Driver::default());
+    world.commit(ports([1]));
+    world.run_for(0);
+    world.disconnect(false);
+    world.commit(ports([]));
+    world.connect();
+
+    world.backlog.as_mut().unwrap().pop();
+    let (newest, schema) = (world.newest(), world.schema.clone());
+    let missed = world.machine.begin_whole(world.now, &schema, newest.clone(), Freshness::Stale);
+    world.send([&newest.tree; 2], Some(&missed));
+    world.run_for(100);
+    assert_eq!(world.driver.differences(&ports([])).len(), 1);
+
+    world.machine.became_current(world.now);
+    world.run_for(0);
+    assert!(world.driver.differences(&ports([])).is_empty());
+}
+
+#[test]
+fn one_entry_stands_for_the_paths_beyond_the_limit() {
+    let mut world = world(json!({ "subscriptions": [{ "path": "/m:c/port" }] }), Driver::default());
+    world.driver.fails = true;
+    world.commit(ports(0..=UNAPPLIED_PATHS_MAX));
+    while world.step() {}
+
+    let all = listed(&world);
+    assert_eq!(all.len(), UNAPPLIED_PATHS_MAX + 1);
+    assert_eq!(all[0], (UnappliedCause::Failed, UnappliedChange::Unknown));
+}
+
+#[test]
+fn beyond_the_kept_versions_the_missed_deletions_are_unknown() {
+    let mut world = world(json!({ "subscriptions": [{ "path": "/m:c/port" }] }), Driver::default());
+    for number in 0..=DEVICE_VERSIONS_MAX {
+        world.commit(ports(0..=number));
+        world.connect();
+        world.step();
+        world.disconnect(false);
+    }
+    world.connect();
+    world.run_for(0);
+    assert_eq!(listed(&world), [(UnappliedCause::Missed, UnappliedChange::Unknown)]);
+
+    world.machine.forget();
+    assert_eq!(listed(&world), []);
+}
+
+#[test]
+fn a_required_application_is_stuck_after_half_a_minute_and_then_backs_off() {
+    let mut world = world(json!({}), Driver::default());
+    let seconds_until = |world: &mut World, is_it: fn(Fitness) -> bool| {
+        let mut each = (0..1000).map(|_| {
+            let fitness = world.machine.fitness(
+                world.now,
+                world.newest().revision,
+                ApplicationPresence::Present,
+            );
+            world.run_for(0);
+            fitness
+        });
+        each.position(is_it).unwrap()
+    };
+
+    for back_off_s in [5, 10, 20] {
+        world.disconnect(false);
+        assert_eq!(seconds_until(&mut world, |it| matches!(it, Fitness::Stuck(_))), 30);
+        world.connect();
+        world.run_for(0);
+        assert_eq!(seconds_until(&mut world, |it| matches!(it, Fitness::Fit(_))), back_off_s);
+    }
+}

@@ -1,0 +1,157 @@
+//! The versions of the configuration that a device may hold. They show which deletions its application
+//! has missed.
+
+use crate::limits::DEVICE_VERSIONS_MAX;
+use quorate_model::base::ids::Revision;
+use quorate_model::yang::tree::Tree;
+use serde::{Deserialize, Serialize};
+
+/// Running at a revision.
+#[derive(Debug, Clone)]
+pub(crate) struct Version {
+    pub(crate) revision: Revision,
+    pub(crate) tree: Tree,
+}
+
+/// The versions that nobody has compared with running yet. There are none while an application keeps up,
+/// so that it holds no earlier revision in memory.
+#[derive(Debug, Default)]
+pub(super) struct DeviceVersions {
+    /// The last one that the application has answered, while it is behind.
+    answered: Option<Version>,
+    /// Those from before the last whole content, oldest first.
+    earlier: Vec<Version>,
+    /// Those from before the start of the agent, until they are fetched from the history.
+    stored: Option<RevisionSpan>,
+    /// True if some are lost.
+    has_gap: bool,
+    /// True if another process has applied them.
+    is_inherited: bool,
+    /// The bytes of the changes during the absence of the application.
+    outlasted_bytes: u64,
+}
+
+/// The revisions of which a device may hold parts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RevisionSpan {
+    pub(crate) first: Revision,
+    /// `None` if the application was connected, so that it may have got later ones.
+    pub(crate) last: Option<Revision>,
+}
+
+/// The versions in the form for the disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct StoredVersions {
+    /// `None` if the node had no configuration yet.
+    revisions: Option<RevisionSpan>,
+    has_gap: bool,
+    is_inherited: bool,
+}
+
+impl Version {
+    /// A provisional change repeats its revision, so the number is not enough.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        self.revision == other.revision && self.tree.root.known_equal(&other.tree.root)
+    }
+}
+
+impl DeviceVersions {
+    pub(super) fn of_stored(stored: StoredVersions) -> Self {
+        let StoredVersions { revisions, has_gap, is_inherited } = stored;
+        Self { stored: revisions, has_gap, is_inherited, ..Self::default() }
+    }
+
+    /// Returns the form for the disk. Without versions of its own, the device has `newest`.
+    pub(super) fn stored(&self, newest: Option<Revision>, is_connected: bool) -> StoredVersions {
+        let held = || self.held().map(|it| it.revision);
+        let first = held().chain(self.stored.map(|it| it.first)).min().or(newest);
+        let last = match self.stored {
+            _ if is_connected => None,
+            Some(stored) => stored.last,
+            None => held().max().or(newest),
+        };
+
+        let revisions = first.map(|first| RevisionSpan { first, last });
+        StoredVersions { revisions, has_gap: self.has_gap, is_inherited: self.is_inherited }
+    }
+
+    pub(super) fn to_recall(&self) -> Option<RevisionSpan> {
+        self.stored
+    }
+
+    /// Takes the stored versions. Returns false if they are here already.
+    pub(super) fn recalled(&mut self, versions: Vec<Version>, is_complete: bool) -> bool {
+        if self.stored.take().is_none() {
+            return false;
+        }
+
+        self.has_gap |= !is_complete;
+        let later = std::mem::take(&mut self.earlier);
+        versions.into_iter().chain(later).for_each(|version| self.keep(version));
+        true
+    }
+
+    pub(super) fn set_answered(&mut self, version: Option<Version>) {
+        self.answered = version;
+    }
+
+    /// Keeps a version that the application may have applied.
+    pub(super) fn keep(&mut self, version: Version) {
+        if self.earlier.iter().any(|it| it.tree.root.known_equal(&version.tree.root)) {
+            return;
+        }
+        if self.earlier.len() >= DEVICE_VERSIONS_MAX {
+            self.has_gap = true;
+            return;
+        }
+        self.earlier.push(version);
+    }
+
+    /// Ends the series of commits, because the connection has ended or a whole content comes.
+    pub(super) fn interrupt(&mut self) {
+        self.answered.take().into_iter().for_each(|version| self.keep(version));
+    }
+
+    pub(super) fn inherit(&mut self) {
+        self.is_inherited = true;
+    }
+
+    /// Counts a change that an absent application misses. Past the limit, the versions would take too
+    /// much memory.
+    pub(super) fn outlast(&mut self, bytes: u64, bytes_max: u64) {
+        self.interrupt();
+        if self.earlier.is_empty() {
+            return;
+        }
+
+        self.outlasted_bytes = self.outlasted_bytes.saturating_add(bytes);
+        if self.outlasted_bytes > bytes_max {
+            self.lose();
+        }
+    }
+
+    /// Gives up the versions, so that nobody knows which deletions the device lacks.
+    pub(super) fn lose(&mut self) {
+        *self = Self { has_gap: true, is_inherited: self.is_inherited, ..Self::default() };
+    }
+
+    /// Returns all versions that the device may hold, oldest first.
+    pub(super) fn held(&self) -> impl Iterator<Item = &Version> {
+        self.earlier.iter().chain(&self.answered)
+    }
+
+    /// Returns the earlier versions that can differ from `tree`.
+    pub(super) fn other_than(&self, tree: &Tree) -> Vec<Tree> {
+        let trees = self.earlier.iter().map(|it| &it.tree);
+        trees.filter(|it| !it.root.known_equal(&tree.root)).cloned().collect()
+    }
+
+    pub(super) fn has_gap(&self) -> bool {
+        self.has_gap
+    }
+
+    pub(super) fn is_inherited(&self) -> bool {
+        self.is_inherited
+    }
+}

@@ -1,0 +1,29 @@
+//! Bugs that a test can plant, to show that the tests with model hardware find them.
+
+/// A mistake in the decisions about applications.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bug {
+    /// Any later success ends the alarm of a failed commit.
+    SuccessEndsAlarm,
+    /// Deletions come after the other changes.
+    DeletionsLast,
+    /// A whole content counts as the proof of every deletion.
+    DeletionsForgotten,
+    /// A commit without an answer raises no alarm.
+    HangUnnoticed,
+}
+
+#[cfg(test)]
+thread_local! {
+    pub(super) static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(test)]
+pub(super) fn is_planted(bug: Bug) -> bool {
+    PLANTED.get() == Some(bug)
+}
+
+#[cfg(not(test))]
+pub(super) fn is_planted(_: Bug) -> bool {
+    false
+}

@@ -1,0 +1,54 @@
+//! The end of runs with seeds: the required application of the leader is stuck (PROTOCOL E5, L18).
+
+use super::oracle::{Violation, ensure};
+use super::sharing::{STRAY, settle_us};
+use super::world::{MS, World};
+use crate::agent::sharing::ShareRequest;
+use crate::level::CONVERGENCE;
+use quorate_model::base::ids::Revision;
+use quorate_model::base::unapplied::{ApplicationReport, Fitness};
+
+/// The revision that the device of the leader lacks.
+const LACKING: Revision = Revision(12);
+
+impl World {
+    /// Checks that the leader stays while no other device is better (S51), and then hands over (V26).
+    pub(super) fn get_stuck(&mut self, members: &[usize]) -> Result<(), Violation> {
+        let alive: Vec<usize> =
+            members.iter().copied().filter(|n| self.nodes[*n].life.is_some()).collect();
+        let Some(leader) = alive.iter().copied().find(|n| self.nodes[*n].decides()) else {
+            return Ok(());
+        };
+        let others: Vec<usize> = alive.into_iter().filter(|n| *n != leader).collect();
+        if others.is_empty() || self.oracle.history.last_state().level < CONVERGENCE {
+            return Ok(());
+        }
+
+        // Stray copies of the better reports must not count after the last one.
+        self.network.weather.stray = STRAY;
+        for applied in [LACKING, Revision(LACKING.0 - 1)] {
+            self.report_fitness(&others, Fitness::Fit(Some(applied)));
+            self.run_until(self.time + 5 * MS)?;
+        }
+        self.network.weather.clear();
+        self.run_until(self.time + settle_us(members))?;
+
+        self.report_fitness(&[leader], Fitness::Stuck(LACKING));
+        self.run_until(self.time + settle_us(members))?;
+        let stays = self.nodes[leader].decides();
+        ensure("S51", stays, || format!("{leader} hands over to a device that is no better"))?;
+
+        self.report_fitness(&others, Fitness::Fit(Some(LACKING)));
+        self.run_until(self.time + settle_us(members))?;
+        let has_moved = others.iter().any(|n| self.nodes[*n].decides());
+        ensure("V26", has_moved, || format!("{leader} still leads"))
+    }
+
+    fn report_fitness(&mut self, members: &[usize], fitness: Fitness) {
+        for n in members {
+            let report =
+                ApplicationReport { name: "dataplane".into(), fitness, ..Default::default() };
+            self.ask_to_share(*n, ShareRequest::Applications(vec![report]), None);
+        }
+    }
+}

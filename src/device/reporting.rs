@@ -1,0 +1,95 @@
+//! The state of the applications of this node, for the other members and for the operational datastore.
+
+use super::registry::Registry;
+use crate::limits::{REPORTED_PATHS_BYTES_MAX, REPORTED_PATHS_MAX};
+use crate::runtime::lock;
+use quorate_model::base::unapplied::{ApplicationReport, Fitness, UnappliedChange, UnappliedPath};
+use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
+use quorate_model::management::path_edit::key_path;
+use quorate_model::yang::origin::DeviceMark;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use std::sync::Arc;
+
+impl Registry {
+    /// Returns the applications that matter to the other members. The applied revision changes with each
+    /// commit, so it is stated only while another member is stuck.
+    pub(crate) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
+        let (newest, records) = {
+            let state = lock(&self.state);
+            let records = state.with_waits().map(|(record, wait)| (Arc::clone(record), wait));
+            (state.revision().unwrap_or_default(), Vec::from_iter(records))
+        };
+
+        let (mut reports, mut bytes_left) = (Vec::new(), REPORTED_PATHS_BYTES_MAX);
+        for (record, wait) in records {
+            let shown = record.shown();
+            let fitness = match shown
+                .is_required
+                .then(|| record.with(|it, now| it.fitness(now, newest, shown.presence)))
+            {
+                Some(Fitness::Fit(_)) if !is_other_stuck => Fitness::Fit(None),
+                fitness => fitness.unwrap_or_default(),
+            };
+            let report = ApplicationReport {
+                name: String::new(),
+                wait_ms: wait.and_then(|wait| wait.as_millis().try_into().ok()),
+                has_failed: record.with(|it, _| it.can_be_repaired()),
+                fitness,
+                unapplied: first_paths(shown.unapplied, &mut bytes_left),
+            };
+            if report != ApplicationReport::default() {
+                reports.push(ApplicationReport { name: shown.name, ..report });
+            }
+        }
+        reports
+    }
+
+    /// Returns the marks of the nodes that an application could not create (RFC 8342, 5.3). A node that
+    /// the device reports exists in any case.
+    pub(crate) fn uncreated<'a>(
+        &self,
+        schema: &Schema,
+        reported: impl Iterator<Item = &'a DeviceReport>,
+    ) -> DeviceMarks {
+        let mut paths = Vec::new();
+        for record in lock(&self.state).records() {
+            record.with(|it, _| paths.extend(it.uncreated().map(str::to_owned)));
+        }
+        if paths.is_empty() {
+            return DeviceMarks::new();
+        }
+
+        let reported = reported.map(|it| Tree { root: it.root.clone(), ..Tree::default() });
+        let reported: Vec<Tree> = reported.collect();
+        // The items below such a node are applied one by one.
+        let is_whole =
+            |node| !schema.node(node).is_non_presence_container() && !schema.node(node).is_key();
+        paths
+            .iter()
+            .filter_map(|path| path_text::parse(schema, path))
+            .filter(|path| path.0.last().is_some_and(|step| is_whole(step.node)))
+            .map(|path| key_path(schema, &path))
+            .filter(|path| !reported.iter().any(|tree| tree.has(path)))
+            .map(|path| (path, DeviceMark::NotApplied))
+            .collect()
+    }
+}
+
+/// Returns the paths that fit a report. The root stands for the rest.
+fn first_paths(all: Vec<UnappliedPath>, bytes_left: &mut usize) -> Vec<UnappliedPath> {
+    let mut first = Vec::new();
+    for it in all {
+        let bytes = it.path.len() + it.reason.as_ref().map_or(0, String::len);
+        if first.len() >= REPORTED_PATHS_MAX || bytes > *bytes_left {
+            let (path, change) = ("/".to_owned(), UnappliedChange::Unknown);
+            first.retain(|other: &UnappliedPath| other.path != path);
+            first.push(UnappliedPath { path, change, reason: None, ..it });
+            break;
+        }
+        *bytes_left -= bytes;
+        first.push(it);
+    }
+    first
+}

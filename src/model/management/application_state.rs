@@ -1,0 +1,62 @@
+//! The applications of a node, as readers see them.
+
+use crate::base::time::WallTime;
+use crate::base::unapplied::UnappliedPath;
+
+/// An application or a linked participant of this node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ApplicationState {
+    pub name: String,
+    pub is_required: bool,
+    /// True if the settings leave logins to it.
+    pub checks_logins: bool,
+    pub presence: ApplicationPresence,
+    /// The time of the last change of `presence`.
+    pub since: WallTime,
+    /// The process and the account of the last connection.
+    pub process: Option<u32>,
+    pub account: Option<String>,
+    /// The revisions that concern the application, and that it has not answered.
+    pub revisions_behind: u64,
+    pub refusals: u64,
+    pub missed_deadlines: u64,
+    /// True if the application has followed the configuration, also before the start of this node.
+    pub is_remembered: bool,
+    /// True if it is asked about changes while it is present.
+    pub votes: bool,
+    pub repairs: Repairs,
+    /// Says which revision the application has not applied, until the device has it.
+    pub alarm: Option<String>,
+    /// The application's own words for `alarm`. They can contain configuration data.
+    pub alarm_reason: Option<String>,
+    pub unapplied: Vec<UnappliedPath>,
+    pub last_error: Option<(WallTime, String)>,
+}
+
+/// The occasions on which an application that has failed gets the whole content again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Repairs {
+    /// No repair can end its alarm.
+    #[default]
+    Never,
+    /// After a later success, a repeated change, or a command.
+    OnDemand,
+    /// Also after pauses that grow.
+    Periodic,
+    /// The application has reported the failure later, and also reports its end.
+    ByApplication,
+}
+
+/// The part that an application takes at the moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ApplicationPresence {
+    #[default]
+    Absent,
+    /// It has not processed the whole configuration yet, or does not vote yet.
+    Starting,
+    Present,
+    /// It has missed the deadline of a vote, and is not asked until it answers.
+    Late,
+    /// It is code in the process of the agent.
+    Linked,
+}

@@ -1,0 +1,144 @@
+//! Asks another member about its applications, and answers such questions (PROTOCOL E5).
+
+use crate::device::receipts::Laggard;
+use crate::runtime::lock;
+use crate::service::SessionService;
+use crate::service::relay::RelayedMessage;
+use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_cluster::agent::sharing::{ShareAnswer, ShareRequest};
+use quorate_cluster::replication::shared::RelayedRequest;
+use quorate_model::base::ids::Revision;
+use quorate_model::management::error::{RequestError, not_ready};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// The beginning of these messages, which continue in JSON. No message of a client has it.
+const MARK: &[u8] = b"\0applications";
+
+/// A question to one member. The member of the client has checked the access rules.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Question {
+    /// Which applications that an ok waits for have not applied this revision?
+    Outcome(Revision),
+    /// A client has repeated a change, or has made this revision without changing its own view.
+    Repetition(Option<Revision>),
+    Retry(String),
+    Forget(String),
+}
+
+/// The answer to a question.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Standing {
+    pub(super) laggards: Vec<Laggard>,
+    /// True if the question names an application that the member does not know.
+    pub(super) is_unknown: bool,
+    /// The revision up to which no question about an outcome is needed.
+    applied_through: Revision,
+}
+
+/// The last `applied_through` of each member. Clients take turns to ask a member, and most of them
+/// then find their answer here. So they cannot use up the requests that members relay.
+#[derive(Default)]
+pub(in crate::service) struct MemberOutcomes(
+    Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<Revision>>>>,
+);
+
+fn encode(message: &impl Serialize) -> Vec<u8> {
+    [MARK, &serde_json::to_vec(message).unwrap_or_default()].concat()
+}
+
+fn decode<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Option<T> {
+    serde_json::from_slice(bytes.strip_prefix(MARK)?).ok()
+}
+
+/// Answers the request of another member, if it is about applications.
+pub(crate) async fn reply_to(sessions: &SessionService, message: &[u8]) -> Option<RelayedMessage> {
+    let standing = sessions.own_standing(decode(message)?).await;
+    Some(RelayedMessage { bytes: encode(&standing), is_error: false })
+}
+
+impl SessionService {
+    /// Answers a question for this member.
+    pub(super) async fn own_standing(&self, question: Question) -> Standing {
+        let applications = &self.applications;
+        let laggards = match question {
+            Question::Outcome(revision) => Ok(applications.await_revision(revision).await),
+            Question::Repetition(made) => Ok(self.repeat_after(made).await),
+            Question::Retry(name) => applications.retry(&name).await.map(Vec::from_iter),
+            Question::Forget(name) => self.forget_application(&name).await.map(|()| Vec::new()),
+        };
+        Standing {
+            is_unknown: laggards.is_err(),
+            laggards: laggards.unwrap_or_default(),
+            applied_through: applications.applied_through(),
+        }
+    }
+
+    async fn repeat_after(&self, made: Option<Revision>) -> Vec<Laggard> {
+        let laggards = match made {
+            Some(revision) => self.applications.await_revision(revision).await,
+            None => Vec::new(),
+        };
+        if laggards.is_empty() { self.applications.repeat().await } else { laggards }
+    }
+
+    async fn forget_application(&self, name: &str) -> Result<(), RequestError> {
+        self.applications.forget(name)?;
+
+        let applications = self.applications.clone();
+        // The write reports its own faults.
+        drop(crate::runtime::tasks::spawn_blocking(move || applications.store()).await);
+        Ok(())
+    }
+
+    /// Asks another member about the outcome of a change, when it is this client's turn.
+    pub(super) async fn ask_in_turn(
+        &self,
+        member: &str,
+        question: &Question,
+    ) -> Result<Standing, RequestError> {
+        let turn = {
+            let cluster = self.cluster();
+            let mut all = lock(&self.member_outcomes.0);
+            all.retain(|name, _| cluster.members.iter().any(|it| it.name == *name));
+            Arc::clone(all.entry(member.to_owned()).or_default())
+        };
+
+        let mut applied_through = turn.lock().await;
+        if matches!(question, Question::Outcome(revision) if *revision <= *applied_through) {
+            return Ok(Standing::default());
+        }
+        let standing = self.ask_about_applications(member, question).await?;
+        *applied_through = standing.applied_through;
+        Ok(standing)
+    }
+
+    /// Asks another member.
+    ///
+    /// # Errors
+    /// There is no such member, or no answer.
+    pub(super) async fn ask_about_applications(
+        &self,
+        member: &str,
+        question: &Question,
+    ) -> Result<Standing, RequestError> {
+        // Each of the questions can be repeated, so no outcome is in doubt.
+        let request =
+            RelayedRequest { is_read: true, message: encode(question), ..Default::default() };
+        match self.agent.ask(SessionEvent::Share(ShareRequest::Relay(member.into(), request))).await
+        {
+            Some(Answer::Shared(ShareAnswer::Replied { bytes, .. })) => {
+                decode(&bytes).ok_or_else(|| {
+                    RequestError::not_supported(format!(
+                        "the program of {member} is too old for this"
+                    ))
+                })
+            }
+            Some(Answer::Errors(mut errors)) if !errors.is_empty() => Err(errors.remove(0)),
+            _ => Err(not_ready("this member takes no part in its cluster".to_owned())),
+        }
+    }
+}

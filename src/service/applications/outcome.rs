@@ -1,0 +1,283 @@
+//! The applications of all members that lack the change of a client, and the commands for them.
+
+use super::members::{Question, Standing};
+use crate::application::message::{invalid, printable};
+use crate::device::receipts::{Laggard, Receipt};
+use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
+use crate::service::SessionService;
+use quorate_model::base::ids::Revision;
+use quorate_model::base::policy::Policy;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+/// The applications that have not applied a change, although the ok has waited for them.
+///
+/// Invariant: there is at least one.
+#[derive(Debug, Clone)]
+pub(crate) struct Unapplied {
+    /// Each with its member. Those of the client's member come first.
+    laggards: Vec<(String, Laggard)>,
+    /// The member of the client, if there are others.
+    own_member: Option<String>,
+}
+
+/// The effect of a request on running.
+pub(in crate::service) enum ChangeEffect {
+    /// It has made a revision. The receipts are those of this member.
+    Revision(Option<Revision>, Vec<Receipt>),
+    /// The view of this member had the change already. It may still have made this revision.
+    Repetition(Option<Revision>),
+}
+
+/// The members whose applications a request waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::service) enum AwaitedMembers {
+    Own,
+    All,
+}
+
+/// The applications of another member that a question concerns.
+#[derive(Default)]
+struct AskedMember {
+    awaited: Vec<String>,
+    wait_ms: u64,
+}
+
+impl Unapplied {
+    /// Returns the names of the applications, separated by spaces.
+    pub(crate) fn applications(&self) -> String {
+        once_each(self.laggards.iter().map(|(_, it)| &*it.application))
+    }
+
+    /// Does the same for their members, if the node is part of a cluster.
+    pub(crate) fn members(&self) -> Option<String> {
+        self.own_member
+            .as_ref()
+            .map(|_| once_each(self.laggards.iter().map(|(member, _)| &**member)))
+    }
+
+    /// Returns the applications with their members, for people.
+    pub(crate) fn places(&self) -> String {
+        if self.own_member.is_none() {
+            return self.applications();
+        }
+        let places =
+            self.laggards.iter().map(|(member, it)| format!("{} on {member}", it.application));
+        places.collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns their own words, if they have given any.
+    pub(crate) fn reason(&self) -> Option<String> {
+        let reason = |(member, it): &(String, Laggard)| match &self.own_member {
+            Some(own) if own != member => Some(format!("{member}: {}", it.reason.as_ref()?)),
+            Some(_) | None => it.reason.clone(),
+        };
+        let reasons: Vec<String> = self.laggards.iter().filter_map(reason).collect();
+        (!reasons.is_empty()).then(|| printable(&reasons.join("; ")))
+    }
+
+    /// Returns all of that in one phrase.
+    pub(crate) fn summary(&self) -> String {
+        let reason = match &*self.laggards {
+            [(_, only)] => only.reason.as_deref().map(printable),
+            _ => self.reason(),
+        };
+        let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+        format!("not applied by {}{reason}", self.places())
+    }
+
+    /// Returns the header fields of RESTCONF and gNMI.
+    #[cfg(feature = "http")]
+    pub(crate) fn header_fields(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
+        let fields = [
+            ("quorate-unapplied", Some(self.applications())),
+            ("quorate-unapplied-member", self.members()),
+            ("quorate-unapplied-reason", self.reason()),
+        ];
+        fields.into_iter().filter_map(|(name, value)| Some((name, value?)))
+    }
+
+    pub(crate) fn includes(&self, member: &str) -> bool {
+        self.laggards.iter().any(|(other, _)| other == member)
+    }
+
+    /// Removes the reasons, because they can contain any data that an application has seen.
+    pub(in crate::service) fn conceal_reasons(&mut self) {
+        self.laggards.iter_mut().for_each(|(_, it)| it.reason = None);
+    }
+
+    /// Returns the error of `retry-application`.
+    pub(in crate::service) fn into_error(self) -> RequestError {
+        let message = format!("the configuration is still {}", self.summary());
+        RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+    }
+}
+
+fn once_each<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    let mut seen = BTreeSet::new();
+    names.filter(|name| seen.insert(*name)).collect::<Vec<_>>().join(" ")
+}
+
+impl SessionService {
+    /// Returns whether an application of any member can matter for the reply to a change.
+    pub(in crate::service) fn has_applications(&self) -> bool {
+        self.applications.has_any() || self.agent.view().has_member_applications
+    }
+
+    /// Waits until the applications have applied a change, each up to its deadline. Returns those that
+    /// have not. A repetition gives those that have failed another try.
+    pub(in crate::service) async fn await_applications(
+        &self,
+        effect: ChangeEffect,
+        members: AwaitedMembers,
+    ) -> Option<Unapplied> {
+        let question = match effect {
+            ChangeEffect::Revision(revision, _) => revision.map(Question::Outcome),
+            ChangeEffect::Repetition(made) => Some(Question::Repetition(made)),
+        };
+        let mut others = JoinSet::new();
+        if let Some(question) = question.filter(|_| members == AwaitedMembers::All) {
+            for (member, asked) in self.members_to_ask(&question) {
+                others.spawn(self.clone().laggards_of(member, asked, question.clone()));
+            }
+        }
+
+        let own = match effect {
+            ChangeEffect::Revision(_, receipts) => self.applications.await_receipts(receipts).await,
+            ChangeEffect::Repetition(_) => self.applications.repeat().await,
+        };
+        self.unapplied(own, others.join_all().await)
+    }
+
+    /// Returns the members that have an application with `wait`, or one that a repetition repairs. With
+    /// the policy `majority`, an ok waits for no other member.
+    fn members_to_ask(&self, question: &Question) -> BTreeMap<String, AskedMember> {
+        let mut members: BTreeMap<String, AskedMember> = BTreeMap::new();
+        if !self.agent.view().has_member_applications {
+            return members;
+        }
+
+        let cluster = self.cluster();
+        for (member, it) in &cluster.member_applications {
+            let wait_ms = it.wait_ms.filter(|_| cluster.policy != Policy::Majority);
+            if wait_ms.is_some() || it.has_failed && matches!(question, Question::Repetition(_)) {
+                let asked = members.entry(member.clone()).or_default();
+                asked.awaited.extend(wait_ms.map(|_| it.name.clone()));
+                asked.wait_ms = asked.wait_ms.max(wait_ms.unwrap_or(0));
+            }
+        }
+        members
+    }
+
+    async fn laggards_of(
+        self,
+        member: String,
+        asked: AskedMember,
+        question: Question,
+    ) -> (String, Vec<Laggard>) {
+        let patience = Duration::from_millis(asked.wait_ms.saturating_add(OUTCOME_REPORT_MS));
+        let laggards = match timeout(patience, self.ask_in_turn(&member, &question)).await {
+            Ok(Ok(Standing { laggards, .. })) => laggards,
+            Ok(Err(_)) | Err(_) => asked.awaited.into_iter().map(silent).collect(),
+        };
+        (member, laggards)
+    }
+
+    /// Starts a repair of an application on one member, or on all connected ones. Returns those on which
+    /// the device still lacks a change after it.
+    ///
+    /// # Errors
+    /// No such member has the application, or the one member cannot be asked.
+    pub(in crate::service) async fn retry_application(
+        &self,
+        name: &str,
+        member: Option<&str>,
+    ) -> Result<Option<Unapplied>, RequestError> {
+        let cluster = self.cluster();
+        let others = cluster.members.iter().filter(|it| it.connected).map(|it| &*it.name);
+        let all = others.chain([&*cluster.node_name]);
+        let asked: BTreeSet<&str> = member.map_or_else(|| all.collect(), |one| [one].into());
+
+        let mut answers = JoinSet::new();
+        for member in asked {
+            let (service, member, question) =
+                (self.clone(), member.to_owned(), Question::Retry(name.to_owned()));
+            answers.spawn(async move { (service.command(&member, question).await, member) });
+        }
+
+        let (mut laggards, mut is_known) = (Vec::new(), false);
+        for (answer, asked) in answers.join_all().await {
+            match answer {
+                Ok(standing) => {
+                    is_known |= !standing.is_unknown;
+                    laggards.push((asked, standing.laggards));
+                }
+                Err(error) if member.is_some() => return Err(error),
+                Err(_) => laggards.push((asked, vec![silent(name.to_owned())])),
+            }
+        }
+        is_known.then(|| self.unapplied(Vec::new(), laggards)).ok_or_else(|| unknown(name, member))
+    }
+
+    /// Ends the alarms of an application that no repair can end, on one member.
+    ///
+    /// # Errors
+    /// That member does not have the application, or cannot be asked.
+    pub(in crate::service) async fn forget_on(
+        &self,
+        name: &str,
+        member: Option<&str>,
+    ) -> Result<(), RequestError> {
+        let own = self.cluster().node_name.clone();
+        let standing =
+            self.command(member.unwrap_or(&own), Question::Forget(name.to_owned())).await?;
+        if standing.is_unknown { Err(unknown(name, member)) } else { Ok(()) }
+    }
+
+    async fn command(&self, member: &str, question: Question) -> Result<Standing, RequestError> {
+        if self.cluster().node_name == member {
+            return Ok(self.own_standing(question).await);
+        }
+
+        let patience = Duration::from_millis(RETRY_WAIT_MS + OUTCOME_REPORT_MS);
+        timeout(patience, self.ask_about_applications(member, &question)).await.unwrap_or_else(
+            |_late| {
+                let message = format!("{member} has not answered in time");
+                Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message))
+            },
+        )
+    }
+
+    fn unapplied(
+        &self,
+        own: Vec<Laggard>,
+        mut others: Vec<(String, Vec<Laggard>)>,
+    ) -> Option<Unapplied> {
+        if own.is_empty() && others.iter().all(|(_, laggards)| laggards.is_empty()) {
+            return None;
+        }
+
+        let cluster = self.cluster();
+        others.push((cluster.node_name.clone(), own));
+        others.sort_by_key(|(member, _)| (*member != cluster.node_name, member.clone()));
+        let each = |(member, all): (String, Vec<Laggard>)| {
+            all.into_iter().map(move |it| (member.clone(), it))
+        };
+        Some(Unapplied {
+            laggards: others.into_iter().flat_map(each).collect(),
+            own_member: (cluster.members.len() > 1).then(|| cluster.node_name.clone()),
+        })
+    }
+}
+
+fn silent(application: String) -> Laggard {
+    Laggard { application, reason: Some("the member has not answered".to_owned()) }
+}
+
+fn unknown(application: &str, member: Option<&str>) -> RequestError {
+    let place = member.map(|member| format!(" on {}", printable(member))).unwrap_or_default();
+    invalid(format!("there is no application {}{place}", printable(application)))
+}

@@ -33,8 +33,8 @@ class Link:
 
 # Providers and operations run in threads of their own.
 links, lock = {}, threading.Lock()
-# With `wait`, a client reads ok only when the link has its new setting.
-app = quorate.Application("device", wait=True)
+# With `wait`, a client reads ok only when the link has its new setting. The links start empty.
+app = quorate.Application("device", wait=True, leftovers="none")
 
 
 @app.validate(INTERFACE)

@@ -28,12 +28,10 @@ class Directory:
             raise OSError(f"{path} contains other files: use an empty directory")
         (path / MARK).touch()
         self.path = path
-        self.wanted: set[str] = set()
 
     def write(self, name: str, content: bytes, mode: int) -> None:
         """Replaces a file, unless it has this content and mode. A link is replaced, not followed."""
         target, unfinished = self._file(name), self.path / UNFINISHED
-        self.wanted.add(name)
         if (
             os.path.lexists(target)
             and target.lstat().st_mode == stat.S_IFREG | mode
@@ -51,15 +49,14 @@ class Directory:
 
     def remove(self, name: str) -> None:
         """Deletes a file."""
-        self.wanted.discard(name)
         self._file(name).unlink(missing_ok=True)
         self._sync()
 
-    def remove_others(self) -> None:
+    def remove_others(self, wanted: set[str]) -> None:
         """Deletes the files that were removed from the configuration while this program did not run."""
         (self.path / UNFINISHED).unlink(missing_ok=True)
         for path in list(self.path.iterdir()):
-            if NAME.fullmatch(path.name) and path.name not in self.wanted:
+            if NAME.fullmatch(path.name) and path.name not in wanted:
                 self.remove(path.name)
 
     def _file(self, name: str) -> Path:
@@ -101,10 +98,10 @@ def main() -> None:
             readers if after["executable"] else readers & 0o666,
         )
 
-    @app.applied
-    def applied(first: bool) -> None:
-        if first:
-            directory.remove_others()
+    @app.sweep
+    def sweep() -> None:
+        files = app.get(f"{FILE}/name", side="after").get("quorate-files:files", {})
+        directory.remove_others({file["name"] for file in files.get("file", [])})
 
     app.run()
 

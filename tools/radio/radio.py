@@ -7,7 +7,7 @@ from unit import Unit
 
 BAND_MHZ = range(3300, 3801)
 
-app = quorate.Application("radio")
+app = quorate.Application("radio", leftovers="none")  # A unit starts without carriers.
 unit = Unit(app, forgotten=[model.CARRIERS.path])
 send_heartbeat = model.HEARTBEAT.sender(app)
 supervision = Supervision(

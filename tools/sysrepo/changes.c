@@ -201,6 +201,7 @@ static quorate *attach(const text_list *paths)
     quorate *agent = quorate_open(bridge.socket, "sysrepo");
     quorate_configure(agent, &(quorate_settings){.wait = 1, .deadline_ms = bridge.timeout_ms + VOTE_MARGIN_MS});
     quorate_serial(agent);
+    quorate_leftovers(agent, QUORATE_LEFTOVERS_SWEEP); /* The whole content replaces that of sysrepo. */
     quorate_changes(agent, &(quorate_change_callbacks){.prepare = prepare, .commit = commit, .abort = abort_change});
     if (paths->count > PATHS_MAX)
         quorate_follow(agent, "/");

@@ -4,8 +4,8 @@
 //! client library instead of its `Application`.
 
 use anyhow::{Result, anyhow};
-use quorate_client::Failure;
 use quorate_client::protocol::{Answer, Attach, Connection, RequestError};
+use quorate_client::{Failure, Leftovers};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::json;
 use std::os::fd::BorrowedFd;
@@ -33,7 +33,8 @@ pub(crate) fn run(socket: &Path, job: &mut dyn Job) -> anyhow::Error {
     let mut reported = String::new();
 
     loop {
-        let served = match Connection::attach(socket, &attach) {
+        // Each job makes the machine equal to the whole content.
+        let served = match Connection::attach_with_leftovers(socket, &attach, Leftovers::Sweep) {
             Ok(mut agent) => {
                 tracing::info!(application, "attached");
                 reported.clear();

@@ -36,6 +36,7 @@ var attach = object{"jsonrpc": "2.0", "id": 1, "method": "attach", "params": obj
 	"protocol": 1, "application": "interfaces", "phases": []string{"validate", "commit"},
 	"subscriptions": []object{{"path": "/ietf-interfaces:interfaces/interface"}},
 	"providers":     []object{{"path": "/ietf-interfaces:interfaces-state/interface"}},
+	"leftovers":     "sweep", // It removes the ports that the whole content lacks.
 }}
 
 var status = map[bool]string{true: "up", false: "down"}

@@ -78,6 +78,7 @@ fn an_alarm_is_told_and_logged_when_it_is_raised_and_cleared() {
     );
     people.ask("root", "edit box{secret=2}").ok();
     socket.accept("commit");
+    assert_eq!(socket.accept("commit")["params"]["repair"], true);
     let flags = [raised, root.notification()].map(|it| it.content.child("cleared").text.clone());
     assert_eq!(flags, ["false", "true"]);
     for line in ["WARN alarm raised id=\"participant-failed\"", "INFO alarm cleared"] {

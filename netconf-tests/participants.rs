@@ -412,3 +412,38 @@ fn a_leader_of_the_last_release_fills_a_pipeline() {
     let own = ["--node-name", "new", "--peer", &address];
     check_pipeline(&[own, ["--join", &leader.address, "--token", &token]].concat());
 }
+
+/// A participant whose commits fail, and whose second repair succeeds.
+struct Mender(Calls);
+
+impl Participant for Mender {
+    fn commit(&mut self, _: &Change) -> Result<(), Alarm> {
+        Err(Alarm("the bus is busy".to_owned()))
+    }
+
+    fn can_repair(&self) -> bool {
+        true
+    }
+
+    fn repair(&mut self, configuration: &Configuration) -> Result<(), Alarm> {
+        let mut calls = self.0.lock().unwrap();
+        calls.push(format!("repair {}", configuration.revision()));
+        if calls.len() == 1 { Err(Alarm("the bus is still busy".to_owned())) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn a_participant_that_can_repair_gets_the_configuration_until_it_has_applied_it() {
+    let (directory, calls) = (tempfile::tempdir().unwrap(), Calls::default());
+    let mut embedded = Embedded { directory, agent: None, deadline: PATIENCE, calls };
+    let mender = Mender(Arc::clone(&embedded.calls));
+    let agent = embedded.configured().participant(Registration::new("mender").awaited(), mender);
+    embedded.agent = Some(agent.start().unwrap());
+
+    let mut session = embedded.session();
+    assert!(session.edit("running", &interface("a")).raw.contains("applied=\"false\""));
+    crate::support::eventually("the end of the alarm", || {
+        (!session.request("<get/>").raw.contains("<alarm>could not apply")).then_some(())
+    });
+    assert_eq!(embedded.stop_and_take_calls(), ["repair 1", "repair 1"]);
+}

@@ -4,11 +4,15 @@
 
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod card;
+mod convergence;
+#[allow(clippy::print_stdout, reason = "the tests read its output")]
+mod driver;
 mod examples;
 mod files;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod probe;
 pub(crate) mod program;
+mod retries;
 mod rust;
 mod scripted;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
@@ -80,6 +84,8 @@ fn check_features(language: Language) {
     let output = session.request(rename).raw;
     assert!(output.contains(">own<") && output.contains(">port0<"), "{output}");
     probe.prints(&["hostname own", "commit 0000001 look fail"]);
+    // Only a repair shows that the items are applied, too.
+    probe.prints(&["hostname own", "whole"]);
     let events = agent.session().replay(&format!("<filter><box/></filter>{ALL}"));
     assert_eq!(events[0].text(), "box{item{id=renamed changed}}");
     let refusal = session.request(r#"<rename xmlns="urn:bench:device"/>"#).error();
@@ -116,6 +122,7 @@ fn the_rust_library_votes_applies_provides_and_calls() {
         Ok("probe") => probe::application().run().unwrap(),
         Ok("card") => card::application().run().unwrap(),
         Ok("whole") => whole::application().run().unwrap(),
+        Ok("driver") => driver::main(),
         Ok(_) => rust_example::main().unwrap(),
         Err(_) => check_features(Language::Rust),
     }

@@ -217,7 +217,8 @@ fn the_ok_waits_for_an_application_that_asks_for_it() {
         socket.fail(&commit, json!({ "code": 2, "message": "the port is gone" }));
     };
     check(1, &mut fail, false);
-    check(1, &mut || (), false);
+    // A repetition causes a repair.
+    check(1, &mut fail, false);
     let (status, text) = command(&agent, &["cluster", "status"]);
     assert!(
         status == 4 && text.contains("! The application routes could not apply revision"),
@@ -225,10 +226,9 @@ fn the_ok_waits_for_an_application_that_asks_for_it() {
     );
     assert!(command(&agent, &["applications"]).1.contains(": the port is gone"));
     let text = "major routes: The application routes could not apply revision 1. The change is \
-                committed, but the device may not use it. (the port is gone)\n\
-                Remove the reason. The alarm ends when it applies a change. See: quorate \
-                applications";
+                committed, but the device may not use it. (the port is gone; not applied: *)\n*\n*";
     await_alarm(&agent, "participant-failed", text);
+    check(1, &mut || drop(socket.accept("commit")), true);
     check(2, &mut || drop(socket.accept("commit")), true);
     await_no_alarm(&agent, "participant-failed");
     assert_eq!(command(&agent, &["cluster", "status"]).0, 0);

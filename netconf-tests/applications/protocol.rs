@@ -120,7 +120,8 @@ fn connections_and_listed_applications_are_limited() {
         while socket.next().is_some() {}
     }
     (256..520).for_each(|number| drop(attach(number)));
-    assert_eq!(command(&agent, &["applications"]).1.lines().count(), 1 + 512);
+    let (_, list) = command(&agent, &["applications"]);
+    assert_eq!(list.lines().take_while(|line| !line.is_empty()).count(), 1 + 512);
 }
 
 /// Replaces one value somewhere in a message.

@@ -289,8 +289,9 @@ fn a_process_that_is_killed_paused_or_deaf_refuses_one_change() {
     let status = command(&agent, &["cluster", "status"]).1;
     assert!(status.contains("- The application routes has not been connected since"), "{status}");
     let text = "minor routes: The application routes has not been connected since 20*Z, and has \
-                not got the newest changes.\n\
-                Start it. See: quorate applications";
+                not got the newest changes. (not applied: /bench-routes:routes/route[id='0000005'])\n\
+                Start it. See: quorate applications\n\
+                If it is gone for good: quorate applications --forget routes";
     await_alarm(&agent, "application-behind", text);
     let _started = follower(&agent, json!({}));
     await_no_alarm(&agent, "application-behind");

@@ -2,6 +2,9 @@
 
 use super::{Client, connect, settings};
 use crate::support::cluster::Cluster;
+use crate::support::http;
+use crate::support::socket::Socket;
+use serde_json::json;
 
 #[test]
 fn any_member_confirms_a_commit_and_a_member_that_is_cut_off_ends_its_streams() {
@@ -22,4 +25,23 @@ fn any_member_confirms_a_commit_and_a_member_that_is_cut_off_ends_its_streams() 
         "set update /box/small 2 =>> ok
         subscribe on_change /box =>> /box/small=2 sync",
     );
+}
+
+#[test]
+fn a_set_and_restconf_name_the_member_whose_application_has_not_applied_the_change() {
+    let cluster = Cluster::start_like(3, &settings());
+    let Some(mut client) = Client::at(&cluster.nodes[1].agent) else { return };
+    let subscriptions = json!([{ "path": "/openconfig-lab:box" }]);
+    let params = json!({ "wait": true, "deadline-ms": 20, "subscriptions": subscriptions });
+    let _silent = Socket::attach(&cluster.nodes[2].agent, "box", params);
+
+    let set = r#"{"update":[{"path":{"elem":[{"name":"box"},{"name":"text"}]},"val":{"string_val":"a"}}]}"#;
+    client.check(&format!("raw Set {set} =>> ~committed, but not applied by box on node-2~"));
+
+    let (path, body) =
+        ("/restconf/data/openconfig-lab:box", r#"{"openconfig-lab:box":{"text":"b"}}"#);
+    let web = http::Client::at(&cluster.nodes[0].agent).user("boss");
+    let reply = web.request("PATCH", path, &["Content-Type: application/json"], body);
+    assert_eq!(reply.header("quorate-unapplied"), Some("box"));
+    assert_eq!(reply.header("quorate-unapplied-member"), Some("node-2"));
 }

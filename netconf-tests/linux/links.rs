@@ -24,7 +24,7 @@ fn the_commit_and_an_alarm_name_what_waits() {
 
     commit(&agent, "delete interfaces interface v5");
     device.sh("ip link add name peer0 up type veth peer eht0");
-    let alarm = format!("major linux: * ({route})\n*");
+    let alarm = format!("major linux: * ({route}; not applied: *)\n*");
     await_alarm(&agent, "participant-failed", &alarm);
     device.sh("ip address add 198.51.100.1/24 dev eht0");
     await_no_alarm(&agent, "participant-failed");
@@ -226,7 +226,7 @@ fn a_commit_says_that_the_application_has_not_attached_since_the_start() {
     let text = warnings(&agent, &format!("set {ETH0} description early"));
     assert!(text.contains("have not applied the change: linux\n"), "{text}");
     assert!(text.contains("linux is not attached"), "{text}");
-    await_alarm(&agent, "application-behind", "minor linux: *\n*");
+    await_alarm(&agent, "application-behind", "minor linux: *\n*\n*");
 
     device.start(&agent);
     await_no_alarm(&agent, "application-behind");

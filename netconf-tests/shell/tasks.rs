@@ -109,10 +109,7 @@ fn a_session_shows_and_changes_another_member_under_its_own_rules() {
         let commit = labels.expect("commit");
         labels.fail(&commit, json!({ "code": 2, "message": "no ink" }));
         let warnings = change.join().unwrap().errors;
-        assert!(
-            warnings.contains("node-1: these applications") && warnings.contains("no ink"),
-            "{warnings}"
-        );
+        assert!(warnings.contains("node-1") && warnings.contains("no ink"), "{warnings}");
     });
     drop(labels);
     script(agent, "configure on node-1; set device label one; commit");
@@ -183,7 +180,7 @@ fn the_alarms_of_the_agent_are_in_ietf_alarms_beside_those_of_the_device() {
     let mut failing = Socket::attach(&agent, "labels", attach);
     let first = failing.expect("commit");
     failing.fail(&first, json!({ "code": 2, "message": "no ink" }));
-    await_alarm(&agent, "participant-failed", "major labels: * (no ink)\n*");
+    await_alarm(&agent, "participant-failed", "major labels: * (no ink; not applied: *)\n*\n*");
     assert!(subscriber.notification().text().contains("alarm-type-qualifier=participant-failed"));
 
     let list = script(&agent, "show state alarms alarm-list").ok();
@@ -192,7 +189,7 @@ fn the_alarms_of_the_agent_are_in_ietf_alarms_beside_those_of_the_device() {
     }
     let shown = script(&agent, "show alarms").ok();
     assert_eq!(shown.matches("participant-failed").count(), 1, "{shown}");
-    assert!(shown.contains("(no ink)") && !shown.contains("right fan"), "{shown}");
+    assert!(shown.contains("(no ink; ") && !shown.contains("right fan"), "{shown}");
 
     failing.request("applied", json!({ "revision": first["params"]["revision"] })).unwrap();
     assert!(subscriber.notification().text().contains("perceived-severity=cleared"));

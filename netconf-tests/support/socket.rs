@@ -46,7 +46,10 @@ impl Socket {
     /// Sends `attach`, and returns its result or its error.
     #[track_caller]
     pub(crate) fn try_attach(&mut self, name: &str, mut params: Value) -> Result<Value, Value> {
-        (params["protocol"], params["application"]) = (json!(1), json!(name));
+        params["application"] = json!(name);
+        if params["protocol"].is_null() {
+            params["protocol"] = json!(1);
+        }
         self.request("attach", params)
     }
 
@@ -138,6 +141,11 @@ impl Socket {
     #[track_caller]
     pub(crate) fn await_bytes(&mut self) {
         assert!(!self.reader.fill_buf().unwrap().is_empty(), "the connection is closed");
+    }
+
+    /// Lets `next` wait for as long as the connection lasts.
+    pub(crate) fn wait_without_limit(&self) {
+        self.reader.get_ref().set_read_timeout(None).unwrap();
     }
 
     /// Stops sending, and still reads.

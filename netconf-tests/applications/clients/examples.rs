@@ -56,7 +56,7 @@ fn check(command: Command, removed: &str) -> String {
     agent.session().ok(&edit_config("running", REPLACE, &interfaces("eth0 !eth2")));
     agent.settings().file = REQUIRED.to_owned();
     agent.crash();
-    example.prints(&["eth2 down", removed]);
+    example.prints(&[removed, "eth2 down"]);
     let filter = format!("<interfaces-state xmlns=\"{INTERFACES}\"/>");
     agent.session().request(&format!("<get><filter>{filter}</filter></get>")).raw
 }

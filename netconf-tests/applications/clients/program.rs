@@ -4,6 +4,7 @@ use crate::support::agent::root;
 use crate::support::eventually;
 use crate::support::needs;
 use crate::support::wire::PATIENCE;
+use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -16,6 +17,8 @@ const SOURCES: &str = "netconf-tests/applications/clients";
 
 /// The variable that names the program in Rust that a process of the tests runs.
 pub(super) const RUST_PROGRAM: &str = "QUORATE_TEST_RUST_PROGRAM";
+
+pub(super) const EARLIER_DRIVERS: &str = "QUORATE_TEST_DRIVERS";
 
 /// The lines that the test harness prints before such a program begins.
 const HARNESS_LINES: [&str; 2] = ["", "running 1 test"];
@@ -55,6 +58,19 @@ impl Language {
             Self::Python => python(&format!("{SOURCES}/whole.py")),
             Self::C => Command::new(compiled().join("whole")),
             Self::Rust => rust("whole"),
+        }
+    }
+
+    /// Returns the command for the driver of the module `plant`. `QUORATE_TEST_DRIVERS` can name the
+    /// directory in which `earlier-drivers` has built it.
+    pub(super) fn driver(self) -> Command {
+        if let Some(directory) = std::env::var_os(EARLIER_DRIVERS) {
+            return Command::new(Path::new(&directory).join(format!("{self:?}").to_lowercase()));
+        }
+        match self {
+            Self::Python => python(&format!("{SOURCES}/driver.py")),
+            Self::C => Command::new(compiled().join("driver")),
+            Self::Rust => rust("driver"),
         }
     }
 
@@ -102,6 +118,8 @@ fn compiled() -> &'static Path {
         mv "$2/$$" "$2/card"
         $cc "$2/$$.o" "$1/whole.c" -o "$2/$$"
         mv "$2/$$" "$2/whole"
+        $cc "$2/$$.o" "$1/driver.c" -o "$2/$$"
+        mv "$2/$$" "$2/driver"
         $cc -Wno-unused-parameter "$2/$$.o" tools/clients/c/example.c -o "$2/$$"
         mv "$2/$$" "$2/example"
         rm "$2/$$.o""#;
@@ -154,6 +172,10 @@ impl Program {
         while self.lines.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{}", self.errors()))
             != expected
         {}
+    }
+
+    pub(super) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
     pub(super) fn errors(&self) -> String {

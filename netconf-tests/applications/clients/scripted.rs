@@ -65,7 +65,7 @@ impl Script {
     }
 
     /// Sends a part with one new route, given as "ID=DESCRIPTION" or "PREVIOUS<ID=DESCRIPTION".
-    fn part(&mut self, id: u64, method: &str, route: &str) {
+    fn part(&mut self, id: u64, method: &str, route: &str, parameters: &Value) {
         let (previous, route) = route
             .split_once('<')
             .map_or((None, route), |(previous, route)| (Some(previous), route));
@@ -74,15 +74,17 @@ impl Script {
         if let Some(previous) = previous {
             entry["previous"] = json!(Some(previous).filter(|it| !it.is_empty()));
         }
-        let changes = json!([{"subscription": 0, "entries": [entry]}]);
-        let parameters = json!({"request": id, "method": method, "changes": changes});
+        let mut parameters = parameters.clone();
+        parameters["request"] = json!(id);
+        parameters["method"] = json!(method);
+        parameters["changes"] = json!([{"subscription": 0, "entries": [entry]}]);
         self.send(&json!({"method": "part", "params": parameters}));
     }
 
     /// Sends a request with one part for each route. Returns the code of its error, or 0.
     #[track_caller]
     fn ask(&mut self, id: u64, method: &str, routes: &str, parameters: &Value) -> i64 {
-        routes.split_whitespace().for_each(|route| self.part(id, method, route));
+        routes.split_whitespace().for_each(|route| self.part(id, method, route, parameters));
         self.send(&json!({"id": id, "method": method, "params": parameters}));
         let response = self.receive();
         assert_eq!(response["id"], id);
@@ -109,7 +111,7 @@ fn a_repeated_whole_content_becomes_the_differences() {
         script.probe.prints(&["commit 1 - a", "commit 2 - b", "commit 4 - d", "whole"]);
         script.reconnect();
         assert_eq!(script.ask(1, "commit", "1=a 2=x 3=fail 5=e", &first), 0);
-        script.probe.prints(&["commit 2 b x", "commit 3 - fail", "commit 5 - e", "commit 4 d -"]);
+        script.probe.prints(&["commit 4 d -", "commit 2 b x", "commit 3 - fail", "commit 5 - e"]);
         assert_eq!(script.ask(2, "commit", "2=x 3=fail 5=e", &first), 0);
         script.probe.prints(&["whole", "commit 1 a -", "whole"]);
     });
@@ -157,7 +159,7 @@ fn revisions_are_applied_although_the_agent_has_stopped_reading() {
     check(|script| {
         script.connection.as_ref().unwrap().get_ref().shutdown(Shutdown::Read).unwrap();
         for id in 1..=2 {
-            script.part(id, "commit", &format!("{id}=a"));
+            script.part(id, "commit", &format!("{id}=a"), &json!({}));
             script.send(&json!({"id": id, "method": "commit", "params": {}}));
         }
         script.probe.prints(&["commit 1 - a", "commit 2 - a"]);
@@ -182,7 +184,7 @@ fn every_prepared_entry_is_committed_or_aborted_once() {
         script.notify("abort", 3);
         script.notify("committed", 4);
         assert_eq!(script.ask(7, "commit", "2=a", &json!({"question": 2})), 0);
-        script.part(8, "prepare", "8=a");
+        script.part(8, "prepare", "8=a", &none);
         script.probe.prints(&["abort 3 - a", "commit 2 - a", "prepare 8 - a"]);
         script.reconnect();
         assert_eq!(script.ask(1, "commit", "", &json!({"first": true})), 0);

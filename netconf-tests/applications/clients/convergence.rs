@@ -1,0 +1,249 @@
+//! Three members, each with two drivers and hardware that outlives them, under random faults. Whenever the
+//! cluster is quiet, each device equals running or has its alarm. Once the hooks work, it equals running.
+
+use super::program::{EARLIER_DRIVERS, Language, Program};
+use crate::applications::plant::{self, replacement};
+use crate::support::RandomNumbers;
+use crate::support::agent::Settings;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::network::Network;
+use crate::support::session::Session;
+use crate::support::socket::Socket;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const MEMBERS: usize = 3;
+const LISTS: [&str; 2] = ["bridge", "port"];
+const ALARMS: [&str; 4] =
+    ["participant-failed", "application-behind", "application-absent", "deletions-missed"];
+
+struct Plant {
+    /// The drivers of each member. They end before their agents.
+    drivers: Vec<[Option<Program>; 2]>,
+    cluster: Cluster,
+    network: Network,
+    hardware: tempfile::TempDir,
+    random: RandomNumbers,
+}
+
+impl Plant {
+    fn start(seed: u64) -> Option<Self> {
+        let network = Network::new(MEMBERS)?;
+        let mut cluster = Cluster::start_at([]);
+        for node in 0..MEMBERS {
+            let (address, runner) = network.place(node);
+            cluster.add_at(address, runner.clone());
+            let own = cluster.nodes[node].agent.settings();
+            let arguments = [&own.arguments[..], &plant::settings().arguments].concat();
+            *own = Settings { arguments, runner, ..plant::settings() };
+            cluster.start_node(node);
+        }
+
+        let (drivers, hardware) =
+            ((0..MEMBERS).map(|_| [None, None]).collect(), tempfile::tempdir().unwrap());
+        let mut plant =
+            Self { drivers, cluster, network, hardware, random: RandomNumbers::new(seed) };
+        plant.cure_hooks();
+        Some(plant)
+    }
+
+    fn pick(&mut self, count: usize) -> usize {
+        self.random.below(count.try_into().unwrap()).try_into().unwrap()
+    }
+
+    fn directory(&self, node: usize) -> PathBuf {
+        self.hardware.path().join(node.to_string())
+    }
+
+    /// Ends the faults of all hooks, and starts all drivers.
+    fn cure_hooks(&mut self) {
+        for node in 0..MEMBERS {
+            let directory = self.directory(node);
+            fs::create_dir_all(directory.join("slots")).unwrap();
+            for list in LISTS {
+                drop(fs::remove_file(directory.join(format!("fail-{list}"))));
+                drop(fs::remove_file(directory.join(format!("hang-{list}"))));
+            }
+            self.start_drivers(node);
+        }
+    }
+
+    /// Starts the drivers of a member that do not run. Each member has other libraries.
+    fn start_drivers(&mut self, node: usize) {
+        for (at, list) in LISTS.into_iter().enumerate() {
+            let mut command = Language::ALL[(node + at) % 3].driver();
+            command.env("DRIVER", list).env("HARDWARE", self.directory(node));
+            let socket = self.cluster.nodes[node].agent.path("applications.sock");
+            self.drivers[node][at].get_or_insert_with(|| Program::start(command, &socket));
+        }
+    }
+
+    fn random_words(&mut self) -> String {
+        let bridges: Vec<&str> =
+            ["lan", "wan", "dmz"].into_iter().filter(|_| self.pick(3) > 0).collect();
+        let mut words = bridges.join(" ");
+        for slot in 0..4 {
+            if !bridges.is_empty() && self.pick(3) > 0 {
+                let (bridge, letter) =
+                    (bridges[self.pick(bridges.len())], ["a", "b"][self.pick(2)]);
+                words += &format!(" {bridge}/{letter}{slot}");
+            }
+        }
+        words
+    }
+
+    /// Changes the configuration through another member than `avoided`, as soon as that works.
+    fn change(&mut self, avoided: usize, is_confirmed: bool) {
+        let (node, words) = ((avoided + 1 + self.pick(2)) % MEMBERS, self.random_words());
+        let confirmed =
+            "<commit><confirmed/><confirm-timeout>1</confirm-timeout><persist>p</persist></commit>";
+        let requests = match is_confirmed {
+            true => vec![replacement("candidate", &words), confirmed.to_owned()],
+            false => vec![replacement("running", &words)],
+        };
+
+        eventually("a change", || {
+            let mut session = Session::try_unix(&self.cluster.nodes[node].agent.socket())?;
+            requests
+                .iter()
+                .all(|it| session.try_request(it).is_some_and(|reply| reply.is_ok()))
+                .then_some(())
+        });
+    }
+
+    /// Injects a fault, and changes the configuration during it. Only the faults of hooks last.
+    fn inject_fault(&mut self) {
+        let (node, at) = (self.pick(MEMBERS), self.pick(2));
+        let fault =
+            ["fail", "fail", "hang", "restart", "kill", "cut", "wipe", "expire"][self.pick(8)];
+        eprintln!("{fault} on {node}, {}", LISTS[at]);
+
+        // The libraries of 0.1.6 cannot sweep.
+        let may_restart = std::env::var_os(EARLIER_DRIVERS).is_none();
+        match fault {
+            "fail" | "hang" => {
+                fs::write(self.directory(node).join(format!("{fault}-{}", LISTS[at])), "").unwrap()
+            }
+            "restart" if may_restart => self.drivers[node][at] = None,
+            "kill" | "wipe" => self.cluster.nodes[node].agent.kill(),
+            "cut" => self.network.isolate(&[node]),
+            _ => {}
+        }
+        self.change(node, fault == "expire");
+
+        match fault {
+            "kill" => self.cluster.nodes[node].agent.run(),
+            "wipe" => self.wipe(node),
+            "cut" => self.network.heal(),
+            _ => {}
+        }
+        self.await_quiet();
+    }
+
+    fn wipe(&mut self, node: usize) {
+        let (through, name) = ((node + 1) % MEMBERS, self.cluster.nodes[node].name.clone());
+        self.cluster.nodes[through].cluster_command(&["remove", &name]);
+        fs::remove_dir_all(self.cluster.nodes[node].agent.path("data")).unwrap();
+
+        // Without its disk, a member knows an optional application only once that has attached.
+        self.start_drivers(node);
+        self.cluster.join_again(node, through);
+        self.cluster.await_role(node, "voter");
+    }
+
+    /// Waits until all members have the same revision, and no commit waits for its confirmation.
+    fn await_quiet(&self) {
+        eventually("a quiet cluster", || {
+            let states = self.cluster.nodes.iter().map(|node| node.try_status());
+            let states: Vec<Value> = states.collect::<Option<_>>()?;
+            let is_quiet = |it: &Value| {
+                it["phase"] == "ready"
+                    && it["confirmed-commit"].is_null()
+                    && it["revision"] == states[0]["revision"]
+            };
+            states.iter().all(is_quiet).then_some(())
+        });
+    }
+
+    /// Returns the differences between the hardware of a member and running.
+    fn differences(&self, node: usize) -> Option<Vec<String>> {
+        let mut reader = Socket::attach(&self.cluster.nodes[node].agent, "reader", json!({}));
+        let data = reader.request("get", json!({ "path": "/plant:plant" })).ok()?;
+        let entries =
+            |list: &str| data["data"]["plant:plant"][list].as_array().cloned().unwrap_or_default();
+        let word = |it: Value| {
+            ["bridge", "slot", "name"].map(|leaf| it[leaf].as_str().unwrap_or("")).join(" ")
+        };
+        let wanted: BTreeSet<String> = LISTS.into_iter().flat_map(entries).map(word).collect();
+
+        let mut held = BTreeSet::new();
+        for bridge in fs::read_dir(self.directory(node).join("slots")).ok()?.flatten() {
+            let name = bridge.file_name().into_string().unwrap();
+            for slot in fs::read_dir(bridge.path()).ok()?.flatten() {
+                let port = fs::read_link(slot.path()).ok()?;
+                held.insert(format!("{name} {} {}", slot.file_name().to_str()?, port.display()));
+            }
+            held.insert(format!("  {name}"));
+        }
+        Some(wanted.symmetric_difference(&held).cloned().collect())
+    }
+
+    /// Waits until `is_right` holds for each member. It gets whether the device equals running, and whether
+    /// the member has an alarm about it.
+    #[track_caller]
+    fn await_devices(&self, within: Duration, is_right: fn(bool, bool) -> bool) {
+        let began = Instant::now();
+        for node in 0..MEMBERS {
+            loop {
+                let (differences, state) =
+                    (self.differences(node), self.cluster.nodes[node].status());
+                let mut alarms = state["alarm"].as_array().into_iter().flatten();
+                let has_alarm = alarms.any(|it| ALARMS.iter().any(|id| it["id"] == *id));
+                if differences.as_ref().is_some_and(|it| is_right(it.is_empty(), has_alarm)) {
+                    break;
+                }
+                assert!(
+                    began.elapsed() < within,
+                    "{node} differs in {differences:?}, with {:#}",
+                    state["alarm"]
+                );
+                std::thread::sleep(Duration::from_millis(200));
+            }
+        }
+    }
+}
+
+fn check(seed: u64, faults: usize) {
+    let Some(mut plant) = Plant::start(seed) else { return };
+    for number in 1..=faults {
+        plant.inject_fault();
+        // A hook that hangs has its alarm after half a minute.
+        plant.await_devices(Duration::from_secs(45), |is_equal, has_alarm| is_equal || has_alarm);
+
+        if number % 4 == 0 || number == faults {
+            plant.cure_hooks();
+            plant.await_devices(Duration::from_secs(120), |is_equal, has_alarm| {
+                is_equal && !has_alarm
+            });
+        }
+    }
+}
+
+#[test]
+fn each_device_returns_to_running_after_a_few_faults() {
+    check(7, 12);
+}
+
+#[test]
+#[ignore = "takes a quarter of an hour: tools/check convergence runs it"]
+fn each_device_returns_to_running_after_many_faults() {
+    let number = |name| std::env::var(name).ok().map(|text: String| text.parse().unwrap());
+    check(
+        number("QUORATE_TEST_SEED").unwrap_or(1),
+        number("QUORATE_TEST_FAULTS").unwrap_or(500).try_into().unwrap(),
+    );
+}

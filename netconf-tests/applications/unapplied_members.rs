@@ -1,0 +1,157 @@
+//! A change that the device of one member lacks (PROTOCOL E5, L18, U0).
+
+use super::plant::{self, PORT, ports, replacement, set, steps, unapplied};
+use crate::shell::script;
+use crate::support::agent::Settings;
+use crate::support::alarms::await_no_alarm;
+use crate::support::cluster::Cluster;
+use crate::support::eventually;
+use crate::support::session::Session;
+use crate::support::socket::{Socket, command};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// An application that answers on a thread of its own, until its agent ends.
+struct Driver {
+    fails: Arc<AtomicBool>,
+}
+
+impl Driver {
+    fn start(cluster: &Cluster, node: usize, params: Value) -> Self {
+        let (mut socket, _) = ports(&cluster.nodes[node].agent, params);
+        socket.wait_without_limit();
+        let fails = Arc::new(AtomicBool::new(false));
+        let own = Arc::clone(&fails);
+        std::thread::spawn(move || {
+            while let Some(request) = socket.next() {
+                let mut answer = json!({ "jsonrpc": "2.0", "id": request["id"] });
+                if own.load(Ordering::Relaxed) {
+                    answer["error"] = json!({ "code": 2, "message": "the port is taken" });
+                } else {
+                    answer["result"] = json!({});
+                }
+                socket.send_bytes(format!("{answer}\n").as_bytes());
+            }
+        });
+        Self { fails }
+    }
+
+    fn set_failing(&self, fails: bool) {
+        self.fails.store(fails, Ordering::Relaxed);
+    }
+}
+
+/// Repeats a change until its reply names the failure, because members learn of an application soon after it
+/// has attached.
+fn await_named(session: &mut Session, words: &str) -> String {
+    eventually("the failure in a reply", || {
+        Some(set(session, words).raw).filter(|it| it.contains("applied="))
+    })
+}
+
+#[test]
+fn the_reply_and_the_state_of_each_member_name_the_failure_of_another() {
+    let cluster = Cluster::start_like(3, &plant::settings());
+    let items = json!({ "wait": true, "subscriptions": [{ "path": PORT, "form": "items" }], "leftovers": "sweep" });
+    let driver = Driver::start(&cluster, 2, items);
+    let (agent, mut session) = (&cluster.nodes[0].agent, cluster.session(0));
+    driver.set_failing(true);
+    await_named(&mut session, "lan lan/a1");
+
+    let reply = set(&mut session, "lan lan/a1 lan/a2").raw;
+    for attribute in
+        ["application=\"ports\"", "member=\"node-2\"", "reason=\"node-2: the port is taken\""]
+    {
+        assert!(reply.contains(attribute), "{reply}");
+    }
+    assert!(
+        !set(&mut session, "lan wan lan/a1 lan/a2").raw.contains("applied="),
+        "it is not concerned"
+    );
+    let row = format!("node-2 ports failed create 2 {PORT}[name='a2']");
+    eventually("the row", || unapplied(agent).contains(&row).then_some(()));
+    assert_eq!(command(agent, &["cluster", "status"]).0, 4);
+
+    let (_, text) = command(agent, &["cli", "show applications"]);
+    assert!(text.contains("Not applied:") && text.contains("[name='a2']"), "{text}");
+    let text = script(agent, "configure; set plant port a2 slot 7; commit").errors;
+    assert!(text.contains("ports on node-2"), "{text}");
+
+    assert_eq!(command(agent, &["applications", "--retry", "ports"]).0, 1);
+    driver.set_failing(false);
+    assert_eq!(command(agent, &["applications", "--retry", "ports", "--member", "node-2"]).0, 0);
+    await_no_alarm(&cluster.nodes[2].agent, "participant-failed");
+    eventually("the end of the list", || unapplied(agent).is_empty().then_some(()));
+}
+
+#[test]
+fn a_repeated_change_repairs_the_device_of_another_member() {
+    let cluster = Cluster::start_like(3, &plant::settings());
+    let driver =
+        Driver::start(&cluster, 1, json!({ "subscriptions": [{ "path": "/plant:plant" }] }));
+    let mut session = cluster.session(0);
+    driver.set_failing(true);
+    assert!(!set(&mut session, "lan").raw.contains("applied="), "no ok waits for it");
+    eventually("the report", || unapplied(&cluster.nodes[0].agent).pop());
+
+    driver.set_failing(false);
+    set(&mut session, "lan");
+    await_no_alarm(&cluster.nodes[1].agent, "participant-failed");
+}
+
+#[test]
+fn a_member_that_restarts_alone_keeps_the_last_change_and_its_hook_can_read_it() {
+    let mut cluster = Cluster::start_like(3, &plant::settings());
+    let (mut socket, _) = ports(&cluster.nodes[1].agent, json!({}));
+    let mut session = cluster.session(0);
+    for words in ["lan lan/a1", "lan lan/a1 lan/a2"] {
+        session.send(&replacement("running", words));
+        socket.accept("commit");
+        session.reply().ok();
+    }
+    [1, 0, 2].into_iter().for_each(|node| cluster.nodes[node].agent.kill());
+
+    cluster.nodes[1].agent.spawn();
+    let mut socket = Socket::attach(
+        &cluster.nodes[1].agent,
+        "ports",
+        json!({ "subscriptions": [{ "path": PORT }] }),
+    );
+    let first = socket.expect("commit");
+    assert_eq!((&first["params"]["stale"], &*steps(&first)), (&json!(true), "+a1 +a2"));
+    let read = socket.request("get", json!({ "question": first["id"], "side": "after" })).unwrap();
+    assert_eq!(read["data"]["plant:plant"]["port"][1]["name"], "a2");
+}
+
+#[test]
+fn a_leader_whose_required_application_is_stuck_hands_over_to_a_voter_that_has_applied() {
+    let required = "[[applications.required]]\nname = 'ports'\npaths = ['/plant:plant/port']\n";
+    let settings =
+        Settings { file: format!("{}{required}", plant::settings().file), ..plant::settings() };
+    let cluster = Cluster::start_like(3, &settings);
+    let drivers = [0, 1, 2].map(|node| Driver::start(&cluster, node, json!({})));
+    drivers.iter().for_each(|driver| driver.set_failing(true));
+    let (leader, mut session) = (cluster.leader(), cluster.session(0));
+    eventually("the change", || {
+        session.request(&replacement("running", "lan lan/a1")).is_ok().then_some(())
+    });
+
+    // Without a successor, it stays.
+    std::thread::sleep(Duration::from_secs(33));
+    let log = || cluster.nodes[leader].agent.log();
+    assert!(!log().contains("does not follow the configuration"), "{}", log());
+
+    let healthy = (leader + 2) % 3;
+    drivers[healthy].set_failing(false);
+    assert_eq!(
+        command(
+            &cluster.nodes[healthy].agent,
+            &["applications", "--retry", "ports", "--member", &cluster.nodes[healthy].name]
+        )
+        .0,
+        0
+    );
+    eventually("the new leader", || (cluster.leader() == healthy).then_some(()));
+}

@@ -2,7 +2,13 @@
 
 use crate::interop;
 use crate::support::agent::{program, root};
-use std::path::Path;
+use crate::support::needs::Need;
+use std::path::{Path, PathBuf};
+
+/// Returns the folder into which `tools/test --all` has unpacked HAProxy.
+fn daemons() -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("haproxy").join("usr/sbin")
+}
 
 /// Runs the tests of a file that an expression of pytest selects.
 #[track_caller]
@@ -12,11 +18,12 @@ fn check(file: &str, selection: &str) {
     let agent = Path::new(&program()).to_owned();
     let [clients, programs] = [&pytest, &agent].map(|it| it.parent().unwrap().display());
 
+    let path = std::env::var("PATH").unwrap();
     let output = std::process::Command::new(&pytest)
         .args(["--quiet", "-p", "no:cacheprovider", "-k", selection, file, "--basetemp"])
         .arg(scratch.path().join("pytest"))
         .current_dir(root().join("netconf-tests/kit"))
-        .env("PATH", format!("{programs}:{clients}:{}", std::env::var("PATH").unwrap()))
+        .env("PATH", format!("{programs}:{clients}:{path}:{}", daemons().display()))
         .env("PYTHONDONTWRITEBYTECODE", "1")
         .env("QUORATE_STANDARD_DIR", root().join("yang/standard"))
         .output()
@@ -53,6 +60,13 @@ fn generated_rust_works() {
 #[test]
 fn the_tutorial_works_as_printed() {
     check("test_tutorial.py", "");
+}
+
+#[test]
+fn haproxy_follows_three_members_as_printed() {
+    let probe = format!("command -v curl && PATH=$PATH:'{}' haproxy -v", daemons().display());
+    Need { name: "the programs haproxy and curl", probe: &probe, variable: None }.require();
+    check("test_daemon.py", "");
 }
 
 #[test]

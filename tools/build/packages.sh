@@ -155,5 +155,16 @@ all_test_packages() {
 
     if command -v apt-get >/dev/null && [[ -z $(missing_packages libfreeradius3 libnss-wrapper) ]]; then
         "$root/tools/build/unpack" radius freeradius freeradius-common libfreeradius3 libpam-radius-auth
+        unpack_haproxy
     fi
+}
+
+# The package haproxy would start a service, so only its libraries are installed.
+unpack_haproxy() {
+    local libraries
+    "$root/tools/build/unpack" haproxy haproxy
+
+    mapfile -t libraries < <(apt-cache depends haproxy | sed -n 's/^ *Depends: \(lib.*\)/\1/p')
+    optional_packages+=("${libraries[@]}")
+    need_packages
 }

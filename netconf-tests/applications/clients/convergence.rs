@@ -9,7 +9,7 @@ use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::network::Network;
 use crate::support::session::Session;
-use crate::support::socket::Socket;
+use crate::support::socket::{Socket, command};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -75,10 +75,10 @@ impl Plant {
     /// Starts the drivers of a member that do not run. Each member has other libraries.
     fn start_drivers(&mut self, node: usize) {
         for (at, list) in LISTS.into_iter().enumerate() {
-            let mut command = Language::ALL[(node + at) % 3].driver();
-            command.env("DRIVER", list).env("HARDWARE", self.directory(node));
+            let mut driver = Language::ALL[(node + at) % 3].driver();
+            driver.env("DRIVER", list).env("HARDWARE", self.directory(node));
             let socket = self.cluster.nodes[node].agent.path("applications.sock");
-            self.drivers[node][at].get_or_insert_with(|| Program::start(command, &socket));
+            self.drivers[node][at].get_or_insert_with(|| Program::start(driver, &socket));
         }
     }
 
@@ -192,6 +192,14 @@ impl Plant {
         Some(wanted.symmetric_difference(&held).cloned().collect())
     }
 
+    /// The libraries of 0.1.6 neither sweep nor name what has failed. So the agent can suspect leftovers,
+    /// until an operator has looked at the device.
+    fn forget_leftovers(&self, node: usize) {
+        for list in LISTS.into_iter().filter(|_| std::env::var_os(EARLIER_DRIVERS).is_some()) {
+            command(&self.cluster.nodes[node].agent, &["applications", "--forget", list]);
+        }
+    }
+
     /// Waits until `is_right` holds for each member. It gets whether the device equals running, and whether
     /// the member has an alarm about it.
     #[track_caller]
@@ -205,6 +213,9 @@ impl Plant {
                 let has_alarm = alarms.any(|it| ALARMS.iter().any(|id| it["id"] == *id));
                 if differences.as_ref().is_some_and(|it| is_right(it.is_empty(), has_alarm)) {
                     break;
+                }
+                if differences.as_ref().is_some_and(Vec::is_empty) {
+                    self.forget_leftovers(node);
                 }
                 assert!(
                     began.elapsed() < within,

@@ -43,6 +43,9 @@ def processor_seconds(pid: int) -> float:
 class RepairsBench(Rows):
     """The row of --repairs. It covers the first two minutes, in which the pauses are shortest."""
 
+    def floor(self) -> None:
+        """The disk does not matter here."""
+
     def run(self) -> None:
         with contextlib.ExitStack() as self.running:
             self.attempt(ENTRIES, "a failing hook", self.measure)

@@ -34,6 +34,22 @@ fn check([first, second]: [&Agent; 2], script: &str) {
 }
 
 #[test]
+fn a_copy_to_running_ends_the_changes_unless_it_fails() {
+    let agent = Agent::start_with(settings());
+    check(
+        [&agent, &agent],
+        "one stage box{name=first} => ok
+         root lock{target{running}} => ok
+         one copy-config{target{running} source{candidate}} => in-use
+         root unlock{target{running}} => ok
+         one copy-config{target{running} source{candidate}} => ok
+         one stage box{name=second} => ok
+         one commit => ok
+         root read /a:box => box{name=second}",
+    );
+}
+
+#[test]
 fn sessions_see_and_commit_only_their_own_changes() {
     let cluster = Cluster::start_like(2, &settings());
     check(

@@ -132,6 +132,18 @@ fn the_mirror_equals_running_on_all_members() {
 }
 
 #[test]
+fn a_copy_of_the_mirror_to_running_respects_the_lock_of_another_session() {
+    check(
+        &start("'mirror'"),
+        "boss lock{target{running}} => ok
+         root copy-config{target{running} source{startup}} => in-use
+         boss copy-config{target{running} source{startup}} => ok
+         boss unlock{target{running}} => ok
+         root copy-config{target{running} source{startup}} => ok",
+    );
+}
+
+#[test]
 fn the_command_line_saves_and_an_unconfirmed_commit_is_never_saved() {
     let mut agent = start("true");
     std::fs::write(agent.path("more"), "set box name typed").unwrap();

@@ -252,9 +252,18 @@ impl ClientSession {
 
     /// Checks that no other session has locked startup.
     pub(super) fn check_startup_lock(&self, view: &View) -> Result<(), RequestError> {
+        self.check_lock(view, Datastore::Startup, "startup")
+    }
+
+    /// Does the same for running.
+    pub(super) fn check_running_lock(&self, view: &View) -> Result<(), RequestError> {
+        self.check_lock(view, Datastore::Running, "running")
+    }
+
+    fn check_lock(&self, view: &View, store: Datastore, name: &str) -> Result<(), RequestError> {
         for held in &view.locks {
-            if held.datastore == Datastore::Startup && Some(held.holder.session) != self.id() {
-                let message = format!("startup is locked by {}", held.holder);
+            if held.datastore == store && Some(held.holder.session) != self.id() {
+                let message = format!("{name} is locked by {}", held.holder);
                 return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
             }
         }

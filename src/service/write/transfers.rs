@@ -102,7 +102,11 @@ impl ClientSession {
                 let message = "startup always equals running on this device: change running";
                 return Err(RequestError::not_supported(message).into());
             }
-            StartupCopy::NoEffect => return Ok(None),
+            StartupCopy::NoEffect => {
+                let view = self.service.leased().await?;
+                self.check_running_lock(&view)?;
+                return Ok(None);
+            }
             StartupCopy::Ordinary => {}
         }
 

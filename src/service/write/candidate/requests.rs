@@ -77,6 +77,8 @@ impl PrivateCandidate<'_> {
         if *request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
             return self.validate().await;
         }
+        let source = ConfigSource::Datastore(CANDIDATE);
+        let is_copied = *request == (Request::CopyConfig { source, target: Datastore::Running });
         if session.needs_transfer(request, Some(&content)) {
             let Some(rest) = session.transfer(&access, admitted, Some(&content)).await? else {
                 return Ok(Accepted::default());
@@ -105,7 +107,13 @@ impl PrivateCandidate<'_> {
                 return self.transact_with(transaction, options).await.map_err(advising_update);
             }
             content => {
-                return pass_on(session, access, Admitted { content, partial }, options).await;
+                let accepted =
+                    pass_on(session, access, Admitted { content, partial }, options).await?;
+                // Running has its changes now, as after a commit.
+                if is_copied {
+                    self.discard();
+                }
+                return Ok(accepted);
             }
         }
         Ok(Accepted::default())

@@ -3,7 +3,7 @@
 use crate::gnmi;
 use crate::private_candidates::private;
 use crate::shell::{quorate, script};
-use crate::support::access::{People, settings};
+use crate::support::access::{People, nacm, settings};
 use crate::support::agent::{Agent, PASSWORD, Settings};
 use crate::support::http;
 use crate::support::session::{REPLACE, Session};
@@ -174,6 +174,10 @@ fn import_checks_a_partial_export_that_is_not_its_first_file() {
     people.check("root read /a:box => box{name=a}");
     people.reset(STAFF, DATA);
     quorate(&agent, "import small part").fails_with("is partial");
+
+    std::fs::write(agent.path("rules"), nacm(STAFF)).unwrap();
+    quorate(&agent, "import rules part").fails_with("is partial");
+    quorate(&agent, "import rules small part").fails_with("is partial");
 
     std::fs::write(agent.path("whole"), quorate(&agent, "export").ok()).unwrap();
     quorate(&agent, "import whole part").result().unwrap();

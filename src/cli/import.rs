@@ -95,19 +95,23 @@ impl ImportArguments {
         let part = if self.shared { " shared" } else { "" };
         let mut commands = vec![begin.to_owned()];
 
-        // The agent checks a partial export only when it replaces. The next command undoes this one.
-        let partial = later_partial_export(files).filter(|_| !self.merge);
-        commands.extend(partial.map(|file| format!("load override bytes {}", file.text.len())));
-
         for (at, file) in files.iter().enumerate() {
             let mode = if self.merge || at > 0 { "merge" } else { "override" };
             commands.push(format!("load {mode}{part} bytes {}", file.text.len()));
         }
+
+        // A merge deletes nothing, but the first file has deleted what a later export may lack.
+        let later = files.iter().skip(1).filter(|_| !self.merge);
+        let partial =
+            Vec::from_iter(later.filter(|it| ExportMarks::of_text(&it.text).partial.is_some()));
+        commands.extend(
+            partial.iter().map(|it| format!("load override check bytes {}", it.text.len())),
+        );
         commands.push(end.to_owned());
 
         let input: Cow<'_, str> = match files {
             [only] => (&only.text).into(),
-            files => partial.into_iter().chain(files).map(|file| &*file.text).collect(),
+            files => files.iter().chain(partial).map(|file| &*file.text).collect(),
         };
         run_script(&self.socket, commands.join("; "), &input, output)
     }
@@ -124,16 +128,6 @@ impl ImportArguments {
             None => files.iter().map(|file| &*file.name).collect::<Vec<_>>().join(", "),
         }
     }
-}
-
-/// Returns a partial export among the later files, unless it is merged into a whole configuration.
-fn later_partial_export(files: &[ImportedFile]) -> Option<&ImportedFile> {
-    const SIGNS_OF_RULES: [&str; 3] = ["ietf-netconf-acm", "set nacm ", "nacm {"];
-
-    let (first, later) = files.split_first()?;
-    let partial = later.iter().find(|file| ExportMarks::of_text(&file.text).partial.is_some())?;
-    let is_whole = SIGNS_OF_RULES.iter().any(|sign| first.text.contains(sign));
-    (!is_whole).then_some(partial)
 }
 
 /// Shortens JSON, which the agent must hold in its memory. No string in it has a line break.

@@ -58,8 +58,14 @@ impl Restore {
         }
         let wanted = apply_as_written(&self.schema, &start, edit)?.tree;
 
+        self.check_deletions(edit, &wanted)?;
+        edit_between(&self.schema, &self.shown, &wanted)
+    }
+
+    /// Checks that `wanted` lacks no readable data that may have been hidden from this export.
+    pub(crate) fn check_deletions(&self, export: &Edit, wanted: &Tree) -> Result<(), RequestError> {
         if let Some(mark) = &self.partial
-            && let Some(path) = self.doubtful_deletion(mark, edit, &wanted)?
+            && let Some(path) = self.doubtful_deletion(mark, export, wanted)?
         {
             let message = "this export is partial, so it would delete data that its user may not \
                            have seen: merge it instead, or use the export of a user who may read all";
@@ -67,7 +73,7 @@ impl Restore {
                 RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message);
             return Err(error.tagged("quorate:partial-export").at(path));
         }
-        edit_between(&self.schema, &self.shown, &wanted)
+        Ok(())
     }
 
     /// Returns a deleted node that the export may lack only because it was hidden.

@@ -31,7 +31,10 @@ impl ShellSession<'_> {
         for warning in self.candidate.load(LoadedText { bytes: text?, level, mode, part }).await? {
             self.complain(format!("warning: {}", printable(&warning)));
         }
-        if mode == LoadMode::Override && self.candidate.deletes_rules() {
+        if mode == LoadMode::Override
+            && part != LoadedPart::Nothing
+            && self.candidate.deletes_rules()
+        {
             self.complain("warning: the text has no nacm, so it deletes the access rules: then only administrators can write".to_owned());
         }
         Ok(())

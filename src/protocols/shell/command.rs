@@ -122,6 +122,8 @@ pub enum LoadMode {
 pub enum LoadedPart {
     All,
     Shared,
+    /// The text is a partial export that was merged. The candidate must not delete what it may lack.
+    Nothing,
 }
 
 /// Reads the rest of a command. The path is the level of the configuration mode.
@@ -454,7 +456,10 @@ fn load(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellComman
         ),
     ])?;
     let shared = Keyword("shared", "Leave the node-local data as they are.", LoadedPart::Shared);
-    let part = parser.maybe_keyword(&[shared])?.unwrap_or(LoadedPart::All);
+    let part = match mode == LoadMode::Override && parser.unlisted("check") {
+        true => LoadedPart::Nothing,
+        false => parser.maybe_keyword(&[shared])?.unwrap_or(LoadedPart::All),
+    };
     parser.maybe_keyword(&[Keyword(
         "terminal",
         "Has no effect: the text is always typed or pasted.",

@@ -75,6 +75,20 @@ impl PrivateCandidate<'_> {
         self.add(access, edit.content, earlier_bytes).await
     }
 
+    /// Checks the deletions in the candidate as if this export had made them.
+    pub(super) async fn check_deletions(
+        &mut self,
+        export: Admitted<Edit>,
+    ) -> Result<(), RequestError> {
+        let (_, access) = self.begin("edit-config").await?;
+        let base = self.candidate.base().clone();
+        let wanted = self.readable(&access, self.candidate.tree()).await?;
+
+        let restore =
+            facts(self.session, &access, Datastore::Candidate, base, export.partial).await?;
+        self.session.work(move || restore.check_deletions(&export.content, &wanted)).await
+    }
+
     /// Adds the effect that a replacement has on the readable data.
     async fn add_narrowed(
         &mut self,

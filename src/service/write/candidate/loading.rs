@@ -54,7 +54,7 @@ impl PrivateCandidate<'_> {
                 let message = "there are changes: commit or discard them first";
                 return Err(LoadError::Text(ShellFault::new(message)));
             }
-            LoadedPart::Shared => incoming.admit(Destination::Any)?,
+            LoadedPart::Shared | LoadedPart::Nothing => incoming.admit(Destination::Any)?,
         };
 
         match loaded {
@@ -64,6 +64,10 @@ impl PrivateCandidate<'_> {
                 self.edit_admitted(Admitted { content, partial }).await?;
             }
             Loaded::Sequence(edits) => self.change(edits).await?,
+            Loaded::Edit(content) if part == LoadedPart::Nothing => {
+                self.check_deletions(Admitted { content, partial }).await?;
+                return Ok(Vec::new());
+            }
             Loaded::Edit(content) if mode == LoadMode::Override => {
                 self.replace_admitted(Admitted { content, partial }).await?;
             }

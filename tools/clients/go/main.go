@@ -26,6 +26,7 @@ type message struct {
 	Params struct {
 		Method  string
 		First   bool
+		Stale   bool
 		Changes []struct {
 			Entries []struct{ Before, After *port }
 		}
@@ -61,7 +62,7 @@ func removePort(name string) {
 func serve(connection net.Conn) error {
 	in, out := json.NewDecoder(connection), json.NewEncoder(connection)
 	// A long request arrives in parts. These two variables collect what its parts have contained.
-	refused, seen := false, map[string]bool{}
+	refused, wanted := false, []port{}
 	for err := out.Encode(attach); ; {
 		var request message
 		if err == nil {
@@ -79,8 +80,7 @@ func serve(connection net.Conn) error {
 				if after := entry.After; !commits {
 					refused = refused || after != nil && after.Name == "eth0" && !after.Enabled
 				} else if after != nil {
-					seen[after.Name] = true
-					setPort(after.Name, after.Enabled)
+					wanted = append(wanted, *after)
 				} else {
 					removePort(entry.Before.Name)
 				}
@@ -89,16 +89,16 @@ func serve(connection net.Conn) error {
 		if request.ID == nil || request.Method == "" {
 			continue
 		}
-		member, value := answer(request, refused, seen)
+		member, value := answer(request, refused, wanted)
 		err = out.Encode(object{"jsonrpc": "2.0", "id": request.ID, member: value})
 		if request.Method != "read" {
-			refused, seen = false, map[string]bool{}
+			refused, wanted = false, nil
 		}
 	}
 }
 
 // answer completes a request, and returns "result" or "error" with its value.
-func answer(request message, refused bool, seen map[string]bool) (string, object) {
+func answer(request message, refused bool, wanted []port) (string, object) {
 	switch request.Method {
 	case "validate":
 		if refused {
@@ -106,11 +106,18 @@ func answer(request message, refused bool, seen map[string]bool) (string, object
 				"message": "eth0 carries the management connection and must stay enabled"}
 		}
 	case "commit":
+		seen := map[string]bool{}
+		for _, entry := range wanted {
+			seen[entry.Name] = true
+		}
 		// The whole content does not mention the entries that were deleted while we were away.
 		for name := range ports {
-			if request.Params.First && !seen[name] {
+			if request.Params.First && !request.Params.Stale && !seen[name] {
 				removePort(name)
 			}
+		}
+		for _, entry := range wanted {
+			setPort(entry.Name, entry.Enabled)
 		}
 	case "read":
 		rows := []object{}

@@ -132,26 +132,19 @@ fn a_leader_whose_required_application_is_stuck_hands_over_to_a_voter_that_has_a
         Settings { file: format!("{}{required}", plant::settings().file), ..plant::settings() };
     let cluster = Cluster::start_like(3, &settings);
     let drivers = [0, 1, 2].map(|node| Driver::start(&cluster, node, json!({})));
-    drivers.iter().for_each(|driver| driver.set_failing(true));
     let (leader, mut session) = (cluster.leader(), cluster.session(0));
-    eventually("the change", || {
-        session.request(&replacement("running", "lan lan/a1")).is_ok().then_some(())
-    });
-
-    // Without a successor, it stays.
-    std::thread::sleep(Duration::from_secs(33));
-    let log = || cluster.nodes[leader].agent.log();
-    assert!(!log().contains("does not follow the configuration"), "{}", log());
-
     let healthy = (leader + 2) % 3;
-    drivers[healthy].set_failing(false);
-    assert_eq!(
-        command(
-            &cluster.nodes[healthy].agent,
-            &["applications", "--retry", "ports", "--member", &cluster.nodes[healthy].name]
-        )
-        .0,
-        0
-    );
+    (0..3).for_each(|node| drivers[node].set_failing(node != healthy));
+
+    session.ok(&replacement("candidate", "lan lan/a1"));
+    let commit = "<commit><confirmed/><persist>p</persist></commit>";
+    eventually("the change", || session.request(commit).is_ok().then_some(()));
+
+    // It is stuck after 30 s, but nothing may happen while the commit is pending.
+    std::thread::sleep(Duration::from_secs(33));
+    let log = cluster.nodes[leader].agent.log();
+    assert!(!log.contains("does not follow the configuration"), "{log}");
+
+    session.ok("<commit><persist-id>p</persist-id></commit>");
     eventually("the new leader", || (cluster.leader() == healthy).then_some(()));
 }

@@ -4,9 +4,12 @@ import contextlib
 import os
 import re
 import signal
+import socket
 import subprocess
 import time
 from pathlib import Path
+
+from quorate_pytest import wait_until
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "src/docs/drive-a-daemon.md"
@@ -33,9 +36,13 @@ def type_in(command, shown, folder):
         assert is_repeated, f"{command}\n{printed}\n{logs}"
         time.sleep(0.5)
 
-    # A reader is slower than the start of a server.
-    if "http.server" in command:
-        time.sleep(2)
+    if server := re.search(r"http\.server --bind (\S+) \D*(\d+)", command):
+        wait_until(lambda: listens(server[1], int(server[2])), timeout_s=60)
+
+
+def listens(host, port):
+    with socket.socket() as probe:
+        return probe.connect_ex((host, port)) == 0
 
 
 def kill_all(folder):

@@ -188,3 +188,13 @@ fn a_required_application_is_stuck_after_half_a_minute_and_then_backs_off() {
         assert_eq!(seconds_until(&mut world, |it| matches!(it, Fitness::Fit(_))), back_off_s);
     }
 }
+
+#[test]
+fn an_application_that_hangs_in_a_vote_is_stuck_too() {
+    let mut world = world(json!({}), Driver::default());
+    let mut fitness_after =
+        |ms| world.machine.fitness(world.now.plus_ms(ms), Revision(0), ApplicationPresence::Late);
+
+    assert_eq!(fitness_after(0), Fitness::Unfit);
+    assert_eq!(fitness_after(30_000), Fitness::Stuck(Revision(0)));
+}

@@ -92,7 +92,7 @@ pub(crate) fn brief(element: &Element) -> String {
         ("reason" | "datastore" | "encoding", _) => {
             format!("{name}={}", text.rsplit(':').next().unwrap())
         }
-        (_, "") if text.is_empty() => name.clone(),
+        (_, "") if text.is_empty() || text == "\n" => name.clone(),
         (_, "") => format!("{name}={text}"),
         (_, inner) => format!("{name}{{{inner}}}"),
     }

@@ -4,6 +4,7 @@ use super::patch::{PatchEdit, compared_edits, element, resource_path};
 use crate::management::compare::{Compare, ComparedSide};
 use crate::management::error::RequestError;
 use crate::xml::Writer;
+use crate::yang::print::AFTER_ANY;
 use crate::yang::schema::Schema;
 use std::sync::Arc;
 
@@ -42,7 +43,7 @@ pub fn write_differences(
         for (name, xml) in ["source-value", "value"].into_iter().zip(values).rev() {
             let Some(xml) = xml else { continue };
             writer.start(name).content().extend_from_slice(xml.as_bytes());
-            writer.end(name);
+            writer.end(name).content().extend_from_slice(AFTER_ANY.as_bytes());
         }
         writer.end("edit");
     }

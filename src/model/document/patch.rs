@@ -32,7 +32,7 @@ pub struct PatchEdit {
 
 /// Returns the edits for these changes, or `None` if there are more than `LISTED_CHANGES_MAX`.
 pub fn patch_edits(schema: &Arc<Schema>, changes: Vec<TreeChange>) -> Option<Vec<PatchEdit>> {
-    edits_with_origins(schema, changes, [None, None], element)
+    edits_with_origins(schema, changes, [None, None], element_as_value)
 }
 
 /// Prints the only instance of a node, with its origins if there are any.
@@ -133,9 +133,29 @@ pub(crate) fn element(
     data: Child,
     origins: Option<Provenance>,
 ) -> String {
+    printed(schema, node, data, origins, |printer| printer)
+}
+
+/// Does the same as `element`, for the value of an anydata node.
+fn element_as_value(
+    schema: &Arc<Schema>,
+    node: NodeId,
+    data: Child,
+    origins: Option<Provenance>,
+) -> String {
+    printed(schema, node, data, origins, Printer::for_value)
+}
+
+fn printed(
+    schema: &Arc<Schema>,
+    node: NodeId,
+    data: Child,
+    origins: Option<Provenance>,
+    adapt: fn(Printer) -> Printer,
+) -> String {
     let mut tree = Tree::default();
     tree.root.set(node, data);
-    let mut printer = match origins {
+    let printer = match origins {
         Some(origins) => {
             add_origins(&mut tree.root, &origins);
             Printer::new(Arc::clone(schema), &tree).with_origins()
@@ -143,7 +163,7 @@ pub(crate) fn element(
         None => Printer::new(Arc::clone(schema), &tree),
     };
     let mut xml = Vec::new();
-    printer.fill(&mut xml, usize::MAX);
+    adapt(printer).fill(&mut xml, usize::MAX);
     if !begins_module(schema, node) {
         let (mut declaration, at) = (b" xmlns=\"".to_vec(), 1 + schema.node(node).name.len());
         push_text(&mut declaration, &schema.module_of(node).namespace);

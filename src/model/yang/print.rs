@@ -28,6 +28,9 @@ pub(super) use late_defaults::completed;
 
 /// The namespace of the attribute `default` (RFC 6243, 6).
 pub(crate) const DEFAULT_ATTRIBUTE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:default:1.0";
+/// The text after the end tag of anydata and anyxml. The parser of OpenDaylight (yangtools 14) skips
+/// whatever follows that tag, even another tag.
+pub const AFTER_ANY: &str = "\n";
 /// The maximum size in bytes of a container, entry or value that is written in one piece.
 const WHOLE_BYTES_MAX: usize = 8 << 10;
 /// The maximum number of entries of a leaf-list that is written in one piece.
@@ -42,6 +45,7 @@ pub struct Printer {
     levels: Vec<OpenNode>,
     late: LateDefaults,
     has_origins: bool,
+    is_value: bool,
 }
 
 /// The state after a call of `Printer::fill`.
@@ -99,7 +103,8 @@ impl Printer {
             data: tree.root.clone(),
             from: NodeId(0),
         });
-        Self { schema, levels: vec![level], late: LateDefaults::default(), has_origins: false }
+        let late = LateDefaults::default();
+        Self { schema, levels: vec![level], late, has_origins: false, is_value: false }
     }
 
     /// Returns a printer that adds these defaults. They must belong to its tree.
@@ -112,6 +117,11 @@ impl Printer {
         Self { has_origins: true, ..self }
     }
 
+    /// Returns a printer whose text becomes the value of an anydata node, so that it adds no newline.
+    pub(crate) fn for_value(self) -> Self {
+        Self { is_value: true, ..self }
+    }
+
     /// Appends text to `out` until `out` has at least `until` bytes or everything is written.
     ///
     /// `out` can become longer than `until`, because small parts of the tree are written in one
@@ -122,8 +132,9 @@ impl Printer {
         let tags = if self.has_origins { schema.tags_with_origins() } else { schema.tags() };
         let is_late = |level: &OpenNode| matches!(level, OpenNode::Entries { list, .. } if late.are_for(list.as_ref()));
         while out.len() < until {
-            let pen =
-                NodeWriter { schema, tags, late, adds_defaults: self.levels.iter().any(is_late) };
+            let adds_defaults = self.levels.iter().any(is_late);
+            let after_any = if self.is_value { "" } else { AFTER_ANY };
+            let pen = NodeWriter { schema, tags, late, adds_defaults, after_any };
             match self.levels.pop() {
                 None => return PrintProgress::Done,
                 Some(OpenNode::Children(OpenChildren { owner, mut data, from })) => {
@@ -359,6 +370,8 @@ struct NodeWriter<'s> {
     late: &'s LateDefaults,
     /// True inside a list that lacks its defaults.
     adds_defaults: bool,
+    /// The text after the end tag of anydata and anyxml.
+    after_any: &'static str,
 }
 
 impl NodeWriter<'_> {
@@ -541,6 +554,7 @@ impl NodeWriter<'_> {
                 tag.start.push(out);
                 out.extend_from_slice(xml.as_bytes());
                 tag.end.push(out);
+                out.extend_from_slice(self.after_any.as_bytes());
             }
         }
         out.len() <= limit

@@ -9,7 +9,7 @@ use quorate_model::management::error::RequestError;
 use quorate_model::management::operational::monitoring;
 use quorate_model::management::read::ReadOutput;
 use quorate_model::xml::Writer;
-use quorate_model::yang::print::{PrintProgress, Printer, write_etag};
+use quorate_model::yang::print::{AFTER_ANY, PrintProgress, Printer, write_etag};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::xpath::Origins;
 use std::borrow::Cow;
@@ -102,6 +102,8 @@ pub struct DataReply {
     rest: Rest,
     /// The name of the outermost element.
     element: Cow<'static, str>,
+    /// The text between the end tags of `data` and of that element.
+    after_data: &'static str,
 }
 
 /// The part of the reply that follows `piece`.
@@ -134,6 +136,8 @@ impl DataReply {
         start(&mut writer, attributes);
         writer.start("data");
         attributes.etag.iter().for_each(|etag| write_etag(&mut writer, etag));
+        // Managers have code of their own for the `data` of RFC 6241, and read the others as any output.
+        let after_data = if matches!(output, ReadOutput::Tree(..)) { "" } else { AFTER_ANY };
         let rest = match output {
             ReadOutput::Tree(tree, late) => {
                 Rest::Tree(Printer::new(Arc::clone(schema), &tree).adding(late))
@@ -149,18 +153,24 @@ impl DataReply {
             }
         };
         writer.content();
-        Self { encoder, piece, rest, element: prefixed(attributes, ELEMENT) }
+        Self { encoder, piece, rest, element: prefixed(attributes, ELEMENT), after_data }
     }
 
     /// Returns a reply that is complete and already has its framing.
     pub(super) fn whole(message: Vec<u8>) -> Self {
         let encoder = Encoder::new(super::framing::Framing::EndOfMessage);
-        Self { encoder, piece: message, rest: Rest::Nothing, element: ELEMENT.into() }
+        Self {
+            encoder,
+            piece: message,
+            rest: Rest::Nothing,
+            element: ELEMENT.into(),
+            after_data: "",
+        }
     }
 
     /// Appends the next piece of about `REPLY_CHUNK_BYTES`, with its framing.
     pub fn fill(&mut self, out: &mut Vec<u8>) -> Fill {
-        let Self { encoder, piece, rest, element } = self;
+        let Self { encoder, piece, rest, element, after_data } = self;
         if let Rest::Nothing = rest {
             out.append(piece);
             return Fill::Done;
@@ -170,7 +180,8 @@ impl DataReply {
             out.append(piece);
             rest.write(out, until);
             if let Rest::End = rest {
-                out.extend(["</data></", element, ">"].into_iter().flat_map(str::bytes));
+                let end = ["</data>", after_data, "</", element, ">"];
+                out.extend(end.into_iter().flat_map(str::bytes));
             }
         });
         if !matches!(rest, Rest::End) {

@@ -13,6 +13,7 @@ use quorate_model::base::time::EventTime;
 use quorate_model::document::filter::PUSH_NAMESPACE;
 use quorate_model::management::notification::{NAMESPACE, notification_at};
 use quorate_model::xml::writer::push_text;
+use quorate_model::yang::print::AFTER_ANY;
 use quorate_model::yang::schema::{Schema, YANG_PUSH};
 use quorate_model::yang::tree::{Child, Container};
 use std::sync::Arc;
@@ -155,7 +156,7 @@ impl PushEncoding {
         match (self, kind) {
             (Self::Xml, UpdateKind::Contents) => Envelope {
                 head: "<datastore-contents>".to_owned(),
-                tail: "</datastore-contents>".to_owned(),
+                tail: format!("</datastore-contents>{AFTER_ANY}"),
             },
             (Self::Json, UpdateKind::Contents) => {
                 Envelope { head: r#""datastore-contents":"#.to_owned(), tail: String::new() }

@@ -75,7 +75,7 @@ fn printed_edits_are_numbered_without_the_excluded_ones() {
     let update = Arc::new(update("c{x=1 d=1}", "c{x=2}"));
     let delete = r#"{"edit-id":"1","operation":"delete","target":"/t:c/d"}"#;
     let replace = "<edit><edit-id>1</edit-id><operation>replace</operation>\
-                   <target>/t:c/x</target><value><x xmlns=\"urn:t\">2</x></value></edit>";
+                   <target>/t:c/x</target><value><x xmlns=\"urn:t\">2</x></value>\n</edit>";
 
     for (encoding, excluded, expected) in
         [(PushEncoding::Json, "replace", delete), (PushEncoding::Xml, "delete", replace)]

@@ -207,7 +207,7 @@ fn overlapping_subtrees_select_each_node_once() {
 fn selects(data: &str, filter: &str, expected: &str) {
     let schema = schema();
     let selected = select(&schema, filter, &tree(&schema, data));
-    assert_eq!(print(&schema, &selected), expected, "{filter}");
+    assert_eq!(print(&schema, &selected).replace(">\n", ">"), expected, "{filter}");
 }
 
 fn boxed(content: &str) -> String {

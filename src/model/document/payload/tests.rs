@@ -463,7 +463,8 @@ fn printing_in_pieces_of_any_size_returns_the_same_text() {
                     break;
                 }
             }
-            assert_eq!(String::from_utf8(all).unwrap(), content, "{step}");
+            let expected = content.replace("</blob>", "</blob>\n").replace("</raw>", "</raw>\n");
+            assert_eq!(String::from_utf8(all).unwrap(), expected, "{step}");
             assert_eq!(printer.fill(&mut piece, step), PrintProgress::Done);
             assert!(piece.is_empty());
         }

@@ -70,6 +70,9 @@ impl NodeWriter<'_> {
             return Some(end);
         }
         self.tags.of(node).end.push(out);
+        if let LongValue::Any(_) = value {
+            out.extend_from_slice(self.after_any.as_bytes());
+        }
         None
     }
 }

@@ -14,8 +14,9 @@ impl PushEncoding {
         PushMessage(mut pieces): PushMessage,
     ) -> PushMessage {
         let (before_time, after_time, old_end, new_end) = match self {
+            // The newline is `AFTER_ANY`.
             Self::Xml => {
-                ("<eventTime>", "</eventTime>", "</notification>", "</contents></envelope>")
+                ("<eventTime>", "</eventTime>", "</notification>", "</contents>\n</envelope>")
             }
             Self::Json => (r#""eventTime":""#, r#"","#, "}}", "}}}"),
         };

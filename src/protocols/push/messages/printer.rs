@@ -131,7 +131,8 @@ impl PushPrinter {
         }
 
         let (head, tail) = match self.encoding {
-            PushEncoding::Xml => ("<value>", "</value></edit>"),
+            // The newline is `AFTER_ANY`.
+            PushEncoding::Xml => ("<value>", "</value>\n</edit>"),
             PushEncoding::Json => (r#","value":"#, "}"),
         };
         out.extend(head.bytes());

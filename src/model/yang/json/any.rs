@@ -1,6 +1,7 @@
 //! Converts the content of anydata and anyxml nodes from JSON to XML, in which trees store it.
 
 use super::any_object::original;
+use super::any_verbatim::{self, is_anyxml};
 use super::parse::canonical;
 use super::without_position;
 use crate::base::limits::COPY_GROWTH_MAX;
@@ -25,14 +26,26 @@ struct ContentPlace {
     node: Option<NodeId>,
     /// 0 for the anydata or anyxml node itself.
     level: usize,
+    /// True if nothing may be left out, because `any_verbatim` can keep it.
+    is_anyxml: bool,
 }
 
 /// Returns the content of `node` as XML. A string is XML already, as the printer writes it. In an
-/// object, a member becomes an element, and an array repeats it.
+/// object, a member becomes an element, and an array repeats it. Anyxml takes any other value too.
 ///
 /// # Errors
 /// A name is not valid, its module is unknown, or XML cannot express the content.
 pub(super) fn xml_of(schema: &Schema, node: NodeId, json: &str) -> Result<String, DataError> {
+    match converted(schema, node, json) {
+        Err(_) if is_anyxml(schema, node) => {
+            let document = any_verbatim::document_of(json).map_err(invalid)?;
+            copy_of(&document).map_err(|error| invalid(error.to_string()))
+        }
+        result => result,
+    }
+}
+
+fn converted(schema: &Schema, node: NodeId, json: &str) -> Result<String, DataError> {
     let mut document = Vec::new();
     let mut writer = Writer::new(&mut document);
     writer.start("any");
@@ -40,7 +53,8 @@ pub(super) fn xml_of(schema: &Schema, node: NodeId, json: &str) -> Result<String
         Some(xml) => writer.content().extend_from_slice(xml.as_bytes()),
         None => {
             let len_max = json.len().saturating_mul(COPY_GROWTH_MAX);
-            let top = ContentPlace { module: schema.node(node).module, node: None, level: 0 };
+            let (module, is_anyxml) = (schema.node(node).module, is_anyxml(schema, node));
+            let top = ContentPlace { module, node: None, level: 0, is_anyxml };
             content(schema, top, json, len_max, &mut writer)?;
         }
     }
@@ -72,6 +86,7 @@ fn content(
     writer: &mut Writer<'_>,
 ) -> Result<(), DataError> {
     match json.chars().next() {
+        Some('n') if place.level == 0 => return Err(invalid("null has no XML form".into())),
         None | Some('n') => {}
         Some('"') => {
             let text: &str = &decoded::<String>(json)?;
@@ -105,13 +120,20 @@ fn content(
                 })?;
                 let node = schema.child_in_module(place.node, &schema.module(module).name, name);
                 let node = node.found().filter(|_| place.level == 0 || place.node.is_some());
-                children.push((ContentPlace { module, node, level: place.level + 1 }, name, value));
+                children.push((
+                    ContentPlace { module, node, level: place.level + 1, ..place },
+                    name,
+                    value,
+                ));
             }
             // The order of the schema puts keys first.
             children.sort_by_key(|(inner, ..)| (inner.node.is_none(), inner.node));
             for (inner, name, value) in children {
                 let values =
                     if value.get().starts_with('[') { decoded(value.get())? } else { vec![*value] };
+                if values.is_empty() && place.is_anyxml {
+                    return Err(invalid("an empty array has no XML form".into()));
+                }
                 for value in values {
                     if writer.content().len() > len_max {
                         let message =

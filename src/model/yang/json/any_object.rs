@@ -4,6 +4,7 @@
 //! would load as another text, it also contains the text, as metadata (RFC 7952, 5.2.2).
 
 use super::any::xml_of;
+use super::any_verbatim;
 use super::print::{push_string, push_value};
 use crate::yang::any_content::AnyElement;
 use crate::yang::schema::{ModuleId, NodeId, Schema};
@@ -18,8 +19,13 @@ const LEVELS_MAX: usize = 56;
 /// Appends the content of `node`. It is a string with XML if JSON cannot express it: with text beside
 /// elements, or with a namespace that no module has.
 pub fn push_any(out: &mut Vec<u8>, schema: &Schema, node: NodeId, xml: &str) {
+    let loads_again = |json: &String| xml_of(schema, node, json).is_ok_and(|loaded| loaded == xml);
+    if let Some(json) = any_verbatim::value_of(schema, node, xml).filter(loads_again) {
+        return out.extend(json.bytes());
+    }
+
     let Some(mut members) = object_of(schema, node, xml) else { return push_string(out, xml) };
-    if !xml_of(schema, node, &json!(members).to_string()).is_ok_and(|loaded| loaded == xml) {
+    if !loads_again(&json!(members).to_string()) {
         members.insert("@".to_owned(), json!({ ORIGINAL: xml }));
     }
     out.extend(Value::Object(members).to_string().bytes());

@@ -2,6 +2,7 @@
 
 mod any;
 pub mod any_object;
+mod any_verbatim;
 pub mod notes;
 pub mod parse;
 pub mod print;

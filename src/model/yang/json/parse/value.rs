@@ -44,6 +44,13 @@ impl<'de> Visitor<'de> for Value<'_, '_> {
     }
 
     fn visit_none<E: de::Error>(self) -> Result<(), E> {
+        let (parser, node) = (self.parser, self.node);
+        if !parser.allows_null && matches!(parser.schema.node(node).kind, NodeKind::Anyxml { .. }) {
+            let xml = xml_of(parser.schema, node, "null").map_err(|fault| parser.fail(fault))?;
+            self.data.child = Some(Child::Any(xml.into()));
+            return Ok(());
+        }
+
         let message = "null is not a value: remove the node, or write [null] for the type empty";
         let fail = || self.parser.fail(DataError::new(DataErrorKind::InvalidValue, message));
         self.parser.allows_null.then_some(()).ok_or_else(fail)

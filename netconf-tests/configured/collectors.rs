@@ -1,7 +1,7 @@
 //! The properties of messages on which pmacct and NetGauze rely.
 
 use super::{STARTED, agent, change, changes_of_rack, configure, settings_for, takes_start};
-use crate::support::agent::Agent;
+use crate::support::agent::{Agent, Settings};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::collector::Collector;
 use crate::support::eventually;
@@ -80,6 +80,22 @@ fn the_envelope_counts_messages_and_the_start_names_the_modules() {
         >false</enable-notification-envelope></subscriptions>";
     configure(&agent, off);
     assert!(collector.gets_a(STARTED).raw.contains("ietf-notification:notification"));
+}
+
+/// Managers may use the published text of the module, in which `module-version` depends on the feature.
+#[test]
+fn the_feature_for_module_versions_is_announced_and_the_schema_id_is_that_of_the_release() {
+    const RELEASED: &str = "b8b8bfe5f01b77a1a3ce1b53f36b2b6cf655ece22f466fd35c3a3c59b1dbb971";
+    let agent = Agent::start_with(Settings {
+        file: "yang-push = 'enveloped'".to_owned(),
+        modules: Some(vec!["ietf-interfaces".to_owned()]),
+        ..Settings::default()
+    });
+
+    let library = "<yang-library xmlns='urn:ietf:params:xml:ns:yang:ietf-yang-library'/>";
+    let reply = agent.session().request(&format!("<get><filter>{library}</filter></get>"));
+    assert!(reply.raw.contains("<feature>yang-push-revision-supported</feature>"));
+    assert!(agent.path(&format!("data/models-{RELEASED}")).exists());
 }
 
 #[test]

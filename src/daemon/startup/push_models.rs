@@ -76,6 +76,9 @@ pub(super) fn compile_with_push(
                 options.features.retain(|it| it.0 != name);
                 add_module(&mut options, name, text);
             }
+
+            let (module, feature) = ("ietf-yang-push-revision", "yang-push-revision-supported");
+            options.features.push((module.to_owned(), feature.to_owned()));
             compile(&options)
         }
         YangPush::Off => compile(options),

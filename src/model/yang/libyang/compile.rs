@@ -7,8 +7,7 @@ use super::compiled_context::{CompiledContext, ForeignType};
 use super::confd::{self, UniqueSelector};
 use super::context::Context;
 use super::derived::{
-    configuration_modules, digest, mark_nodes_with_defaults, name_index, set_defaults,
-    set_digest_ranks,
+    content_id, mark_nodes_with_defaults, name_index, schema_id, set_defaults, set_digest_ranks,
 };
 use super::expansion::Expansion;
 use super::modules::modules_to_implement;
@@ -38,14 +37,9 @@ pub(super) fn schema(
     options: &CompileOptions,
 ) -> Result<Schema, CompileError> {
     let draft = Draft::of(&context, sources, options)?;
-    let relevant = configuration_modules(&draft, &draft.imports);
     let mut schema = Schema {
-        schema_id: draft.mounts.added_to(digest(
-            &draft.modules,
-            |id| relevant.contains(&id),
-            draft.configuration(),
-        )),
-        content_id: draft.mounts.added_to(digest(&draft.modules, |_| true, &draft.nodes)),
+        schema_id: schema_id(&draft),
+        content_id: content_id(&draft),
         names: name_index(&draft),
         modules: draft.modules,
         nodes: draft.nodes,
@@ -140,11 +134,11 @@ pub(super) struct Draft {
     pub(super) identities: Vec<SchemaIdentity>,
     choices: Vec<Choice>,
     unapplied: Vec<smol_str::SmolStr>,
-    mounts: Mounts,
+    pub(super) mounts: Mounts,
     help: BTreeMap<NodeId, smol_str::SmolStr>,
     selectors: Vec<(Option<NodeId>, UniqueSelector)>,
     /// The modules that each module imports.
-    imports: Vec<Vec<ModuleId>>,
+    pub(super) imports: Vec<Vec<ModuleId>>,
     /// The number of nodes in the top-level subtrees with `config true`. These nodes come first, so
     /// that their numbers do not depend on modules without configuration. `/nacm` is the last of these
     /// subtrees, and may not count (`is_plain_nacm`).

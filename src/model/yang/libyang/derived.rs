@@ -10,13 +10,48 @@ use crate::yang::types::ModuleNames;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The enabled features of a module, and the SHA-256 of its text.
+type ModuleVersion<'m> = (&'m [Box<str>], [u8; 32]);
+
+/// The SHA-256 of our text of `ietf-yang-push-revision` in 0.1.6.
+const RELEASED_PUSH_REVISION: [u8; 32] = [
+    0x38, 0x32, 0x14, 0xf1, 0xa3, 0x93, 0xaa, 0x47, 0x24, 0xd0, 0x0d, 0x36, 0x9b, 0xa6, 0x25, 0x07,
+    0x1e, 0x76, 0xee, 0x4a, 0xb2, 0x46, 0xf1, 0xc7, 0x0c, 0x3d, 0xd0, 0x3a, 0x34, 0xc0, 0x38, 0x6a,
+];
+
+/// Returns the digest of all that matters to the configuration.
+pub(super) fn schema_id(draft: &Draft) -> Digest {
+    let relevant = configuration_modules(draft, &draft.imports);
+    let is_relevant = |id| relevant.contains(&id);
+    let modules = digest(&draft.modules, is_relevant, draft.configuration(), released_version);
+    draft.mounts.added_to(modules)
+}
+
+/// Returns the digest of all modules, for the YANG library.
+pub(super) fn content_id(draft: &Draft) -> Digest {
+    draft.mounts.added_to(digest(&draft.modules, |_| true, &draft.nodes, actual_version))
+}
+
+fn actual_version(module: &Module) -> ModuleVersion<'_> {
+    (&module.features, Sha256::digest(module.source.as_bytes()).into())
+}
+
+/// Returns the version that counts for the `schema-id`. Our text of `ietf-yang-push-revision` has no
+/// configuration, so a correction of it must not make an upgrade switch the models.
+fn released_version(module: &Module) -> ModuleVersion<'_> {
+    let is_corrected =
+        *module.name == *"ietf-yang-push-revision" && module.source.contains("The Quorate project");
+    if is_corrected { (&[], RELEASED_PUSH_REVISION) } else { actual_version(module) }
+}
+
 /// Returns a digest of modules and schema nodes. It covers the numbers of the nodes, because
 /// messages between members contain the numbers of configuration nodes. Each field is preceded by
 /// its length.
-pub(super) fn digest<'m>(
+fn digest<'m>(
     modules: &'m [Module],
     is_included: impl Fn(ModuleId) -> bool,
     nodes: &[SchemaNode],
+    version_of: fn(&Module) -> ModuleVersion<'_>,
 ) -> Digest {
     fn field(hasher: &mut Sha256, bytes: &[u8]) {
         hasher.update(u64::try_from(bytes.len()).unwrap_or(u64::MAX).to_be_bytes());
@@ -36,9 +71,10 @@ pub(super) fn digest<'m>(
         // Versions without access control or NMDA only imported these modules.
         let was_imported = matches!(&*module.name, ACCESS_CONTROL | "ietf-origin");
         hasher.update([u8::from(module.implemented && !was_imported)]);
-        names(&mut hasher, &module.features);
+        let (features, text) = version_of(module);
+        names(&mut hasher, features);
         names(&mut hasher, &module.deviated_by);
-        field(&mut hasher, &Sha256::digest(module.source.as_bytes()));
+        field(&mut hasher, &text);
         hasher.update(u64::try_from(module.submodules.len()).unwrap_or(u64::MAX).to_be_bytes());
         for submodule in &module.submodules {
             field(&mut hasher, submodule.name.as_bytes());

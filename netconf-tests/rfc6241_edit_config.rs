@@ -487,14 +487,16 @@ fn test_options() {
     let error = "operation-failed [bounds-order] at /t:bounds/t:high";
     let options = |test: &str| format!("<test-option>{test}</test-option>");
     let edit = |target, test, content: &str| edit_config(target, &options(test), content);
-    session.request(&edit("candidate", "test-then-set", &invalid)).fails(error);
-    session.holds("candidate", "");
     session.request(&edit("candidate", "test-only", &invalid)).fails(error);
     session.ok(&edit("candidate", "test-only", &valid));
     session.holds("candidate", "");
-    session.ok(&edit("candidate", "set", &invalid));
-    session.holds("candidate", &invalid);
-    session.ok("<discard-changes/>");
+    // RFC 7950, 8.3.3: the constraints of the candidate wait for its commit.
+    for test in ["set", "test-then-set"] {
+        session.ok(&edit("candidate", test, &invalid));
+        session.holds("candidate", &invalid);
+        session.request("<commit/>").fails(error);
+        session.ok("<discard-changes/>");
+    }
     session.ok(&edit("candidate", "test-then-set", &valid));
     session.holds("candidate", &valid);
     session.ok("<discard-changes/>");

@@ -87,6 +87,41 @@ fn conflicts_and_confirmed_commits_work_as_on_one_node() {
     assert_eq!(read_ids(&mut second), [1, 2, 3, 4].into());
 }
 
+/// PROTOCOL Q4. The random sequences of `sessions` have no snapshots and no long edits.
+#[test]
+fn an_undone_commit_stays_in_the_candidate_only_for_its_author_across_a_failover() {
+    for author_commits in [true, false] {
+        let mut cluster = Cluster::start_with(3, SHARED);
+        let (leader, follower) = (cluster.leader(), cluster.follower());
+        let third = 3 - leader - follower;
+
+        let mut author = cluster.session(follower);
+        author.edit("candidate", &routes([1])).ok();
+        author.ok("<commit><confirmed/></commit>");
+        author.edit("candidate", &routes([2])).ok();
+        author.ok("<cancel-commit/>");
+
+        // The third member starts from a snapshot with both candidates.
+        crate::backup::back_up(&cluster.nodes[third].agent);
+        for node in [third, leader] {
+            cluster.nodes[node].agent.kill();
+            cluster.nodes[node].spawn_with(&[]);
+            cluster.ready(node);
+        }
+
+        let mut other = cluster.session(third);
+        author.edit("candidate", &routes([3])).ok();
+        check_candidate(&mut author, &[1, 2, 3]);
+        check_candidate(&mut other, &[2, 3]);
+
+        let (session, expected) =
+            if author_commits { (&mut author, 1..4) } else { (&mut other, 2..4) };
+        session.ok("<commit/>");
+        assert_eq!(read_ids(session), expected.collect());
+        cluster.await_same_data();
+    }
+}
+
 /// Returns the keys that OpenSSH sees.
 fn scan(agent: &Agent) -> BTreeSet<String> {
     let output = needs::command("ssh-keyscan")

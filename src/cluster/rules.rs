@@ -214,6 +214,8 @@ pub(crate) enum Rule {
     CommitEmpties,
     /// The end of the lock on the candidate of the cluster discards its changes (Q3).
     UnlockDiscards,
+    /// An undone commit stays in that candidate only for its author (Q4).
+    UndoLeavesCandidate,
     /// No change of another session touches a node that is in a partial lock (L16).
     PartialLocksHold,
     /// A change takes place only if its transaction ids match on the head (L17).
@@ -407,6 +409,7 @@ impl Rule {
         (Rule::HostKeysStay, "host-keys-stay"),
         (Rule::CommitEmpties, "commit-empties"),
         (Rule::UnlockDiscards, "unlock-discards"),
+        (Rule::UndoLeavesCandidate, "undo-leaves-candidate"),
         (Rule::PartialLocksHold, "partial-locks-hold"),
         (Rule::ConditionsHold, "conditions-hold"),
         (Rule::SwitchIsFollowed, "switch-is-followed"),

@@ -138,6 +138,11 @@ impl ClientSession {
         }
     }
 
+    /// Returns whether the agent knows this session by `key`.
+    pub(super) fn has_key(&self, key: SessionKey) -> bool {
+        matches!(*self.stage.borrow(), Stage::Open(own) if own == key)
+    }
+
     /// Runs a long task on another thread, when it is this user's turn.
     pub(crate) async fn work<T: Send + 'static>(
         &self,

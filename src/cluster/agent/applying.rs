@@ -6,6 +6,7 @@ use crate::agent::evaluated::ReadEntry;
 use crate::agent::member::applied::AppliedEntry;
 use crate::agent::peers::Peers;
 use crate::agent::peers::claims::Claim;
+use crate::agent::session::candidate::TrialEnd;
 use crate::agent::surroundings::Surroundings;
 use crate::logging;
 use crate::raft::{CommittedEntry, EntryToApply, MembershipChange, SnapshotMeta};
@@ -172,6 +173,8 @@ impl Agent {
             }
             self.session.audit(&mut self.around, position.index, &before, &entry.body);
             self.session.candidate_follows(&self.around, committed_candidate);
+            let end = if entry.body.confirms() { TrialEnd::Confirmed } else { TrialEnd::Undone };
+            self.session.candidate_follows_trial(&self.around, end);
             self.session.note_undone(&self.around, &entry.body);
             self.member.deliver_revision(&mut self.around, &before, &entry.body);
             logging::debug!(revision = revision.0, index = position.index.0, "revision committed");

@@ -84,6 +84,10 @@ impl Agent {
             None => tree.clone(),
             Some(_) => Tree::empty(tree.seed),
         };
+        let edited = match shares_candidate {
+            true => self.around.state.candidate.as_ref().map(|it| (&it.candidate, &it.footing)),
+            false => self.session.candidate().map(NodeCandidate::content),
+        };
         View {
             running: shown(&running),
             has_member_applications: self.around.peers.devices.has_others(),
@@ -99,11 +103,12 @@ impl Agent {
                 .layout()
                 .filter(|_| self.around.state.former.is_none())
                 .map(|_| self.around.state.running.clone()),
-            candidate: match (shares_candidate, &self.around.state.candidate) {
-                (true, Some(shared)) => Some(shown(shared.candidate.tree())),
-                (true, None) => Some(shown(&running)),
-                (false, _) => self.session.candidate().map(|candidate| shown(candidate.tree())),
+            candidate: match edited {
+                Some((edited, footing)) => Some(shown(footing.shown(edited, None).tree())),
+                None => shares_candidate.then(|| shown(&running)),
             },
+            authors_candidate: edited
+                .and_then(|(edited, footing)| Some((footing.author()?, shown(edited.tree())))),
             shares_candidate,
             host_keys: self.around.state.shared_host_keys(),
             web_logins: self.around.state.web_logins.clone(),

@@ -138,7 +138,7 @@ impl Switchover {
     /// Follows the edits of the candidate of the cluster through an entry that has taken effect.
     pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
         let had_edits =
-            || before.candidate.as_ref().is_some_and(|shared| shared.candidate.is_modified());
+            || before.candidate.as_ref().is_some_and(|shared| shared.shown(None).is_modified());
         if matches!(body, Body::Schema { .. }) && had_edits() {
             self.shared_edits = LostEdits::Unnoticed;
         } else if matches!(body, Body::Lock { target: LockTarget::Candidate, .. }) {

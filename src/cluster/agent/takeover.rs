@@ -44,7 +44,7 @@ pub fn first_snapshot(
     let last = replay(state, entries, schema)?;
     let members = MemberList::of(&last, log.last().index).members;
 
-    let state = takeover.first_state(last, rules);
+    let state = takeover.first_state(last, schema, rules);
     let index = LogIndex(log.last().index.0.saturating_add(1));
     let term = Term(log.hard_state.term.0.saturating_add(1));
     let conf_state = ConfState { voters: vec![takeover.survivor], ..ConfState::default() };

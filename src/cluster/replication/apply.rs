@@ -6,7 +6,7 @@ use super::apply_cluster::{
 };
 use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
-use super::candidate::edit_candidate;
+use super::candidate::{edit_candidate, follow_rollback};
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::history_marks::marked;
 use super::models::change_models;
@@ -99,6 +99,13 @@ pub fn apply(
     } else {
         Applied::Void
     };
+    if let Some(pending) = &state.confirmed
+        && next.confirmed.is_none()
+        && !entry.body.confirms()
+        && rules.hold(Rule::UndoLeavesCandidate)
+    {
+        follow_rollback(&mut next, pending, knowledge.schema);
+    }
     next.kept.shelve(next.former.as_deref().unwrap_or(knowledge.schema));
     if let Some(line) = next.history.back().filter(|line| line.number > state.last_line()) {
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);

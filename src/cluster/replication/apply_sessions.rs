@@ -30,6 +30,11 @@ pub(super) fn lock(
     if state.lock(target).is_some() || (is_in_use && target == LockTarget::Running) {
         return Applied::Void;
     }
+    // The holder sees no changes, so the author of an undone commit loses it here (Q4).
+    if target == LockTarget::Candidate {
+        state.candidate.take_if(|shared| shared.footing.author().is_some());
+    }
+
     let (fence, at, user) = (position.index, request.at, state.holder(request));
     state.locks.push(Lock { target, session, fence, at, user });
     state.applied_requests.insert(request.txid);

@@ -1,10 +1,12 @@
-//! The candidate that all members share, if their `candidate-scope` is `cluster` (PROTOCOL Q1 to Q3).
+//! The candidate that all members share, if their `candidate-scope` is `cluster` (PROTOCOL Q1 to Q4).
 
 use super::apply::{Applied, Effect, is_closed};
-use super::confirmed::CommitParameters;
+use super::confirmed::{CommitParameters, ConfirmedCommit};
 use super::entry::RequestHead;
-use super::state::State;
-use quorate_model::base::ids::Revision;
+use super::footing::{Footing, Trial, Undoing};
+use super::state::{LockTarget, State};
+use crate::level::CONVERGENCE;
+use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::named_footprint::NamedFootprint;
@@ -22,6 +24,68 @@ pub struct SharedCandidate {
     /// The member that has received the first edit. The candidate is made in its view.
     pub(crate) member: SmolStr,
     pub(crate) candidate: Candidate,
+    pub(crate) footing: Footing,
+}
+
+impl SharedCandidate {
+    pub(crate) fn new(member: SmolStr, candidate: Candidate) -> Self {
+        Self { member, candidate, footing: Footing::Common }
+    }
+
+    /// Returns the candidate that a session reads and edits.
+    pub(crate) fn shown(&self, session: Option<SessionKey>) -> &Candidate {
+        self.footing.shown(&self.candidate, session)
+    }
+
+    /// Returns whether an edit of the session is a step from `candidate`. Otherwise it replaces it.
+    pub(crate) fn is_continued_by(&self, session: Option<SessionKey>) -> bool {
+        self.footing.author().is_none_or(|author| session == Some(author))
+    }
+}
+
+/// The footing of the candidate in a snapshot.
+#[derive(Serialize, Deserialize, Default)]
+pub(super) enum StoredFooting {
+    #[default]
+    Common,
+    Tried(SessionKey),
+    Undone(SessionKey, Box<CandidateStep>),
+}
+
+impl StoredFooting {
+    pub(super) fn of(state: &State, schema: &Schema) -> Self {
+        let Some(shared) = &state.candidate else { return Self::Common };
+        match &shared.footing {
+            Footing::Common => Self::Common,
+            Footing::Tried(author) => Self::Tried(*author),
+            Footing::Undone { author, remaining } => {
+                let remaining = SharedCandidate::new(shared.member.clone(), (**remaining).clone());
+                let step = CandidateStep::between(schema, &state.running, None, &remaining);
+                Self::Undone(*author, Box::new(step))
+            }
+        }
+    }
+
+    /// Returns the candidate of a snapshot.
+    ///
+    /// # Errors
+    /// The reason why a step does not fit the data.
+    pub(super) fn with(
+        self,
+        step: &CandidateStep,
+        schema: &Schema,
+        running: &Running,
+    ) -> Result<SharedCandidate, String> {
+        let footing = match self {
+            Self::Common => Footing::Common,
+            Self::Tried(author) => Footing::Tried(author),
+            Self::Undone(author, step) => {
+                let remaining = Box::new(step.applied(schema, running, None)?.candidate);
+                Footing::Undone { author, remaining }
+            }
+        };
+        Ok(SharedCandidate { footing, ..step.applied(schema, running, None)? })
+    }
 }
 
 /// A request on the candidate of the cluster.
@@ -71,7 +135,7 @@ impl CandidateStep {
         schema: &Schema,
         running: &Running,
         earlier: Option<&SharedCandidate>,
-        SharedCandidate { member, candidate: later }: &SharedCandidate,
+        SharedCandidate { member, candidate: later, .. }: &SharedCandidate,
     ) -> Self {
         let unedited = Candidate::new(later.base_revision(), later.base());
         let from = earlier.map_or(&unedited, |it| &it.candidate);
@@ -133,11 +197,11 @@ impl CandidateStep {
         let changed = |tree: &Tree, bytes: &[u8]| {
             apply_encoded(bytes, schema, tree).map_err(|error| error.to_string())
         };
-        let SharedCandidate { member, candidate: from } = match (&self.start, earlier) {
-            (Some(CandidateStart { member, base_revision, back }), _) => SharedCandidate {
-                member: member.clone(),
-                candidate: Candidate::new(*base_revision, &changed(&running.view(member), back)?),
-            },
+        let SharedCandidate { member, candidate: from, footing } = match (&self.start, earlier) {
+            (Some(CandidateStart { member, base_revision, back }), _) => SharedCandidate::new(
+                member.clone(),
+                Candidate::new(*base_revision, &changed(&running.view(member), back)?),
+            ),
             (None, earlier) => earlier.ok_or("the candidate has no earlier edit")?.clone(),
         };
         let (tree, mut footprint) = (changed(from.tree(), &self.diff)?, from.footprint().clone());
@@ -164,7 +228,7 @@ impl CandidateStep {
             stated,
         );
         candidate.note_growth(&from, self.diff.len());
-        Ok(SharedCandidate { member, candidate })
+        Ok(SharedCandidate { member, candidate, footing })
     }
 }
 
@@ -178,17 +242,43 @@ pub(super) fn edit_candidate(
     if is_closed(state, request) {
         return Applied::Known;
     }
-    if !request.session().is_some_and(|session| state.is_alive(session)) {
+    let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
         return Applied::Void;
-    }
-    let edited =
-        step.map(|it| it.applied(state.models(own), &state.running, state.candidate.as_deref()));
-    match edited.transpose() {
-        Ok(edited) => state.candidate = edited.map(Arc::new),
+    };
+
+    let schema = state.models(own);
+    let edited = step.map(|it| it.applied(schema, &state.running, state.candidate.as_deref()));
+    let mut edited = match edited.transpose() {
+        Ok(edited) => edited,
         Err(reason) => return Applied::Unreadable(reason),
+    };
+    if let Some(shared) = edited.as_mut().filter(|_| state.level >= CONVERGENCE) {
+        let pending = state.confirmed.as_ref().map(Trial::of);
+        shared.footing.note_edit(schema, &shared.candidate, session, pending);
     }
+
+    state.candidate = edited.map(Arc::new);
     state.applied_requests.insert(request.txid);
     Applied::Done(Effect::default())
+}
+
+/// Takes a commit that has just been undone out of the candidate (Q4).
+pub(super) fn follow_rollback(state: &mut State, undone: &ConfirmedCommit, own: &Schema) {
+    let Some(shared) = state.candidate.as_deref().filter(|_| state.level >= CONVERGENCE) else {
+        return;
+    };
+
+    let mut shared = shared.clone();
+    let running = state.running.view(&shared.member);
+    let undoing = Undoing { trial: Trial::of(undone), revision: state.revision, running };
+    shared.footing.undo(state.models(own), &mut shared.candidate, &undoing);
+
+    // Without the lock, nothing shows that a candidate without changes is still in use.
+    let is_abandoned = shared.candidate.is_idle()
+        && shared.footing.author().is_none()
+        && state.lock(LockTarget::Candidate).is_none();
+    let has_edits = !shared.candidate.footprint().is_empty() && !is_abandoned;
+    state.candidate = has_edits.then(|| Arc::new(shared));
 }
 
 #[cfg(test)]
@@ -212,7 +302,7 @@ mod tests {
         // Running has moved on since the first edit.
         let running = Running::from(tree("<a>2</a><x>1</x>"));
         let candidate = Candidate::new(Revision(3), &tree("<a>1</a><x>1</x>"));
-        let (mut edited, mut logged) = (SharedCandidate { member: "n1".into(), candidate }, None);
+        let (mut edited, mut logged) = (SharedCandidate::new("n1".into(), candidate), None);
         for xml in ["<a>1</a>", "<e><k>k</k><v>1</v></e>", "<y>1</y>", "<e><k>l</k></e>"] {
             edited.candidate.edit(&schema, &edit(xml)).unwrap();
             for earlier in [None, logged.take()] {

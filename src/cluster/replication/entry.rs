@@ -222,6 +222,12 @@ pub enum Seat {
 }
 
 impl Body {
+    /// Returns whether it confirms a pending commit. Every other entry that ends one undoes it.
+    pub(crate) fn confirms(&self) -> bool {
+        let Self::Decision(decision) = self else { return false };
+        matches!(decision.confirmed, Some(ConfirmedStep::Confirm { .. }))
+    }
+
     /// Returns the head of the request that led to the entry, if the entry contains one.
     pub(crate) fn request(&self) -> Option<&RequestHead> {
         match self {

@@ -7,6 +7,7 @@ mod apply_sessions;
 pub(crate) mod candidate;
 pub mod confirmed;
 pub mod entry;
+pub(crate) mod footing;
 pub mod fork;
 pub mod founding;
 pub(crate) mod history_marks;

@@ -6,7 +6,7 @@
 //! data nodes have names instead of schema numbers, so that a snapshot can be read when the numbers
 //! have changed. These trees are the shared data. The head has the node-local data for each of them.
 
-use super::candidate::CandidateStep;
+use super::candidate::{CandidateStep, StoredFooting};
 use super::names::{Named, Names};
 use super::revisions::{RevisionsBuilder, WayBack};
 use super::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
@@ -225,7 +225,11 @@ fn with_later_parts(
         head = postcard::to_extend(&state.web_logins, head).map_err(error)?;
     }
     // Earlier programs ignore the end of the head, so this needs no feature level.
-    postcard::to_extend(&state.event_time, head).map_err(error)
+    head = postcard::to_extend(&state.event_time, head).map_err(error)?;
+    if state.level >= level::CONVERGENCE {
+        head = postcard::to_extend(&StoredFooting::of(state, schema), head).map_err(error)?;
+    }
+    Ok(head)
 }
 
 /// Forgets the oldest revisions, so that the others take at most `bytes_max` bytes in a snapshot.
@@ -294,6 +298,7 @@ pub struct SnapshotDecoder<'a> {
     partial: Option<(NamedLocks, NamedAges)>,
     web_logins: WebLogins,
     event_time: EventTime,
+    footing: StoredFooting,
     is_read_only: bool,
     part: Part<'a>,
     running: Option<Running>,
@@ -343,6 +348,7 @@ impl<'a> SnapshotDecoder<'a> {
             partial: None,
             web_logins: WebLogins::default(),
             event_time,
+            footing: StoredFooting::Common,
             is_read_only: false,
             part,
             running: None,
@@ -400,7 +406,8 @@ impl<'a> SnapshotDecoder<'a> {
             }),
             None => None,
         };
-        let candidate = self.device.candidate.map(|it| it.applied(self.schema, &running, None));
+        let candidate =
+            self.device.candidate.map(|it| self.footing.with(&it, self.schema, &running));
         let (partial_locks, ages) = self.partial.unzip();
         Ok(State {
             partial_locks: partial_locks.unwrap_or_default().resolve(self.schema),
@@ -514,8 +521,11 @@ impl<'a> SnapshotDecoder<'a> {
             (self.web_logins, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         let times = head.history.iter().map(|line| line.at);
-        self.event_time = postcard::from_bytes(rest)
-            .unwrap_or_else(|_| times.fold(EventTime(0), EventTime::followed_by));
+        (self.event_time, rest) = postcard::take_from_bytes(rest)
+            .unwrap_or_else(|_| (times.fold(EventTime(0), EventTime::followed_by), &[]));
+        if !rest.is_empty() {
+            self.footing = postcard::from_bytes(rest).map_err(error)?;
+        }
         let mut earlier = self.schema.earlier_models().iter();
         if let Some(former) = earlier.find(|former| former.schema_id == head.schema_id) {
             self.former = Some(Arc::clone(former));

@@ -1,5 +1,6 @@
 //! The first state of a new lineage, after a takeover or a restore (PROTOCOL T5, T6).
 
+use super::candidate::follow_rollback;
 use super::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
 use super::state::{Committed, Member, State, Token};
 use super::web_logins::withdraw_cookie_key;
@@ -7,6 +8,7 @@ use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::ages::Ages;
+use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -36,7 +38,7 @@ pub struct Follower {
 impl Takeover {
     /// Returns the state in which the survivor is the only member. The node-local data of the others
     /// stay. All locks end, and a commit that was not confirmed is undone.
-    pub(crate) fn first_state(&self, mut state: State, rules: Rules) -> State {
+    pub(crate) fn first_state(&self, mut state: State, schema: &Schema, rules: Rules) -> State {
         // The last entries of the survivor can contain its own removal.
         let own = state.member(self.survivor).cloned();
         let mut own = own.unwrap_or_else(|| Member::joining(self.survivor, &self.name, ""));
@@ -59,13 +61,16 @@ impl Takeover {
             |it: &Follower| Token { is_learner: it.is_learner, ..Token::new(it.token, expires) };
         state.tokens = self.followers.iter().map(token).collect();
         let undone = state.take_back();
-        let running = undone.map_or_else(|| state.running.clone(), |undone| undone.base);
+        let running = undone.as_ref().map_or(&state.running, |undone| &undone.base).clone();
         // Revision 0 means that there is no configuration yet.
         if state.revision != Revision(0) {
             let steps =
                 if rules.hold(Rule::RevisionsJump) { self.random % REVISION_JUMP } else { 0 };
             let (next, _) = state.next_revision(running, 0);
             state.revision = Revision(next.0.saturating_add((steps + 1) * REVISION_JUMP));
+        }
+        if let Some(undone) = &undone {
+            follow_rollback(&mut state, undone, schema);
         }
         state.ages = Ages::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);

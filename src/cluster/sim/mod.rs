@@ -247,6 +247,7 @@ impl World {
         if self.is_one_device() {
             self.work_as_one_device()?;
             self.lock_parts()?;
+            self.edit_beyond_a_rollback()?;
         }
         if self.has_upgrade() {
             self.upgrade()?;

@@ -1,4 +1,4 @@
-//! The candidate of the cluster, and a preferred leader (PROTOCOL Q1 to Q3, L15). In the end of some runs, a manager
+//! The candidate of the cluster, and a preferred leader (PROTOCOL Q1 to Q4, L15). In the end of some runs, a manager
 //! reaches another member with each connection, while members crash.
 
 use super::PROBE_US;
@@ -8,7 +8,7 @@ use super::node::{Death, NodeInput};
 use super::oracle::{Fate, Violation, ensure};
 use super::world::{MS, World};
 use crate::agent::event::{Answer, Client, ReplyTo, SessionEvent};
-use crate::level::ONE_DEVICE;
+use crate::level::{CONVERGENCE, ONE_DEVICE};
 use crate::limits::PREFERENCE_FIT_MS;
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::identity::Identity;
@@ -16,7 +16,7 @@ use quorate_model::base::ids::SessionKey;
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::request::{Commit, Request, TestOption, ViewScope};
+use quorate_model::management::request::{Commit, Confirmed, Request, TestOption, ViewScope};
 use quorate_model::management::view::Transport;
 use std::collections::BTreeMap;
 
@@ -97,6 +97,54 @@ impl World {
             format!("the preferred voter {preferred} does not lead")
         })?;
         self.converge()
+    }
+
+    /// Lets a manager edit on top of its confirmed commit and cancel it, while another member restarts.
+    /// Then it commits again, or another manager does.
+    pub(super) fn edit_beyond_a_rollback(&mut self) -> Result<(), Violation> {
+        if self.oracle.history.last_state().level < CONVERGENCE {
+            return Ok(());
+        }
+
+        for author_commits in [true, false] {
+            let (n, author) = self.connect_anywhere()?;
+            self.demand(n, author, Request::DiscardChanges)?;
+
+            let tried = self.stage_shared((n, author), 0, format!("tried-{author_commits}"))?;
+            let confirmed = Some(Confirmed { timeout_s: 600, persist: None });
+            self.demand(n, author, Request::Commit(Commit { confirmed, persist_id: None }))?;
+            let later = self.stage_shared((n, author), 1, format!("later-{author_commits}"))?;
+            self.demand(n, author, Request::CancelCommit { persist_id: None })?;
+
+            let other = self.any_node();
+            if other != n {
+                self.crash_and_return(other)?;
+            }
+
+            let (at, session) = if author_commits { (n, author) } else { self.connect_anywhere()? };
+            self.demand(at, session, Request::Commit(Commit::default()))?;
+            let values = self.model.values(&self.oracle.history.last_state().running.shared);
+            let has = |(spot, value): &(Spot, String)| values.get(spot) == Some(value);
+            ensure("S34", has(&later) && has(&tried) == author_commits, || {
+                format!("the commit after the rollback of {tried:?} has led to {values:?}")
+            })?;
+        }
+        self.converge()
+    }
+
+    fn stage_shared(
+        &mut self,
+        (n, session): (usize, SessionKey),
+        place: usize,
+        value: String,
+    ) -> Result<(Spot, String), Violation> {
+        let spot = self.model.spot(place);
+        let edit = self.model.set(spot, &value);
+        self.oracle.fates.insert(value.clone(), Fate::Maybe);
+
+        let (target, test_option) = (Datastore::Candidate, TestOption::Unstated);
+        self.demand(n, session, Request::EditConfig { target, test_option, edit })?;
+        Ok((spot, value))
     }
 
     fn commit_anywhere(&mut self, staged: &BTreeMap<Spot, String>) -> Result<(), Violation> {

@@ -477,6 +477,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         running,
         provisional: None,
         members: None,
+        authors_candidate: None,
         shares_candidate: false,
         host_keys: None,
         web_logins: state.web_logins.clone(),

@@ -134,6 +134,40 @@ impl Candidate {
         Ok(())
     }
 
+    /// Takes back what the edits have written and `allowed` lacks, because its `when` has become false
+    /// (RFC 7950, 8.3.2). The data of the base stay, so that a later edit can make their `when` true again.
+    ///
+    /// # Errors
+    /// `steps` are used up.
+    pub fn retract(
+        &mut self,
+        schema: &Schema,
+        allowed: &Tree,
+        steps: &Steps<'_>,
+    ) -> Result<(), Stopped> {
+        let difference = diff_within(&self.tree, allowed, steps)?;
+        let nothing = Tree::empty(self.tree.seed);
+
+        for place in Footprint::of_diff(schema, &self.tree, &difference).roots() {
+            steps.take(STEPS_PER_ROOT)?;
+            if !self.stated.has(&place) {
+                continue;
+            }
+
+            // Edits that have replaced everything have left nothing of the base.
+            let source = if let Stated::Everything = self.stated { &nothing } else { &self.base };
+            for part in self.footprint.parts_of(&place) {
+                steps.take(STEPS_PER_ROOT)?;
+                // Without its parent, the part stays deleted.
+                graft(schema, &mut self.tree, source, &part).ok();
+            }
+            if let Stated::Nodes(stated) = &mut self.stated {
+                graft(schema, stated, &nothing, &place).ok();
+            }
+        }
+        Ok(())
+    }
+
     /// Notes that a change of so many bytes has made this candidate from `earlier`.
     pub fn note_growth(&mut self, earlier: &Self, bytes: usize) {
         self.memory_bound =
@@ -191,14 +225,6 @@ impl Candidate {
     /// Counts a subtree as written, so that the commit conflicts with changes of others in it.
     pub fn touch(&mut self, path: KeyPath) {
         self.footprint.add(path.0);
-    }
-
-    /// Takes a newer revision of running as the base, if the candidate has not been edited. So an
-    /// unused candidate is never outdated.
-    pub fn follow(&mut self, revision: Revision, running: &Tree) {
-        if self.footprint.is_empty() {
-            self.discard(revision, running);
-        }
     }
 
     /// Returns the tree to validate and commit: `head` with the changes of the candidate.
@@ -326,6 +352,21 @@ impl Candidate {
             node.type_id().is_some() && node.elements().is_some() == key.is_some()
         };
         self.footprint.roots().filter(move |path| is_value(path) && self.tree.has(path))
+    }
+
+    /// Returns the nodes that the edits have deleted, whether they existed or not.
+    pub(crate) fn deletions(&self) -> impl Iterator<Item = KeyPath> {
+        self.footprint.roots().filter(|path| !self.tree.has(path))
+    }
+
+    /// Deletes these nodes, as an edit would.
+    pub(crate) fn delete(&mut self, schema: &Schema, paths: impl Iterator<Item = KeyPath>) {
+        let nothing = Tree::empty(self.tree.seed);
+        for path in paths {
+            // A graft that only deletes needs no parent, so it cannot fail.
+            graft(schema, &mut self.tree, &nothing, &path).ok();
+            self.footprint.add(path.0);
+        }
     }
 
     /// Returns what the candidate has changed or set, and what others have changed in `head`.

@@ -119,16 +119,10 @@ fn a_candidate_on_the_current_revision_is_committed_unchanged() {
 }
 
 #[test]
-fn an_untouched_candidate_follows_running_and_an_edited_one_does_not() {
-    let (base, head) = (tree("c{x=1}"), tree("c{x=2}"));
-    let mut ours = candidate(&base, &[]);
+fn an_untouched_candidate_commits_what_running_has() {
+    let ours = candidate(&tree("c{x=1}"), &[]);
     assert!(!ours.is_modified());
-    assert_eq!(rebased(&ours, &head), "c{x=2}");
-    ours.follow(Revision(2), &head);
-    assert_eq!((ours.tree(), ours.base_revision), (&head, Revision(2)));
-    ours.edit(&schema(), &edit("c{x=3}")).unwrap();
-    ours.follow(Revision(3), &base);
-    assert_eq!((show(&schema(), ours.tree()), ours.base_revision), ("c{x=3}".into(), Revision(2)));
+    assert_eq!(rebased(&ours, &tree("c{x=2}")), "c{x=2}");
 }
 
 #[test]

@@ -65,6 +65,14 @@ impl Footprint {
         self.above(steps).is_some()
     }
 
+    /// Returns the touched parts of the node at `path`: the node itself, or the roots below it.
+    pub(super) fn parts_of(&self, path: &KeyPath) -> Vec<KeyPath> {
+        if self.covers(&path.0) {
+            return vec![path.clone()];
+        }
+        self.below(&path.0).map(|(root, _)| KeyPath(root.clone())).collect()
+    }
+
     /// Adds the roots of `other`.
     pub(crate) fn union(&mut self, other: &Footprint) {
         for (steps, origin) in &other.roots {

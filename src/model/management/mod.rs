@@ -38,4 +38,5 @@ pub mod streams;
 pub mod subscriptions;
 #[cfg(any(test, feature = "testing"))]
 pub mod test_server;
+pub mod undone;
 pub mod view;

@@ -447,11 +447,11 @@ pub enum ConfigSource {
     Url(String),
 }
 
-/// The `test-option` of `<edit-config>` (RFC 6241, 7.2).
+/// The `test-option` of `<edit-config>` (RFC 6241, 7.2). Running is always validated. A candidate is
+/// validated only for `TestOnly`, because its constraints wait for the commit (RFC 7950, 8.3.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum TestOption {
-    /// The request has no `test-option`. Changes of running are validated before they are applied.
-    /// Changes of the candidate are not validated until its commit.
+    /// The request has no `test-option`.
     #[default]
     Unstated,
     TestThenSet,

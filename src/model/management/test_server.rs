@@ -138,6 +138,7 @@ pub fn view() -> View {
         candidate: Some(Tree::empty(Seed::default())),
         provisional: None,
         members: None,
+        authors_candidate: None,
         shares_candidate: false,
         host_keys: None,
         web_logins: Default::default(),

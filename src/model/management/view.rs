@@ -9,7 +9,7 @@ use super::pair::PairState;
 use super::split::AddressClaim;
 use crate::attend::AttendTrouble;
 use crate::base::host_keys::HostKeys;
-use crate::base::ids::{Digest, SessionId};
+use crate::base::ids::{Digest, SessionId, SessionKey};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
@@ -40,6 +40,8 @@ pub struct View {
     pub members: Option<Running>,
     /// `None` if the candidate is disabled.
     pub candidate: Option<Tree>,
+    /// The candidate as one session sees it, with that session's confirmed commit that was undone.
+    pub authors_candidate: Option<(SessionKey, Tree)>,
     /// True if `candidate` is that of the cluster, so that it is as old as running.
     pub shares_candidate: bool,
     /// The SSH host keys that the members share.

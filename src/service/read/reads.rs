@@ -174,7 +174,18 @@ impl ClientSession {
             Datastore::Candidate if private.is_some() => {
                 Ok(Arc::new(View { candidate: private, ..View::clone(&view) }))
             }
-            Datastore::Candidate | Datastore::Running => Ok(view),
+            Datastore::Candidate => Ok(self.with_own_candidate(view)),
+            Datastore::Running => Ok(view),
+        }
+    }
+
+    /// Returns the view with the shared candidate as this session sees it.
+    pub(in crate::service) fn with_own_candidate(&self, view: Arc<View>) -> Arc<View> {
+        match &view.authors_candidate {
+            Some((author, tree)) if self.has_key(*author) => {
+                Arc::new(View { candidate: Some(tree.clone()), ..View::clone(&view) })
+            }
+            Some(_) | None => view,
         }
     }
 

@@ -103,7 +103,7 @@ impl PartialRestore<'_> {
     }
 
     async fn replace_candidate(self, options: RequestOptions) -> Result<Accepted, NotAccepted> {
-        let view = self.session.service.leased().await?;
+        let view = self.session.with_own_candidate(self.session.service.leased().await?);
         let content = view.datastore(Datastore::Candidate).cloned().unwrap_or_default();
         let restore = self.facts(Datastore::Candidate, content).await?;
 

@@ -157,6 +157,7 @@ impl ClientSession {
             _ => self.service.agent.view(),
         };
 
+        let view = self.with_own_candidate(view);
         let equals_running = |source| {
             let content = private.or(view.datastore(source));
             content.is_some_and(|content| content.root.known_equal(&view.running.root))

@@ -51,7 +51,7 @@ pub(crate) const MODULES: &[Module] = &[
     pure("shelf", &[]),
     pure("misfits", &["base", "yang", "datastore", "document", "api"]),
     pure("raft", &["base"]),
-    pure("replication", &["base", "yang", "datastore", "nacm", "raft"]),
+    pure("replication", &["base", "yang", "datastore", "nacm", "management", "raft"]),
     pure("notification", &["base", "yang", "datastore", "nacm", "management", "replication"]),
     pure("storage", &["base", "raft"]),
     pure("api", &["base", "yang", "datastore"]),

@@ -4,6 +4,7 @@
 //! An evaluation reads only its own input, which never changes. So it can run on any thread. The
 //! caller limits its steps.
 
+mod candidate;
 mod memory;
 pub(super) mod owners;
 pub(super) mod purpose;
@@ -36,9 +37,7 @@ use quorate_model::nacm::configuration::{changed_rules, has_rules, with_rules_of
 use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{DiffBase, KeyPath, Tree, encode_diff_within};
-use quorate_model::yang::validate::{
-    Before, Index, Settled, TreeBefore, check_values, check_whens, settle,
-};
+use quorate_model::yang::validate::{Before, Index, Settled, TreeBefore, check_values, settle};
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -275,60 +274,6 @@ impl Evaluation {
         let RequestedChange::Validate(content) = &**change else { return Ok(false) };
         Ok(matches!(content.stated(), Stated::Everything)
             || rights.check_change(before, after, None, steps)?.is_err())
-    }
-
-    fn edited(
-        &self,
-        running: &DiffBase<'_>,
-        CandidateEdit { candidate: unedited, edit, is_tested, bytes_max }: &CandidateEdit,
-        limits: Option<&Rights>,
-        steps: &Steps<'_>,
-    ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
-        edit.count(steps)?;
-        let (earlier, mut candidate) = (DiffBase::new(unedited.tree()), (**unedited).clone());
-        // Even an edit without effect widens the footprint, and so could cause conflicts.
-        let untouched = limits.filter(|rights| rights.are_read_only()).map(|_| candidate.clone());
-        if let Some(rights) = limits
-            && let Err(denied) = rights.check_edit(&earlier, edit, steps)?
-        {
-            return Ok(Err(vec![denied.into()]));
-        }
-        let edited = candidate.edit(&self.schema, edit);
-        if let Err(error) = edited.and_then(|()| candidate.check_memory(unedited, *bytes_max)) {
-            return Ok(Err(fault::of_data(vec![error])));
-        }
-        if let Some(rights) = limits
-            && let Err(denied) =
-                rights.check_change(&earlier, candidate.tree(), Some(edit), steps)?
-        {
-            return Ok(Err(vec![denied.into()]));
-        }
-        let faults = if *is_tested {
-            let stated = || Ok(candidate.stated().clone());
-            self.settled(running, candidate.tree(), &stated, steps)?.err().unwrap_or_default()
-        } else {
-            // The candidate may be invalid until it is committed, but it must not get nodes whose
-            // `when` is false (RFC 7950, 8.3.2).
-            let mut own = Stated::nothing(earlier.seed);
-            own.add(&self.schema, edit).map_err(|NoMemory| Stopped)?;
-            let index = unedited.index.as_ref().unwrap_or(self.index());
-            let before = TreeBefore { tree: &earlier, known: Before::Valid, index };
-            let (faults, index) = check_whens(
-                &self.schema,
-                before,
-                candidate.tree(),
-                &|path| Ok(own.has(path)),
-                steps,
-            )?;
-            candidate.index = index;
-            faults
-        };
-        Ok(if faults.is_empty() {
-            candidate.detect_idle_edits(&self.schema);
-            Ok(untouched.unwrap_or(candidate))
-        } else {
-            Err(fault::of_data(faults))
-        })
     }
 
     /// Returns the requested content of running, if the rights in `limits` permit the change. Nodes

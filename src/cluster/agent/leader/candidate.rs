@@ -1,4 +1,4 @@
-//! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1, Q2).
+//! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1, Q2, Q4).
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
 use crate::agent::capacity::{check_replicated, smallest_capacity};
@@ -13,11 +13,13 @@ use crate::agent::views::Views;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::candidate::{CandidateStep, SharedCandidate, SharedRequest};
 use crate::replication::entry::Body;
+use crate::replication::footing::Trial;
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::TxId;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::management::error::RequestError;
+use quorate_model::yang::schema::Schema;
 use std::collections::VecDeque;
 
 /// The requests that wait for the candidate. Nothing changes it while a commit or a costly edit is undecided.
@@ -25,6 +27,8 @@ use std::collections::VecDeque;
 pub(super) struct CandidateTurns {
     current: Option<TxId>,
     waiting: VecDeque<LeaderRequest>,
+    /// The confirmed commit that was pending when the last edit began.
+    trial: Option<Trial>,
 }
 
 impl CandidateTurns {
@@ -51,10 +55,10 @@ impl CandidateTurns {
 fn candidate_for(head: &State, asked: &LeaderRequest) -> SharedCandidate {
     head.candidate.as_deref().cloned().unwrap_or_else(|| {
         let member = asked.member(head);
-        SharedCandidate {
-            member: member.into(),
-            candidate: Candidate::new(head.revision, &head.running.view(member)),
-        }
+        SharedCandidate::new(
+            member.into(),
+            Candidate::new(head.revision, &head.running.view(member)),
+        )
     })
 }
 
@@ -72,11 +76,13 @@ fn may_change(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
 
 /// Returns the request with a change of running that is made from the candidate.
 fn as_change(
+    schema: &Schema,
     head: &State,
     asked: LeaderRequest,
     change: impl FnOnce(Candidate) -> RequestedChange,
 ) -> LeaderRequest {
-    let SharedCandidate { member, candidate } = candidate_for(head, &asked);
+    let SharedCandidate { member, candidate, footing } = candidate_for(head, &asked);
+    let candidate = footing.to_commit(schema, &candidate, asked.session());
     LeaderRequest {
         empties_candidate: !asked.test_only && may_change(head, &asked).is_ok(),
         view: head.running.layout().map(|_| member),
@@ -115,14 +121,16 @@ impl LeaderRole {
                     };
                     self.submit(
                         around,
-                        as_change(head, asked, |it| RequestedChange::Validate(content(it))),
+                        as_change(&around.schema, head, asked, |it| {
+                            RequestedChange::Validate(content(it))
+                        }),
                     );
                 }
                 (SharedRequest::CopyToRunning, _) => {
                     let change = |it: Candidate| {
                         RequestedChange::Replace(it.tree().clone(), it.stated().clone())
                     };
-                    self.submit(around, as_change(head, asked, change));
+                    self.submit(around, as_change(&around.schema, head, asked, change));
                 }
                 (_, Err(error)) => self.abort(around, asked.txid(), vec![error]),
                 (SharedRequest::Commit { parameters, confirms }, Ok(())) => {
@@ -131,29 +139,39 @@ impl LeaderRole {
                         parameters,
                         confirms,
                     };
-                    self.submit(around, as_change(head, asked, change));
+                    self.submit(around, as_change(&around.schema, head, asked, change));
                 }
                 (SharedRequest::Discard, Ok(())) => self.propose_step(around, &asked, None),
-                (SharedRequest::Edit { edit, is_tested }, Ok(())) => {
-                    let SharedCandidate { member, candidate } = candidate_for(head, &asked);
-                    let subject = Subject::Candidate(CandidateEdit {
-                        candidate: Box::new(candidate),
-                        edit,
-                        is_tested,
-                        bytes_max: smallest_capacity(around, head).0,
-                    });
-                    let mut evaluation =
-                        around.evaluation_on(head.revision, Views::of(head, &member), subject);
-                    evaluation.requester = around.rights.requester(head, &asked.identity);
-                    match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-                        Ok(outcome) => self.shared_was_edited(around, &asked, outcome),
-                        Err(Stopped) => self.evaluate_request_beside(
-                            around,
-                            LeaderPurpose::Shared(Box::new(asked)),
-                            evaluation,
-                        ),
-                    }
-                }
+                (SharedRequest::Edit { .. }, Ok(())) => self.edit_shared(around, asked),
+            }
+        }
+    }
+
+    /// Evaluates an edit of the candidate on the head.
+    fn edit_shared(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
+        let Some(head) = around.context.head.state() else { return };
+        let RequestContent::Shared(SharedRequest::Edit { edit, is_tested }) = asked.content.clone()
+        else {
+            return;
+        };
+        self.candidate_turns().trial = head.confirmed.as_ref().map(Trial::of);
+
+        let shared = candidate_for(head, &asked);
+        let subject = Subject::Candidate(CandidateEdit {
+            candidate: Box::new(shared.shown(asked.session()).clone()),
+            edit,
+            is_tested,
+            bytes_max: smallest_capacity(around, head).0,
+        });
+        let views = Views::of(head, &shared.member);
+        let mut evaluation = around.evaluation_on(head.revision, views, subject);
+        evaluation.requester = around.rights.requester(head, &asked.identity);
+
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(outcome) => self.shared_was_edited(around, &asked, outcome),
+            Err(Stopped) => {
+                let purpose = LeaderPurpose::Shared(Box::new(asked));
+                self.evaluate_request_beside(around, purpose, evaluation);
             }
         }
     }
@@ -167,6 +185,13 @@ impl LeaderRole {
     ) {
         // A leader that was quarantined during the evaluation has no head.
         let Some(head) = around.context.head.state() else { return };
+
+        // If that commit has been undone during a long evaluation, the candidate is another one.
+        let pending = head.confirmed.as_ref().map(|it| it.base_revision);
+        if self.candidate_turns().trial.is_some_and(|it| Some(it.base_revision) != pending) {
+            return self.edit_shared(around, asked.clone());
+        }
+
         // The session may have lost its lock during a long evaluation, and the earlier edits with it.
         let candidate = match (outcome, may_change(head, asked)) {
             (_, Err(error)) => return self.abort(around, asked.txid(), vec![error]),
@@ -192,18 +217,16 @@ impl LeaderRole {
         };
 
         // Without the lock, nothing shows that a candidate without changes is still in use.
-        let is_abandoned = candidate.is_idle() && head.lock(LockTarget::Candidate).is_none();
+        let earlier = head.candidate.as_deref().filter(|it| it.is_continued_by(asked.session()));
+        let has_undone_commit = earlier.is_some_and(|it| it.footing.author().is_some());
+        let is_abandoned =
+            candidate.is_idle() && head.lock(LockTarget::Candidate).is_none() && !has_undone_commit;
         let has_edits = !candidate.footprint().is_empty() && !is_abandoned;
-        let edited = SharedCandidate { candidate, ..candidate_for(head, asked) };
-        let step = has_edits.then(|| {
-            CandidateStep::between(
-                &around.schema,
-                &head.running,
-                head.candidate.as_deref(),
-                &edited,
-            )
-        });
-        let weight = step.as_ref().map_or(0, |it| it.weight(head.candidate.as_deref(), &edited));
+
+        let edited = SharedCandidate::new(candidate_for(head, asked).member, candidate);
+        let step = has_edits
+            .then(|| CandidateStep::between(&around.schema, &head.running, earlier, &edited));
+        let weight = step.as_ref().map_or(0, |it| it.weight(earlier, &edited));
         if let Err(error) = check_replicated(around, head, weight) {
             return self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]);
         }

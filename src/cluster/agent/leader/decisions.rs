@@ -408,6 +408,10 @@ impl LeaderRole {
             .all(|(txid, known)| Some(*txid) == open || matches!(known, Known::Concluded(_)))
     }
 
+    pub(super) fn candidate_turns(&mut self) -> &mut CandidateTurns {
+        &mut self.decisions.shared
+    }
+
     /// Returns the next request on the candidate of the cluster, if the one before is proposed or has ended.
     pub(super) fn next_on_candidate(&mut self, head: &Head) -> Option<LeaderRequest> {
         let current = self.decisions.shared.current().filter(|txid| !head.has_outcome(*txid));

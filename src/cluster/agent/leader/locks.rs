@@ -111,7 +111,8 @@ fn may_lock(
         };
         return Err(fault::lock_denied(lock.session.id.0, message));
     }
-    if is_candidate && head.candidate.as_ref().is_some_and(|it| it.candidate.is_modified()) {
+    let shared = head.candidate.as_ref().filter(|_| is_candidate);
+    if shared.is_some_and(|it| it.footing.is_modified(&it.candidate, Some(session))) {
         return Err(fault::candidate_has_changes());
     }
     if target != LockTarget::Running {

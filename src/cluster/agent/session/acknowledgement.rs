@@ -5,6 +5,7 @@ use crate::agent::effects::ToPeer;
 use crate::agent::fault;
 use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
+use crate::agent::session::candidate::TrialEnd;
 use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::surroundings::Surroundings;
 use crate::limits::ACK_TIMEOUT_MS;
@@ -116,6 +117,7 @@ impl SessionRole {
         let decided: Vec<TxId> = own.into_iter().filter(decided).collect();
         let candidate = decided.iter().any(|txid| self.commits_candidate(*txid));
         self.candidate_follows(around, candidate);
+        self.candidate_follows_trial(around, TrialEnd::Unknown);
         for txid in decided {
             let revision = around.state.outcomes.get(&txid).copied();
             if let Some(revision) = revision.filter(|revision| *revision > previous) {

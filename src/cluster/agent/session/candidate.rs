@@ -8,6 +8,7 @@ use crate::agent::fault;
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
 use crate::agent::surroundings::Surroundings;
+use crate::replication::footing::{Footing, Trial, Undoing};
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::WallTime;
@@ -28,6 +29,11 @@ use std::sync::Arc;
 /// request, so there are never more waiting requests than sessions.
 pub(in crate::agent) struct NodeCandidate {
     candidate: Candidate,
+    footing: Footing,
+    /// The confirmed commit that was pending after the last revision.
+    trial: Option<Trial>,
+    /// A rollback during the evaluation of an edit, whose result may still contain the undone commit.
+    undoing: Option<Undoing>,
     lock: Option<(SessionKey, Blocker)>,
     /// The session that has made the last edit.
     editor: Option<SessionKey>,
@@ -35,18 +41,60 @@ pub(in crate::agent) struct NodeCandidate {
     waiting: VecDeque<(Sender, Request)>,
 }
 
+/// The way in which a confirmed commit has ended, if it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::agent) enum TrialEnd {
+    Confirmed,
+    Undone,
+    /// A snapshot has replaced the entry that ended it.
+    Unknown,
+}
+
 impl NodeCandidate {
     pub(in crate::agent) fn new(revision: Revision, running: &Tree) -> Self {
-        let candidate = Candidate::new(revision, running);
-        Self { candidate, lock: None, editor: None, busy: false, waiting: VecDeque::new() }
+        Self {
+            candidate: Candidate::new(revision, running),
+            footing: Footing::Common,
+            trial: None,
+            undoing: None,
+            lock: None,
+            editor: None,
+            busy: false,
+            waiting: VecDeque::new(),
+        }
     }
 
-    pub(in crate::agent) fn tree(&self) -> &Tree {
-        self.candidate.tree()
+    /// Returns the content, and its relation to a confirmed commit.
+    pub(in crate::agent) fn content(&self) -> (&Candidate, &Footing) {
+        (&self.candidate, &self.footing)
     }
 
     pub(in crate::agent) fn is_modified(&self) -> bool {
-        self.candidate.is_modified()
+        self.footing.is_modified(&self.candidate, None)
+    }
+
+    fn reset(&mut self, around: &Surroundings) {
+        self.candidate.discard(around.state.revision, &around.own_view());
+        self.footing = Footing::Common;
+    }
+
+    /// Takes the result of an edit.
+    fn take_edit(&mut self, around: &Surroundings, session: SessionKey, edited: Candidate) {
+        // An edit that has begun on running has replaced earlier ones that changed nothing.
+        let shown = self.footing.shown(&self.candidate, Some(session));
+        if shown.base_revision() != edited.base_revision() && self.undoing.is_none() {
+            self.footing = Footing::Common;
+        }
+
+        let trial = self.undoing.as_ref().map(|it| it.trial);
+        let trial = trial.or(around.state.confirmed.as_ref().map(Trial::of));
+        self.candidate = edited;
+        self.editor = Some(session);
+        self.footing.note_edit(&around.schema, &self.candidate, session, trial);
+
+        if let Some(undoing) = &self.undoing {
+            self.footing.undo(&around.schema, &mut self.candidate, undoing);
+        }
     }
 
     pub(in crate::agent) fn lock_state(&self) -> Option<LockState> {
@@ -85,13 +133,40 @@ impl SessionRole {
         // Without the lock, nothing shows that a candidate without changes is still in use.
         let is_abandoned = own.lock.is_none()
             && own.candidate.is_idle()
-            && own.candidate.base_revision() != around.state.revision;
-        if committed || is_abandoned {
-            own.candidate
-                .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
-        } else {
-            own.candidate
-                .follow(around.state.revision, &around.state.view(around.parameters.incarnation));
+            && own.candidate.base_revision() != around.state.revision
+            && own.footing.author().is_none();
+        if committed || is_abandoned || own.candidate.footprint().is_empty() {
+            own.reset(around);
+        }
+    }
+
+    /// Takes a confirmed commit out of the candidate if it has just ended, unless it is confirmed
+    /// (PROTOCOL Q4).
+    pub(in crate::agent) fn candidate_follows_trial(
+        &mut self,
+        around: &Surroundings,
+        end: TrialEnd,
+    ) {
+        let Some(own) = &mut self.candidate else { return };
+        let pending = around.state.confirmed.as_ref().map(Trial::of);
+        let earlier = std::mem::replace(&mut own.trial, pending);
+
+        let has_ended =
+            |it: &Trial| pending.is_none_or(|now| now.base_revision != it.base_revision);
+        let Some(trial) = earlier.filter(has_ended) else { return };
+        match end {
+            TrialEnd::Confirmed => return,
+            TrialEnd::Undone => {}
+            // The edits alone fit running in both cases.
+            TrialEnd::Unknown if own.footing.author().is_none() => own.footing = Footing::Common,
+            TrialEnd::Unknown => {}
+        }
+
+        let undoing =
+            Undoing { trial, revision: around.state.revision, running: around.own_view() };
+        own.footing.undo(&around.schema, &mut own.candidate, &undoing);
+        if own.busy {
+            own.undoing.get_or_insert(undoing);
         }
     }
 
@@ -102,7 +177,8 @@ impl SessionRole {
         let revision = around.state.revision;
         let running = &around.own_view();
         let has_changes = self.candidate.as_ref().is_some_and(|own| {
-            let result = own.candidate.rebase(&around.schema, revision, running);
+            let result =
+                own.footing.shown(&own.candidate, None).rebase(&around.schema, revision, running);
             result.as_ref() != Ok(running)
         });
         if !(is_named && has_changes) {
@@ -110,8 +186,8 @@ impl SessionRole {
         }
     }
 
-    /// Edits the candidate. Without a test-option that asks for a test, only the checks of RFC
-    /// 7950, 8.3.1 and 8.3.2 apply.
+    /// Edits the candidate. Except with `test-only`, only the checks of RFC 7950, 8.3.1 and 8.3.2
+    /// apply.
     pub(super) fn edit_candidate(
         &mut self,
         around: &mut Surroundings,
@@ -121,13 +197,16 @@ impl SessionRole {
     ) -> Result<(), Vec<RequestError>> {
         let own = self.node_candidate()?;
         own.free_for(session)?;
-        let mut candidate = Box::new(own.candidate.clone());
+        let mut candidate = Box::new(own.footing.shown(&own.candidate, Some(session)).clone());
         // A session must not inherit the edits of another one that have changed nothing.
-        if own.editor != Some(session) && candidate.is_idle() {
+        if own.editor != Some(session)
+            && own.footing.author() != Some(session)
+            && candidate.is_idle()
+        {
             candidate.discard(around.state.revision, &around.own_view());
         }
 
-        let is_tested = matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
+        let is_tested = test_option == TestOption::TestOnly;
         let is_kept = test_option != TestOption::TestOnly;
         let subject = Subject::Candidate(CandidateEdit {
             candidate,
@@ -180,8 +259,7 @@ impl SessionRole {
                     );
                 }
                 if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {
-                    own.candidate = *edited;
-                    own.editor = Some(session);
+                    own.take_edit(around, session, *edited);
                     around.switchover.own_edits.edited();
                     // Running may have changed during a long evaluation.
                     self.candidate_follows(around, false);
@@ -213,8 +291,7 @@ impl SessionRole {
     fn discard(&mut self, around: &mut Surroundings) {
         around.switchover.own_edits.forget();
         let Some(own) = &mut self.candidate else { return };
-        own.candidate
-            .discard(around.state.revision, &around.state.view(around.parameters.incarnation));
+        own.reset(around);
         around.view_is_stale = true;
     }
 
@@ -237,11 +314,11 @@ impl SessionRole {
             };
             return Err(vec![fault::lock_denied(holder.session.0, message)]);
         }
-        if own.candidate.is_modified() {
+        if own.footing.is_modified(&own.candidate, Some(from.session)) {
             return Err(vec![fault::candidate_has_changes()]);
         }
         // The new owner must not inherit edits that have changed nothing.
-        own.candidate.discard(around.state.revision, &around.own_view());
+        own.reset(around);
         own.lock = Some((from.session, holder));
         around.switchover.own_edits.locked();
         around.view_is_stale = true;
@@ -328,12 +405,18 @@ impl SessionRole {
     pub(super) fn candidate_resolved(&mut self) {
         if let Some(own) = &mut self.candidate {
             own.busy = false;
+            own.undoing = None;
         }
     }
 
-    /// Returns a copy of the candidate, to be committed.
-    pub(super) fn candidate_now(&self) -> Result<Candidate, Vec<RequestError>> {
-        self.candidate.as_ref().map(|own| own.candidate.clone()).ok_or_else(no_candidate)
+    /// Returns the candidate that a session would commit.
+    pub(super) fn candidate_of(
+        &self,
+        around: &Surroundings,
+        session: SessionKey,
+    ) -> Result<Candidate, Vec<RequestError>> {
+        let own = self.candidate.as_ref().ok_or_else(no_candidate)?;
+        Ok(own.footing.to_commit(&around.schema, &own.candidate, Some(session)))
     }
 }
 

@@ -164,6 +164,6 @@ mod tests {
     fn an_agent_without_a_candidate_datastore_refuses_requests_on_it() {
         let session = SessionRole::new(None);
         assert!(session.candidate_free_for(KEY).is_err());
-        assert!(session.candidate_now().is_err());
+        assert!(session.candidate().is_none());
     }
 }

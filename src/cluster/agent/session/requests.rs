@@ -154,12 +154,8 @@ impl SessionRole {
     ) -> Result<Option<Request>, Vec<RequestError>> {
         let (shared, test_only) = match request {
             Request::EditConfig { test_option, edit, .. } => {
-                let is_tested =
-                    matches!(test_option, TestOption::TestThenSet | TestOption::TestOnly);
-                (
-                    SharedRequest::Edit { edit: Arc::new(edit), is_tested },
-                    test_option == TestOption::TestOnly,
-                )
+                let is_tested = test_option == TestOption::TestOnly;
+                (SharedRequest::Edit { edit: Arc::new(edit), is_tested }, is_tested)
             }
             Request::DiscardChanges
             | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
@@ -293,7 +289,7 @@ impl SessionRole {
             return Ok(());
         }
         self.candidate_free_for(from.session)?;
-        let candidate = Box::new(self.candidate_now()?);
+        let candidate = Box::new(self.candidate_of(around, from.session)?);
         let confirms = may_confirm(around, from.session, &parameters);
         if !confirms {
             around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
@@ -367,7 +363,7 @@ impl SessionRole {
                 ))
             }
             Datastore::Candidate => {
-                let candidate = self.candidate_now()?;
+                let candidate = self.candidate_of(around, from.session)?;
                 Ok((candidate.tree().clone(), candidate.stated().clone()))
             }
             Datastore::Startup => Err(no_startup()),

@@ -264,10 +264,8 @@ fn an_edit_that_is_only_tested_or_fails_its_test_changes_nothing() {
     for target in [Datastore::Candidate, Datastore::Running] {
         let request = with(&world, target, "5", TestOption::TestOnly);
         world.ok(session, request);
-        for option in [TestOption::TestOnly, TestOption::TestThenSet] {
-            let request = with(&world, target, "13", option);
-            assert_eq!(world.error(session, request).0, ErrorTag::OperationFailed);
-        }
+        let request = with(&world, target, "13", TestOption::TestOnly);
+        assert_eq!(world.error(session, request).0, ErrorTag::OperationFailed);
         assert_eq!((world.running(), world.candidate()), (String::new(), String::new()));
     }
 }

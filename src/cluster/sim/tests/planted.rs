@@ -222,6 +222,7 @@ fn planted_bugs_of_one_device_and_of_sites_are_detected() {
     for (rule, seed, by) in [
         ("unlock-discards", 169, "S34"),
         ("commit-empties", 26, "S34"),
+        ("undo-leaves-candidate", 26, "S34"),
         ("preferred-leads", 26, "V15"),
         ("partial-locks-hold", 26, "S42"),
         ("conditions-hold", 26, "S43"),

@@ -144,15 +144,19 @@ fn settle_within(
     Ok(if errors.is_empty() { Ok((tree, index)) } else { Err(errors) })
 }
 
-/// Returns the errors for the nodes of a request whose `when` is false after it (RFC 7950, 8.3.2), and the
-/// index of `after` if the check has needed it. Does not check anything else.
+/// A tree without the nodes whose `when` a request has made false, or the errors for those that the
+/// request contains.
+pub type CheckedWhens = Result<Tree, Vec<DataError>>;
+
+/// Checks the conditions that a request can affect (RFC 7950, 8.3.2), and nothing else. Also returns the
+/// index of `after`, if the check has needed it.
 pub fn check_whens(
     schema: &Schema,
     before: TreeBefore<'_>,
     after: &Tree,
     is_stated: &IsStated<'_>,
     steps: &Steps<'_>,
-) -> Result<(Vec<DataError>, Option<Index>), Stopped> {
+) -> Result<(CheckedWhens, Option<Index>), Stopped> {
     let needs_index = ValidationRules::of(schema).whens.iter().any(|set| !set.indexed.is_empty());
     let [earlier, index] =
         if needs_index { before.indexes(schema, after, steps)?.map(Some) } else { [None, None] };
@@ -165,7 +169,7 @@ pub fn check_whens(
         is_stated,
         &Limit::new(steps, VALIDATION_ERRORS_MAX),
     )?;
-    Ok((found.err().unwrap_or_default(), index))
+    Ok((found.map(|(tree, _)| tree), index))
 }
 
 /// The tree before a change, with its own index or none.

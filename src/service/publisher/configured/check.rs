@@ -73,7 +73,7 @@ impl ClientSession {
         request: &Request,
     ) -> Result<(), RequestError> {
         let Some(nodes) = SubscriptionNodes::of(self.schema()) else { return Ok(()) };
-        let view = self.service.agent.view();
+        let view = self.with_own_candidate(self.service.agent.view());
         let is_concerned = Proposed::of(request, &view).is_some_and(|it| it.concerns(nodes));
 
         // Another member may just have edited the candidate of the cluster.
@@ -83,7 +83,7 @@ impl ClientSession {
         }
 
         // Without a lease, the request fails later, with the error that suits it.
-        let view = self.service.leased().await.unwrap_or(view);
+        let view = self.with_own_candidate(self.service.leased().await.unwrap_or(view));
         let checked = Box::pin(self.check_proposed(access, nodes, &view, request)).await;
         checked.map_err(|mut error| {
             if let Some(rights) = access.rights() {

@@ -158,14 +158,12 @@ impl PrivateCandidate<'_> {
         let before = SizedCandidate { candidate: self.candidate.clone(), bytes: self.bytes };
         self.add_admitted(access, edit, self.bytes).await?;
 
-        let tested = if matches!(test, TestOption::TestThenSet | TestOption::TestOnly) {
-            self.validate().await.map(drop)
-        } else {
-            Ok(())
-        };
-        if tested.is_err() || test == TestOption::TestOnly {
-            self.set_content(before);
+        if test != TestOption::TestOnly {
+            return Ok(());
         }
+
+        let tested = self.validate().await.map(drop);
+        self.set_content(before);
         tested
     }
 

@@ -1,0 +1,88 @@
+//! Evaluates an edit of the shared candidate.
+
+use super::{CandidateEdit, Evaluation};
+use crate::agent::fault;
+use quorate_model::base::growth::NoMemory;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::stated::Stated;
+use quorate_model::management::error::RequestError;
+use quorate_model::nacm::rights::Rights;
+use quorate_model::yang::error::DataError;
+use quorate_model::yang::tree::DiffBase;
+use quorate_model::yang::validate::{Before, TreeBefore, check_whens};
+
+impl Evaluation {
+    /// Returns the candidate after the edit, if the rights in `limits` permit it.
+    pub(super) fn edited(
+        &self,
+        running: &DiffBase<'_>,
+        request: &CandidateEdit,
+        limits: Option<&Rights>,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
+        let CandidateEdit { candidate: unedited, edit, is_tested, bytes_max } = request;
+        edit.count(steps)?;
+
+        let earlier = DiffBase::new(unedited.tree());
+        if let Some(rights) = limits
+            && let Err(denied) = rights.check_edit(&earlier, edit, steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
+        }
+
+        let mut candidate = (**unedited).clone();
+        let edited = candidate.edit(&self.schema, edit);
+        if let Err(error) = edited.and_then(|()| candidate.check_memory(unedited, *bytes_max)) {
+            return Ok(Err(fault::of_data(vec![error])));
+        }
+        if let Some(rights) = limits
+            && let Err(denied) =
+                rights.check_change(&earlier, candidate.tree(), Some(edit), steps)?
+        {
+            return Ok(Err(vec![denied.into()]));
+        }
+
+        // A `when` can be false only because of a node that the commit will remove. So a candidate
+        // that is valid as a whole is never refused.
+        let false_whens = self.follow_whens(&earlier, request, &mut candidate, steps)?;
+        if *is_tested || !false_whens.is_empty() {
+            let stated = || Ok(candidate.stated().clone());
+            if let Err(faults) = self.settled(running, candidate.tree(), &stated, steps)? {
+                return Ok(Err(fault::of_data(if *is_tested { faults } else { false_whens })));
+            }
+        }
+
+        // Even an edit without effect widens the footprint, and so could cause conflicts.
+        if limits.is_some_and(Rights::are_read_only) {
+            return Ok(Ok((**unedited).clone()));
+        }
+
+        candidate.detect_idle_edits(&self.schema);
+        Ok(Ok(candidate))
+    }
+
+    /// Deletes the nodes of earlier edits whose `when` this edit has made false. Returns the errors
+    /// for its own nodes with a false `when` (RFC 7950, 8.3.2).
+    fn follow_whens(
+        &self,
+        earlier: &DiffBase<'_>,
+        request: &CandidateEdit,
+        candidate: &mut Candidate,
+        steps: &Steps<'_>,
+    ) -> Result<Vec<DataError>, Stopped> {
+        let mut own = Stated::nothing(earlier.seed);
+        own.add(&self.schema, &request.edit).map_err(|NoMemory| Stopped)?;
+
+        let index = request.candidate.index.as_ref().unwrap_or(self.index());
+        let before = TreeBefore { tree: earlier, known: Before::Valid, index };
+        let (checked, index) =
+            check_whens(&self.schema, before, candidate.tree(), &|path| Ok(own.has(path)), steps)?;
+        candidate.index = index;
+
+        match checked {
+            Ok(allowed) => candidate.retract(&self.schema, &allowed, steps).map(|()| Vec::new()),
+            Err(faults) => Ok(faults),
+        }
+    }
+}

@@ -4,8 +4,6 @@
 mod tests;
 
 use super::split_list::SplitList;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use p256::pkcs8::{AssociatedOid, PrivateKeyInfoRef};
 use quorate_model::base::text::decode;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -278,9 +276,14 @@ pub(crate) fn host_key(bytes: &[u8]) -> Result<russh::keys::PrivateKey, Credenti
     };
 
     // The library reads only PEM, and takes the format from the label.
-    let pem = format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der));
-    russh::keys::decode_secret_key(&pem, None)
+    russh::keys::decode_secret_key(&pem(label, &der), None)
         .map_err(|error| CredentialError::InvalidHostKey(Box::new(error)))
+}
+
+/// Returns a block of PEM (RFC 7468).
+pub(crate) fn pem(label: &'static str, der: &[u8]) -> String {
+    // Encoding fails only for an invalid label.
+    pem_rfc7468::encode_string(label, pem_rfc7468::LineEnding::LF, der).unwrap_or_default()
 }
 
 /// Returns the revocation lists in PEM, DER or CMS, each in DER.

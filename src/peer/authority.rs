@@ -4,6 +4,7 @@
 //! the usual check of the name also checks the identity of the member (PROTOCOL F41). Certificates
 //! do not expire: the log decides who is a member, and the clock of a device may be wrong.
 
+use crate::credentials::certificates::pem;
 use crate::limits::FORMER_LINEAGES_MAX;
 use quorate_cluster::replication::state::Authority;
 use quorate_model::base::ids::{ClusterId, Digest, Incarnation, Lineage};
@@ -301,11 +302,9 @@ impl Credentials {
     /// Returns the contents of the file: the key, its certificate and the certificate of the
     /// authority, in PEM (RFC 7468).
     pub(crate) fn to_pem(&self) -> String {
-        let mut text = String::new();
-        push_pem(&mut text, "PRIVATE KEY", &self.key);
-        push_pem(&mut text, "CERTIFICATE", &self.certificate);
-        push_pem(&mut text, "CERTIFICATE", &self.authority);
-        text
+        pem("PRIVATE KEY", &self.key)
+            + &pem("CERTIFICATE", &self.certificate)
+            + &pem("CERTIFICATE", &self.authority)
     }
 
     /// Parses a file that `to_pem` has created.
@@ -349,20 +348,6 @@ impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Credentials").finish_non_exhaustive()
     }
-}
-
-fn push_pem(text: &mut String, label: &str, der: &[u8]) {
-    use base64::Engine;
-    let encoded = base64::engine::general_purpose::STANDARD.encode(der);
-    text.push_str(&format!("-----BEGIN {label}-----\n"));
-    let mut rest = encoded.as_str();
-    while !rest.is_empty() {
-        let (line, after) = rest.split_at_checked(64).unwrap_or((rest, ""));
-        text.push_str(line);
-        text.push('\n');
-        rest = after;
-    }
-    text.push_str(&format!("-----END {label}-----\n"));
 }
 
 #[cfg(test)]

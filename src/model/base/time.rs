@@ -1,6 +1,7 @@
 //! Time as a value. Pure modules get it as an argument and never read a clock.
 
 use serde::{Deserialize, Serialize};
+use time::UtcDateTime;
 
 /// Milliseconds on a clock that never goes back and that also counts while the machine is suspended
 /// (CLOCK_BOOTTIME).
@@ -60,11 +61,10 @@ impl WallTime {
     /// Returns this moment as `yang:date-and-time` (RFC 6991), in UTC.
     #[must_use]
     pub fn date_and_time(self) -> String {
-        let seconds = self.0 / 1000;
-        let (days, rest) = (seconds / 86_400, seconds % 86_400);
-        let (year, month, day) = civil_from_days(days);
-        let (hour, minute, second) = (rest / 3600, rest / 60 % 60, rest % 60);
-        format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+        // The type has no years beyond 9999.
+        let seconds = i64::try_from(self.0 / 1000).unwrap_or(i64::MAX);
+        let moment = UtcDateTime::from_unix_timestamp(seconds).unwrap_or(UtcDateTime::MAX);
+        to_the_second(moment) + "Z"
     }
 }
 
@@ -97,21 +97,11 @@ impl EventTime {
     }
 }
 
-/// Returns the Gregorian date (year, month, day) of a day that is counted from 1970-01-01.
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    // Years are counted from March, so that the leap day is the last day of its year. There are 719
-    // 468 days between 0000-03-01 and 1970-01-01, and 146 097 days in 400 years.
-    let shifted = days + 719_468;
-    let era = shifted / 146_097;
-    let day_of_era = shifted % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    (year, month, day)
+/// Returns a moment in the form of RFC 3339, without a fraction and a time zone.
+pub(crate) fn to_the_second(moment: UtcDateTime) -> String {
+    let (year, month, day) = (moment.year(), u8::from(moment.month()), moment.day());
+    let (hour, minute, second) = moment.as_hms();
+    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! Creates a certificate for a server that has none.
 
+use crate::credentials::certificates::pem;
 use crate::credentials::x509::names::fingerprint;
 use crate::runtime::host;
 use crate::runtime::plain_files::PlainFiles;
 use crate::runtime::storage_keys::StorageKeys;
 use anyhow::Context;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use nix::ifaddrs::getifaddrs;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use std::collections::BTreeSet;
@@ -89,9 +88,4 @@ fn is_ours(der: &rustls::pki_types::CertificateDer<'_>) -> bool {
     let number = issuer.strip_prefix("CN=quorate-").unwrap_or_default();
     let is_number = number.len() == 16 && number.bytes().all(|digit| digit.is_ascii_hexdigit());
     is_number || issuer.starts_with("CN=Quorate ")
-}
-
-fn pem(label: &str, der: &[u8]) -> String {
-    let lines = String::from_iter(der.chunks(48).map(|line| STANDARD.encode(line) + "\n"));
-    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }

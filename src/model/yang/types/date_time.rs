@@ -4,6 +4,9 @@
 //! zero, whatever the time zone of the machine is: all members must agree on the values, and
 //! daylight saving time must not change data.
 
+use crate::base::time::to_the_second;
+use time::{Date, Month, UtcDateTime};
+
 /// Returns the canonical form: in UTC with `+00:00`, or with the original time and `-00:00` if the
 /// time zone is unknown.
 ///
@@ -11,14 +14,12 @@
 /// or if the year in UTC is not in 0 to 9999.
 pub(super) fn canonical(text: &str) -> Option<String> {
     let (seconds, fraction, zone) = parts(text)?;
-    let (days, of_day) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    let (year, month, day) = civil_from_days(days);
-    if !(0..=9999).contains(&year) {
+    let moment = UtcDateTime::from_unix_timestamp(seconds).ok()?;
+    if !(0..=9999).contains(&moment.year()) {
         return None;
     }
-    let (hour, minute, second) = (of_day / 3600, of_day / 60 % 60, of_day % 60);
     let zone = if zone == "-00:00" { "-00:00" } else { "+00:00" };
-    Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}{zone}"))
+    Some(format!("{}{fraction}{zone}", to_the_second(moment)))
 }
 
 /// Returns the microseconds since 1970, or 0 for an earlier time.
@@ -40,12 +41,7 @@ fn parts(text: &str) -> Option<(i64, &str, &str)> {
         return None;
     }
     // A leap second has the number 60. It is treated as the first second of the next minute.
-    let valid = (1..=12).contains(&month)
-        && (1..=days_in_month(year, month)).contains(&day)
-        && hour <= 23
-        && minute <= 59
-        && second <= 60;
-    if !valid {
+    if hour > 23 || minute > 59 || second > 60 {
         return None;
     }
     let rest = text.get(19..)?;
@@ -56,8 +52,8 @@ fn parts(text: &str) -> Option<(i64, &str, &str)> {
         return None;
     }
     let offset_minutes = offset(zone)?;
-    let seconds = days_from_civil(year, month, day) * 86_400 + hour * 3600 + minute * 60 + second
-        - offset_minutes * 60;
+    let seconds =
+        midnight(year, month, day)? + hour * 3600 + minute * 60 + second - offset_minutes * 60;
     Some((seconds, fraction, zone))
 }
 
@@ -80,41 +76,11 @@ fn offset(zone: &str) -> Option<i64> {
     Some(if zone.starts_with('-') { -east } else { east })
 }
 
-fn days_in_month(year: i64, month: i64) -> i64 {
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    match month {
-        2 if leap => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// Returns the number of days from 1970-01-01 to a day in the Gregorian calendar.
-fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
-    // Years are counted from March, so that the leap day is the last day of a year. 400 years have
-    // 146 097 days.
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let month_from_march = (month + 9) % 12;
-    let day_of_year = (153 * month_from_march + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
-}
-
-/// Returns year, month and day: the inverse of `days_from_civil`.
-fn civil_from_days(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    (year_of_era + era * 400 + i64::from(month <= 2), month, day)
+/// Returns the seconds from 1970 to the start of a day, if there is such a day.
+fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
+    let month = Month::try_from(u8::try_from(month).ok()?).ok()?;
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, day.try_into().ok()?).ok()?;
+    Some(date.midnight().as_utc().unix_timestamp())
 }
 
 #[cfg(test)]

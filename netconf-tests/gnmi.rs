@@ -5,6 +5,7 @@ mod channels;
 mod clients;
 mod cluster;
 mod collectors;
+mod error_classes;
 mod get;
 mod long;
 mod receiver;

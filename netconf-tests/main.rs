@@ -123,6 +123,7 @@ mod shell;
 mod small_disk;
 mod ssh;
 mod starting;
+mod status;
 mod support_archive;
 mod transaction_ids;
 mod unix;

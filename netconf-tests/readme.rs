@@ -9,6 +9,7 @@ use crate::support::bridge::Bridge;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::transcript::is_as_shown;
+use quorate_model::management::app_tag::{AppTag, ErrorClass};
 use regex::Regex;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -135,14 +136,26 @@ fn a_hook_vetoes_and_then_a_confirmed_commit_outlives_its_member() {
 }
 
 #[test]
-fn every_app_tag_of_the_source_is_explained() {
+fn every_app_tag_of_the_source_is_in_the_table_and_explained() {
     let source: String = files(&root().join("src"), "rs").iter().map(read).collect();
     let literal = Regex::new("\"quorate:[a-z][a-z0-9-]*\"").unwrap();
     let tags = Vec::from_iter(literal.find_iter(&source).map(|it| it.as_str().trim_matches('"')));
     assert!(tags.contains(&"quorate:conflict"), "{tags:?}");
-    let page = read("src/docs/errors.md");
     for tag in tags {
-        assert!(page.contains(&format!("\n| `{tag}` |")), "errors.md has no row for {tag}");
+        assert!(AppTag::ALL.iter().any(|it| it.name() == tag), "AppTag lacks {tag}");
+    }
+
+    let page = read("src/docs/errors.md");
+    for tag in AppTag::ALL {
+        let row = format!("\n| `{}` |", tag.name());
+        let (above, _) = page.split_once(&row).unwrap_or_else(|| panic!("errors.md lacks {row}"));
+        let heading = above.rsplit("\n## ").next().unwrap().lines().next().unwrap();
+        let class = match heading {
+            "Try again later, or on another member" => ErrorClass::Retry,
+            "The request may have taken effect" => ErrorClass::OutcomeUnknown,
+            _ => ErrorClass::Refused,
+        };
+        assert_eq!(tag.class(), class, "{tag:?} in errors.md");
     }
 }
 

@@ -180,14 +180,15 @@ fn a_pending_confirmed_commit_denies_the_lock_of_running() {
     let mut other = agent.session();
     owner.edit("candidate", NAMED).ok();
     owner.ok("<commit><confirmed/></commit>");
-    other.request(&lock("running")).fails(&format!("lock-denied (session-id={})", owner.id));
+    let denied = |id| format!("lock-denied [quorate:confirmed-commit-pending] (session-id={id})");
+    other.request(&lock("running")).fails(&denied(owner.id));
     owner.ok("<commit/>");
     other.ok(&lock("running"));
     other.ok(&unlock("running"));
     owner.edit("candidate", "<tag xmlns=\"urn:quorate:test\">x</tag>").ok();
     owner.ok("<commit><confirmed/><persist>p</persist></commit>");
     owner.close();
-    other.request(&lock("running")).fails("lock-denied (session-id=0)");
+    other.request(&lock("running")).fails(&denied(0));
     other.ok("<commit><persist-id>p</persist-id></commit>");
     other.ok(&lock("running"));
 }

@@ -18,7 +18,7 @@ use std::net::Ipv4Addr;
 
 const PHRASE: &str = "/openconfig-system:console/phrase";
 const SECRET_PATHS: &str = "secret-paths = ['/openconfig-system:server/config/by-setting',
-    '/openconfig-system:server-lost/by-setting', '/quorate-test-access:box/pair']\n";
+    '/openconfig-system:server/config/pin', '/openconfig-system:server-lost/by-setting', '/quorate-test-access:box/pair']\n";
 
 fn settings() -> Settings {
     let models = root().join("netconf-tests/secrets");
@@ -66,6 +66,8 @@ fn secrets_need_a_rule_to_be_read_and_none_to_be_written() {
 
     let reply = people.ask("root", "edit b:server{config{by-type=MARKER1}}");
     assert!(reply.fails_with("invalid-value").message.starts_with("the value does not match"));
+    let reply = people.ask("root", "edit b:server{config{pin=47110}}");
+    assert_eq!(reply.fails_with("invalid-value").message, "the value is out of range");
 
     let compare = "<compare xmlns='urn:ietf:params:xml:ns:yang:ietf-nmda-compare' xmlns:ds='urn:ietf:params:xml:ns:yang:ietf-datastores'>\
         <source>ds:running</source><target>ds:candidate</target></compare>";

@@ -52,15 +52,20 @@ impl Drop for Device {
     }
 }
 
-#[test]
-#[ignore = "it needs Chromium and Node.js: `tools/check page` installs them"]
-fn an_operator_manages_the_cluster_in_a_browser() {
+/// Installs the packages for Node.js, and returns their folder.
+pub(crate) fn node_tools() -> String {
     let tools = Command::new(root().join("tools/lints/node-tools"))
         .stderr(Stdio::inherit())
         .output()
         .expect("a process");
     assert!(tools.status.success());
+    String::from_utf8_lossy(&tools.stdout).trim().to_owned()
+}
 
+#[test]
+#[ignore = "it needs Chromium and Node.js: `tools/check page` installs them"]
+fn an_operator_manages_the_cluster_in_a_browser() {
+    let tools = node_tools();
     let directory = root().join("netconf-tests/web_page");
     let user =
         format!("[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n");
@@ -79,7 +84,7 @@ fn an_operator_manages_the_cluster_in_a_browser() {
 
     let status = Command::new("node")
         .arg(directory.join("scenarios.cjs"))
-        .env("NODE_PATH", String::from_utf8_lossy(&tools.stdout).trim())
+        .env("NODE_PATH", tools)
         .env("PAGE_URL", format!("https://{}", addresses[0]))
         .env("OTHER_URL", format!("https://{}", addresses[1]))
         .env("PAGE_PROCESS", cluster.nodes[0].agent.pid().to_string())

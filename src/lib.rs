@@ -21,6 +21,7 @@ pub(crate) mod peer;
 pub(crate) mod policy;
 pub(crate) mod runtime;
 pub(crate) mod service;
+pub(crate) mod status;
 pub(crate) mod transport;
 
 pub use daemon::embed::{Agent, RunningAgent};

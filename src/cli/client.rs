@@ -1,15 +1,15 @@
 //! A NETCONF client for the agent's local socket. The `quorate cluster` commands use it.
 
+use crate::status::element::XmlElement;
 use anyhow::{Context, bail, ensure};
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::xml::{Event, Reader, Writer, XmlError};
+use quorate_model::xml::Writer;
 use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use quorate_protocols::netconf::framing::{Decoder, Encoder, Framing};
 use quorate_protocols::netconf::hello::BASE_1_1;
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::str::FromStr;
 use std::time::Duration;
 
 /// The maximum time for a reply. The agent itself answers every request much earlier, with a result
@@ -56,7 +56,7 @@ impl NetconfClient {
         let hello = parse(&client.receive_message()?)?;
         client.stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         let capabilities = hello.child("capabilities");
-        let is_base_1_1 = |capability: &XmlElement| capability.text.trim() == BASE_1_1;
+        let is_base_1_1 = |capability: &XmlElement| capability.text() == BASE_1_1;
         ensure!(
             capabilities.is_some_and(|all| all.all("capability").any(is_base_1_1)),
             "the server on this socket does not support NETCONF 1.1"
@@ -151,77 +151,6 @@ fn error_text(error: &XmlElement) -> String {
     let tag = error.value("error-app-tag").or_else(|| error.value("error-tag"));
     let path = error.value("error-path").map_or_else(String::new, |path| format!(" at {path}"));
     format!("{message}{path} ({})", tag.unwrap_or("no error-tag"))
-}
-
-/// An XML element of a reply.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct XmlElement {
-    name: String,
-    text: String,
-    children: Vec<XmlElement>,
-    /// The applications that a reply names as not having applied the change, with their members.
-    pub(super) unapplied: Option<String>,
-    /// True for a reply with the attribute `provisional`.
-    pub(super) is_provisional: bool,
-}
-
-impl XmlElement {
-    pub(super) fn parse(document: &[u8]) -> Result<Self, XmlError> {
-        let mut reader = Reader::new(document)?;
-        // Elements whose end has not been read yet, from the outside to the inside. The first
-        // contains the document.
-        let (mut open, mut top) = (Vec::new(), Self::default());
-        loop {
-            match reader.next()? {
-                Event::Start => {
-                    let name = reader.name().to_owned();
-                    let value = |name| {
-                        reader.attributes().find(|it| it.name == name).map(|it| it.value.to_owned())
-                    };
-                    let unapplied = value("application").map(|names| match value("member") {
-                        Some(members) => format!("{names} on {members}"),
-                        None => names,
-                    });
-                    let is_provisional = reader.attributes().any(|it| it.name == "provisional");
-                    let element = Self { name, unapplied, is_provisional, ..Self::default() };
-                    open.push(std::mem::replace(&mut top, element));
-                }
-                Event::Text => top.text.push_str(reader.text()),
-                Event::End => {
-                    let outer = open.pop().unwrap_or_default();
-                    let ended = std::mem::replace(&mut top, outer);
-                    top.children.push(ended);
-                }
-                Event::Eof => return Ok(top.children.pop().unwrap_or_default()),
-            }
-        }
-    }
-
-    /// Returns the first child with this name.
-    pub(super) fn child(&self, name: &str) -> Option<&Self> {
-        self.all(name).next()
-    }
-
-    /// Returns all children with this name.
-    pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &Self> {
-        self.children.iter().filter(move |child| child.name == name)
-    }
-
-    /// Returns the text of the child with this name.
-    pub(super) fn value(&self, name: &str) -> Option<&str> {
-        self.child(name).map(Self::text)
-    }
-
-    /// Returns the text of the element.
-    pub(super) fn text(&self) -> &str {
-        self.text.trim()
-    }
-
-    /// Returns the parsed value of the child with this name. Returns `None` if the child is missing
-    /// or its value is not valid.
-    pub(super) fn get<T: FromStr>(&self, name: &str) -> Option<T> {
-        self.value(name)?.parse().ok()
-    }
 }
 
 #[cfg(test)]
@@ -319,7 +248,7 @@ mod tests {
         let xml = b"<a><b>1</b> <c><b>2</b></c><b>x</b></a>";
         let element = XmlElement::parse(xml).unwrap();
         assert_eq!((element.get::<u8>("b"), element.get::<u8>("d")), (Some(1), None));
-        let texts: Vec<&str> = element.all("b").map(|one| &*one.text).collect();
+        let texts: Vec<&str> = element.all("b").map(XmlElement::text).collect();
         assert_eq!(texts, ["1", "x"]);
         assert_eq!(element.child("c").and_then(|c| c.value("b")), Some("2"));
     }

@@ -1,11 +1,12 @@
 //! `quorate factory-reset`: gives up the membership of this node, and deletes all its data.
 
 use super::client::{AgentRefusal, NetconfClient};
-use super::cluster::state::{ClusterStatus, has_other_models, status};
+use super::cluster::state::{has_other_models, status};
 use super::cluster::{MAY_BE_STORED, await_restart, call, wait_for};
 use crate::daemon::configuration::value::UnixListen;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::recovery::factory_reset::reset;
+use crate::status::state::ClusterStatus;
 use clap::Args;
 use std::io::{self, Write as _};
 use std::os::unix::net::UnixStream;

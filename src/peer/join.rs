@@ -25,6 +25,7 @@ use quorate_cluster::storage::MemberIdentity;
 use quorate_model::base::advice::TOKEN_REFUSED;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use quorate_model::base::token::{JoinToken, SECRET_BYTES, secret_digest};
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::view::View;
 use rustls::pki_types::ServerName;
@@ -477,7 +478,7 @@ pub(super) async fn admit(
 
 /// Returns the text of an error for the operator of the node that joins.
 fn refusal(error: RequestError) -> String {
-    if error.app_tag.as_deref() == Some("quorate:outcome-unknown") {
+    if error.is(AppTag::OutcomeUnknown) {
         return "it is unknown whether this node becomes a member. When the cluster has a leader again, \
                 join again with the same token".to_owned();
     }

@@ -9,6 +9,7 @@ use quorate_cluster::agent::event::EndCause;
 use quorate_model::base::limits::AUDIT_TEXT_BYTES_MAX;
 use quorate_model::base::models::OnLoss;
 use quorate_model::datastore::layout::DataClass;
+use quorate_model::management::app_tag::ErrorClass;
 use quorate_model::management::audit::trace::TraceText;
 use quorate_model::management::audit::{AUDIT, MASK, TRACE, beginning, masked_path};
 use quorate_model::management::call::Call;
@@ -343,9 +344,11 @@ impl RequestRecord<'_> {
             self.auditing = Auditing::Never;
         }
 
-        let is_unknown = first.app_tag.as_deref() == Some("quorate:outcome-unknown");
-        self.with_reply(|text| errors.iter().try_for_each(|error| text.error(error)))
-            .end(if is_unknown { UNKNOWN } else { first.tag.as_str() });
+        let result = match first.class() {
+            ErrorClass::OutcomeUnknown => UNKNOWN,
+            ErrorClass::Retry | ErrorClass::Refused => first.tag.as_str(),
+        };
+        self.with_reply(|text| errors.iter().try_for_each(|error| text.error(error))).end(result);
     }
 
     /// Adds the content of the reply to the trace.

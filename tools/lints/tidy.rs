@@ -15,12 +15,15 @@
 
 #[path = "tidy/citations.rs"]
 mod citations;
+#[path = "tidy/messages.rs"]
+mod messages;
 #[path = "tidy/modules.rs"]
 mod modules;
 #[path = "tidy/scanner.rs"]
 mod scanner;
 
 use citations::{cited_documents, cited_labels, defined_labels};
+use messages::{SEARCHERS, searches_message};
 use modules::{COMMON, CRATES, Kind, MODULES, Module, SESSION_FILES};
 use scanner::{blank, code_and_comments};
 use std::collections::BTreeSet;
@@ -347,6 +350,23 @@ fn the_cluster_states_the_target_of_each_log_line() {
             }
         }
     }
+    check_no_faults(&faults);
+}
+
+/// Otherwise, a better wording would change what the agent does. Use an `AppTag` or a `Cause`.
+#[test]
+fn no_decision_depends_on_the_words_of_our_messages() {
+    let (mut faults, mut unused) = (Vec::new(), SEARCHERS.to_vec());
+    for source in sources("src") {
+        for (number, _) in source.shipped_lines().filter(|(_, line)| searches_message(line)) {
+            unused.retain(|(path, _)| !source.path.starts_with(path));
+            if !SEARCHERS.iter().any(|(path, _)| source.path.starts_with(path)) {
+                faults.push(format!("{}:{number}: searches a message", source.path));
+            }
+        }
+    }
+
+    faults.extend(unused.iter().map(|(path, _)| format!("{path}:1: needs no exception any more")));
     check_no_faults(&faults);
 }
 

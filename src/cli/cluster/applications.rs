@@ -1,15 +1,15 @@
 //! `quorate applications`: lists the applications of this node, and what those of all members lack.
 
 use super::call;
-use super::state::{self, ClusterStatus};
-use crate::cli::client::{NetconfClient, XmlElement};
+use super::state;
+use crate::cli::client::NetconfClient;
 use crate::cli::inspector::{Form, Inspector};
 use crate::daemon::configuration::{DEFAULT_SOCKET, socket_beside};
+use crate::status::parts::{ApplicationStatus, UnappliedStatus};
+use crate::status::state::ClusterStatus;
 use clap::Args;
 use quorate_model::base::table::Table;
 use quorate_protocols::shell::applications::{UNAPPLIED_LEAFS, unapplied_table};
-use serde::Serialize;
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -63,40 +63,6 @@ pub(in crate::cli) struct ApplicationsArguments {
     socket: PathBuf,
 }
 
-/// An entry of the list `application`.
-#[derive(Debug, Clone, Default, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) struct ApplicationStatus {
-    name: String,
-    required: bool,
-    presence: String,
-    since: String,
-    process: Option<u32>,
-    account: Option<String>,
-    revisions_behind: u64,
-    refusals: u64,
-    missed_deadlines: u64,
-    alarm: Option<String>,
-    last_error: Option<String>,
-    last_error_time: Option<String>,
-    /// The paths that the applications with this name lack, on all members.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    unapplied: Vec<UnappliedStatus>,
-}
-
-/// An entry of the list `unapplied`, by the names of its leafs.
-pub(super) type UnappliedStatus = BTreeMap<&'static str, String>;
-
-/// Returns the list `unapplied` of `cluster-state`.
-pub(super) fn unapplied_of(state: &XmlElement) -> Vec<UnappliedStatus> {
-    let leafs = |entry: &XmlElement| {
-        let each =
-            UNAPPLIED_LEAFS.iter().filter_map(|leaf| Some((*leaf, entry.value(leaf)?.to_owned())));
-        each.collect()
-    };
-    state.all("unapplied").map(leafs).collect()
-}
-
 impl ApplicationsArguments {
     pub(in crate::cli) fn run(self) -> anyhow::Result<ExitCode> {
         if self.coverage || self.trace.is_some() {
@@ -134,7 +100,7 @@ impl ApplicationsArguments {
     }
 
     fn list(&self, client: &mut NetconfClient) -> anyhow::Result<String> {
-        let state = state::read(client, "")?.map(|state| ClusterStatus::of(&state));
+        let state = state::read(client, "")?.map(|state| state::parsed(&state));
         let ClusterStatus { mut applications, unapplied, .. } = state.unwrap_or_default();
         if !self.json {
             let row = |it: &UnappliedStatus| {
@@ -148,27 +114,6 @@ impl ApplicationsArguments {
             application.unapplied = unapplied.iter().filter(is_own).cloned().collect();
         }
         Ok(serde_json::to_string_pretty(&applications)? + "\n")
-    }
-}
-
-impl ApplicationStatus {
-    pub(super) fn of(entry: &XmlElement) -> Self {
-        let text = |name| entry.value(name).map(str::to_owned);
-        Self {
-            name: text("name").unwrap_or_default(),
-            required: entry.get("required").unwrap_or(false),
-            presence: text("presence").unwrap_or_default(),
-            since: text("since").unwrap_or_default(),
-            process: entry.get("process"),
-            account: text("account"),
-            revisions_behind: entry.get("revisions-behind").unwrap_or(0),
-            refusals: entry.get("refusals").unwrap_or(0),
-            missed_deadlines: entry.get("missed-deadlines").unwrap_or(0),
-            alarm: text("alarm"),
-            last_error: text("last-error"),
-            last_error_time: text("last-error-time"),
-            unapplied: Vec::new(),
-        }
     }
 }
 

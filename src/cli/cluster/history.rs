@@ -1,7 +1,8 @@
 //! `quorate cluster history`: lists the commits, newest first.
 
 use super::state;
-use crate::cli::client::{NetconfClient, XmlElement};
+use crate::cli::client::NetconfClient;
+use crate::status::element::XmlElement;
 use quorate_model::base::table::Table;
 use quorate_protocols::shell::reports::marked_comment;
 use serde::Serialize;
@@ -77,7 +78,7 @@ impl HistoryEntry {
 #[cfg(test)]
 mod tests {
     use super::{newest, table};
-    use crate::cli::client::XmlElement;
+    use crate::status::element::XmlElement;
 
     #[test]
     fn the_newest_come_first() {

@@ -1,10 +1,10 @@
 //! `quorate cluster layout` and `quorate cluster local`: the data that each member has for itself.
 
-use super::advice::{Line, Severity};
-use super::state::{self, ClusterStatus};
+use super::state;
 use super::{CommandOutput, call};
-use crate::cli::client::{NetconfClient, XmlElement};
+use crate::cli::client::NetconfClient;
 use crate::cli::file::read_text;
+use crate::status::state::ClusterStatus;
 use clap::{Args, Subcommand};
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::base::advice::{shell_flag, shell_operand};
@@ -12,7 +12,6 @@ use quorate_model::management::export_mark::{ExportMarks, marked_member};
 use quorate_model::management::operational::cluster::NAMESPACE;
 use quorate_model::xml::Writer;
 use quorate_protocols::shell::words::{printable, printable_xml};
-use serde::Serialize;
 use std::path::{Path, PathBuf};
 
 /// Show or change which data are node-local.
@@ -57,51 +56,6 @@ pub(super) struct LocalArguments {
     /// Merge this XML or JSON file into the data, like <edit-config>. Use - for the standard input.
     #[arg(long, value_name = "FILE")]
     edit: Option<PathBuf>,
-}
-
-/// The container `node-local` of `cluster-state`.
-#[derive(Debug, Clone, Default, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) struct NodeLocalStatus {
-    pub(super) local: Vec<String>,
-    shared: Vec<String>,
-    former_member: Vec<String>,
-    provisional: bool,
-    refusal: Option<String>,
-    invalid: Option<String>,
-}
-
-impl NodeLocalStatus {
-    pub(super) fn of(state: &XmlElement) -> Self {
-        let all = |name| state.all(name).map(|it| it.text().to_owned()).collect();
-        Self {
-            local: all("local"),
-            shared: all("shared"),
-            former_member: all("former-member"),
-            provisional: state.get("provisional").unwrap_or(false),
-            refusal: state.get("refusal"),
-            invalid: state.get("invalid"),
-        }
-    }
-
-    /// Returns whether the cluster keeps the node-local data of this former member.
-    pub(super) fn keeps(&self, name: &str) -> bool {
-        self.former_member.iter().any(|it| it == name)
-    }
-
-    fn layout(&self) -> String {
-        let local = self.local.iter().map(|path| (path, "node-local"));
-        let mut lines: Vec<_> =
-            local.chain(self.shared.iter().map(|path| (path, "shared"))).collect();
-        lines.sort();
-        let lines: String =
-            lines.iter().map(|(path, kind)| format!("{kind:<12}{path}\n")).collect();
-        match lines.as_str() {
-            "" => "All data are shared.\n".to_owned(),
-            _ if self.local.iter().any(|path| path == "/") => lines,
-            _ => lines + "All other data are shared.\n",
-        }
-    }
 }
 
 impl LayoutArguments {
@@ -213,24 +167,4 @@ fn as_document(reply: &str, member: &str) -> String {
         depth += usize::from(!is_after_end);
     }
     text + "\n</config>\n"
-}
-
-/// Returns the tips about the node-local data of former members.
-pub(super) fn advice(state: &ClusterStatus) -> Vec<Line> {
-    let former = state.node_local.former_member.iter().map(|name| {
-        let text =
-            format!("The node-local data of {name} are kept for a node that joins with this name.");
-        let may_forget =
-            state.leader.is_some() && state.locks.is_empty() && state.confirmed_commit.is_none();
-        let line = Line::new(Severity::Hint, text);
-        if may_forget {
-            line.remedy(format!(
-                "To delete them: quorate cluster remove --forget {}",
-                shell_operand(name)
-            ))
-        } else {
-            line
-        }
-    });
-    former.collect()
 }

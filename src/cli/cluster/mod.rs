@@ -1,8 +1,6 @@
 //! `quorate cluster`: shows and changes the cluster. The commands are clients of
 //! `yang/quorate-cluster.yang`.
 
-mod advice;
-mod alarms;
 pub(super) mod applications;
 mod help;
 mod history;
@@ -19,9 +17,11 @@ mod upgrade;
 
 pub(super) use self::planned_stop::check_planned_stop;
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
-use self::state::ClusterStatus;
-use super::client::{NetconfClient, XmlElement};
+use super::client::NetconfClient;
 use crate::daemon::configuration::DEFAULT_SOCKET;
+use crate::status::element::XmlElement;
+use crate::status::state::ClusterStatus;
+use crate::status::text::why_not_serving;
 use anyhow::Context;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
@@ -288,13 +288,13 @@ impl ClusterArguments {
 
 /// Returns the reason why clients of this node cannot change the configuration, if there is one.
 pub(super) fn why_no_changes(client: &mut NetconfClient) -> anyhow::Result<Option<String>> {
-    Ok(status::why_not_serving(&state::status(client)?))
+    Ok(why_not_serving(&state::status(client)?))
 }
 
 /// Returns whether only recovery sessions can open, because the access rules need repair.
 pub(super) fn rules_need_repair(client: &mut NetconfClient) -> anyhow::Result<bool> {
     let state = state::read(client, "access-control")?;
-    let access_control = state.and_then(|state| ClusterStatus::of(&state).access_control);
+    let access_control = state.and_then(|state| state::parsed(&state).access_control);
     Ok(access_control.as_deref() == Some("needs-repair"))
 }
 
@@ -465,7 +465,7 @@ fn token(
     let leafs = [("valid-for", text.as_str())].into_iter().chain(role.map(|it| ("role", it)));
     let reply = call(client, "create-join-token", leafs.collect())?;
     let token = reply.value("token").context("the agent did not return a token")?;
-    let state = state::read(client, "")?.map(|state| ClusterStatus::of(&state));
+    let state = state::read(client, "")?.map(|state| state::parsed(&state));
     let member = state.as_ref().and_then(ClusterStatus::own_address).unwrap_or("HOST:PORT");
     let member = shell_word(member);
     let note = format!(

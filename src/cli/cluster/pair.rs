@@ -1,24 +1,11 @@
-//! The container `pair`, and `quorate cluster test-fence`.
+//! `quorate cluster test-fence`.
 
 use super::{CommandOutput, call, state};
-use crate::cli::client::{NetconfClient, XmlElement};
+use crate::cli::client::NetconfClient;
 use crate::limits::FENCE_TIMEOUT_S_MAX;
 use anyhow::Context;
 use clap::Args;
-use quorate_model::management::pair::{failover_line, role_line};
-use serde::Serialize;
 use std::time::Duration;
-
-/// The state of the pair, as this card reports it.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(in crate::cli) struct PairStatus {
-    role: String,
-    partner: Option<String>,
-    active: Option<String>,
-    failover_possible: bool,
-    obstacle: Option<String>,
-}
 
 /// Test the fence of this card. This really resets its partner.
 ///
@@ -30,25 +17,6 @@ pub(super) struct TestFenceArguments {
     /// Reset the partner. All sessions of the partner end.
     #[arg(long)]
     yes: bool,
-}
-
-impl PairStatus {
-    pub(super) fn of(pair: &XmlElement) -> Self {
-        Self {
-            role: pair.get("role").unwrap_or_default(),
-            partner: pair.get("partner"),
-            active: pair.get("active"),
-            failover_possible: pair.get("failover-possible").unwrap_or(false),
-            obstacle: pair.get("obstacle"),
-        }
-    }
-
-    /// Returns the lines for the heading of `status`.
-    pub(super) fn lines(&self) -> String {
-        let role = role_line(&self.role, self.partner.as_deref());
-        let failover = failover_line(self.failover_possible, self.obstacle.as_deref());
-        format!("{role}\n{failover}\n")
-    }
 }
 
 impl TestFenceArguments {

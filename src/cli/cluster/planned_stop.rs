@@ -1,8 +1,9 @@
 //! Checks whether the other members go on when this node stops.
 
-use super::state::{self, ClusterStatus};
-use super::status::why_not_serving;
+use super::state;
 use crate::cli::client::NetconfClient;
+use crate::status::state::ClusterStatus;
+use crate::status::text::why_not_serving;
 use anyhow::{bail, ensure};
 use quorate_model::base::policy::Policy;
 use quorate_model::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING};
@@ -65,7 +66,7 @@ fn check_successor(
     for alarm in &other.alarms {
         let drops_address = alarm.id == "unattended" && own.virtual_addresses.is_some();
         let lacks_application = [APPLICATION_AWAITED, APPLICATION_MISSING].contains(&&*alarm.id);
-        ensure!(!drops_address && !lacks_application, alarm.line().summary());
+        ensure!(!drops_address && !lacks_application, alarm.summary());
     }
     Ok(())
 }

@@ -1,10 +1,12 @@
 //! `quorate cluster takeover`, `rejoin` and `fall-back`: the commands for a member that has lost the others.
 
-use super::state::{ClusterStatus, status};
+use super::state::status;
 use super::{CommandOutput, LeafValues, call};
-use crate::cli::client::{AgentRefusal, NetconfClient, XmlElement};
+use crate::cli::client::{AgentRefusal, NetconfClient};
 use crate::limits::{COMMAND_NOTICE_MS, COMMAND_WAIT_S};
 use crate::runtime::clock;
+use crate::status::element::XmlElement;
+use crate::status::state::ClusterStatus;
 use anyhow::Context;
 use clap::Args;
 use std::io::Write as _;

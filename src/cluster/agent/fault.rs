@@ -5,6 +5,7 @@ use crate::replication::confirmed::NotYours;
 use crate::replication::state::State;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
 use quorate_model::management::access::operation_denied;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::management::request::UNKNOWN_PERSIST_ID;
 use quorate_model::management::view::{Blocker, PendingCommit};
@@ -267,7 +268,9 @@ pub(super) fn not_yours(
     asking: Option<SessionKey>,
 ) -> RequestError {
     match error {
-        NotYours::UnknownPersistId => invalid_value(UNKNOWN_PERSIST_ID.to_owned()),
+        NotYours::UnknownPersistId => {
+            invalid_value(UNKNOWN_PERSIST_ID).tagged(AppTag::UnknownPersistId)
+        }
         NotYours::Pending => {
             let message = pending
                 .map_or_else(|| error.to_string(), |pending| pending_commit(pending, asking));
@@ -335,9 +338,20 @@ pub(super) fn is_passing(error: &RequestError) -> bool {
         matches!((&**element, &**text), ("participant", "") | ("reason", AWAY))
     };
     matches!(error.tag, ErrorTag::InUse | ErrorTag::ResourceDenied)
-        || error.app_tag.as_deref() == Some("quorate:outcome-unknown")
+        || error.is(AppTag::OutcomeUnknown)
         || error.info.iter().any(nobody_decided)
 }
 
 /// The error text for the readers of a quarantined member.
 pub(super) const QUARANTINED: &str = "this member is quarantined";
+
+#[cfg(test)]
+mod tests {
+    /// Members of earlier releases recognise the refusal by this text.
+    #[test]
+    fn the_reason_for_an_absent_application_stays() {
+        let released =
+            "this application is required for these data, but it is not running or does not answer";
+        assert_eq!(super::AWAY, released);
+    }
+}

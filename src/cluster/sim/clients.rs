@@ -14,6 +14,7 @@ use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{LogIndex, RequestDigest, Revision, SessionKey, Term};
 use quorate_model::base::time::WallTime;
 use quorate_model::datastore::store::Datastore;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::request::ViewScope;
 use quorate_model::management::request::{
     ClientName, ClusterRequest, Commit, ConfigSource, Confirmed, Request, TestOption,
@@ -407,9 +408,7 @@ impl World {
         };
         self.say(format_args!("client {c} at {n} receives {}", brief(&answer)));
         let known = match &answer {
-            Answer::Errors(errors) => !errors
-                .iter()
-                .any(|error| error.app_tag.as_deref() == Some("quorate:outcome-unknown")),
+            Answer::Errors(errors) => !errors.iter().any(|error| error.is(AppTag::OutcomeUnknown)),
             _ => true,
         };
         match (&answer, &asked.action) {

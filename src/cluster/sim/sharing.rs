@@ -10,6 +10,7 @@ use crate::limits::{COPY_WANTED_MS, IDLE_REPEAT_MS};
 use crate::replication::shared::{CopyName, RelayedReply, RelayedRequest, Serial};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::report::ReportedAlarm;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::view::ClusterView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -185,8 +186,7 @@ impl World {
                 sent == *bytes
             }
             (Purpose::Relay(sent), Answer::Errors(errors)) => {
-                errors[0].app_tag.as_deref() == Some("quorate:outcome-unknown")
-                    || self.sharing.ended.insert(sent)
+                errors[0].is(AppTag::OutcomeUnknown) || self.sharing.ended.insert(sent)
             }
             (Purpose::Push(round), Answer::Shared(ShareAnswer::Pushed(serial))) => {
                 self.sharing.pushed =
@@ -197,9 +197,7 @@ impl World {
             }
             (Purpose::Adoption, Answer::Ok) => !self.majority_holds(0),
             (Purpose::Push(round), Answer::Ok) => self.majority_holds(round),
-            (Purpose::Push(_), Answer::Errors(errors)) => {
-                errors[0].app_tag.as_deref() == Some("quorate:outcome-unknown")
-            }
+            (Purpose::Push(_), Answer::Errors(errors)) => errors[0].is(AppTag::OutcomeUnknown),
             _ => false,
         };
         ensure(property, is_right, || format!("{n} gets {answer:?}")).map(|()| true)

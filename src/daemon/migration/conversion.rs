@@ -27,7 +27,7 @@ use self::pieces::StoredView;
 use self::prepared::{PreparedConversion, StartData, StartTerms};
 use super::converter::{Bounds, TooLong, convert};
 use super::former;
-use super::set_aside::{short, without_values};
+use super::set_aside::short;
 use crate::daemon::configuration::Settings;
 use crate::daemon::kept_files::{FileSeries, content_of_backup, kept_files};
 use crate::daemon::readiness::Supervisor;
@@ -55,6 +55,7 @@ use quorate_model::document::{Misfit, read_fitting};
 use quorate_model::management::passwords::PasswordLeafs;
 use quorate_model::management::subscriptions::owner::OwnerWriter;
 use quorate_model::nacm::configuration::without_rules;
+use quorate_model::yang::error::DataError;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
 use quorate_model::yang::print::print_all;
@@ -292,11 +293,7 @@ impl ModelChange<'_> {
         if let Some((file, text)) = earlier {
             match self.read(text, initial) {
                 Ok(fitted) => return (fitted, Method::Restored(file)),
-                Err(reason) => tracing::error!(
-                    file,
-                    reason = without_values(&reason),
-                    "could not restore this backup"
-                ),
+                Err(reason) => tracing::error!(file, reason, "could not restore this backup"),
             }
         }
         match self.run_converter(stored, initial) {
@@ -332,9 +329,7 @@ impl ModelChange<'_> {
         let fitted = converted.map_err(|error| format!("{error:#}")).and_then(|text| {
             match self.read(text, initial) {
                 Ok(fitted) if !fitted.has_data => Err("its output contains no data".to_owned()),
-                read => read.map_err(|reason| {
-                    format!("cannot use its output: {}", without_values(&reason))
-                }),
+                read => read.map_err(|reason| format!("cannot use its output: {reason}")),
             }
         });
         growth::take(0).ok()?;
@@ -363,7 +358,7 @@ impl ModelChange<'_> {
     /// Reads a configuration, and returns the part of it that can be served.
     ///
     /// # Errors
-    /// Returns the reason why no part of it can be served. Without an initial configuration, an
+    /// Returns the reason why no part of it can be served, without any value. Without an initial configuration, an
     /// empty one is served then.
     fn read(&self, text: Vec<u8>, initial: &Initial) -> Result<FittedConfiguration, String> {
         self.usable_part(self.parse(text, initial.tree.seed)?, initial)
@@ -381,7 +376,7 @@ impl ModelChange<'_> {
                 "could not hash stored passwords: they are keys, empty or too long"
             );
         }
-        let tree = tree_of(self.schema, seed, &edit).map_err(|fault| fault.message)?;
+        let tree = tree_of(self.schema, seed, &edit).map_err(|fault| fault.without_values())?;
         Ok(ParsedConfiguration { tree, misfits })
     }
 
@@ -399,8 +394,8 @@ impl ModelChange<'_> {
         }
 
         match misfits.first() {
-            Some(Misfit { path, reason, .. }) if !fitted.has_data && initial.is_given => {
-                Err(format!("no part of it fits the YANG modules. {path}: {reason}"))
+            Some(Misfit { path, logged_reason, .. }) if !fitted.has_data && initial.is_given => {
+                Err(format!("no part of it fits the YANG modules. {path}: {logged_reason}"))
             }
             _ => Ok(FittedConfiguration { misfits, ..fitted }),
         }
@@ -421,20 +416,21 @@ impl ModelChange<'_> {
 
             if initial.is_given {
                 tracing::error!(
-                    reason = without_values(&reason),
+                    reason,
                     "could not use the stored configuration, serving the initial configuration"
                 );
             } else {
                 tracing::error!(
-                    reason = without_values(&reason),
+                    reason,
                     "could not use the stored configuration, and there is no valid initial \
                      configuration: running is empty"
                 );
             }
             let (path, namespace) = ("/".to_owned(), "".into());
             let xml = String::from_utf8_lossy(&text).into_owned();
+            let (logged_reason, reason) = (reason.as_str().into(), reason.into());
             let misfits =
-                vec![Misfit { path, reason: reason.into(), namespace, prefixes: Vec::new(), xml }];
+                vec![Misfit { path, reason, logged_reason, namespace, prefixes: Vec::new(), xml }];
             FittedConfiguration { tree: initial.tree.clone(), misfits, has_data: false }
         })
     }
@@ -461,7 +457,7 @@ impl ModelChange<'_> {
                  {DATA_BYTES_MAX}"
             ));
         }
-        let misfit = |path: Option<&InstancePath>, reason: String, xml| {
+        let misfit = |path: Option<&InstancePath>, fault: &DataError, xml| {
             // A top-level element declares its namespace itself.
             let steps = path.map_or(&[][..], |path| &path.0);
             let nested = steps.get(1..).and_then(<[_]>::last);
@@ -469,7 +465,8 @@ impl ModelChange<'_> {
                 nested.map(|step| self.schema.module_of(step.node).namespace.to_string());
             Misfit {
                 path: path.map_or("/".to_owned(), |path| path_text::print(self.schema, path)),
-                reason: reason.into(),
+                reason: fault.message.as_str().into(),
+                logged_reason: fault.without_values().into(),
                 namespace: namespace.unwrap_or_default().into(),
                 prefixes: Vec::new(),
                 xml,
@@ -478,11 +475,10 @@ impl ModelChange<'_> {
         let removed = removed.into_iter().map(|Removed { path, reason, part }| {
             let path = instance_path(self.schema, &path, &[&all, initial]);
             let xml = print_all(self.schema, &part);
-            misfit(Some(&path), reason, String::from_utf8_lossy(&xml).into_owned())
+            misfit(Some(&path), &reason, String::from_utf8_lossy(&xml).into_owned())
         });
-        let lacking = lacking
-            .into_iter()
-            .map(|fault| misfit(fault.path.as_ref(), fault.message.clone(), String::new()));
+        let lacking =
+            lacking.into_iter().map(|fault| misfit(fault.path.as_ref(), &fault, String::new()));
         // The required nodes of the initial configuration are in the tree in any case.
         let (nothing, steps) = (Tree::empty(initial.seed), Steps::only(FITTING_STEPS_MAX));
         let required = valid_part(self.schema, &nothing, initial, &steps);

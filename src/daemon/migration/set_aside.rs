@@ -79,25 +79,10 @@ pub(in crate::daemon) fn short(schema_id: Digest) -> String {
     schema_id.to_string().chars().take(16).collect()
 }
 
-/// Returns a reason for the log. The values that it quotes may be secret, so only the file has them.
-pub(super) fn without_values(reason: &str) -> String {
-    // These quote only the models.
-    if ["Mandatory ", "When condition ", "Must condition "]
-        .iter()
-        .any(|start| reason.starts_with(start))
-    {
-        return reason.to_owned();
-    }
-    match reason.split_once('"').zip(reason.rsplit_once('"')) {
-        Some(((before, _), (_, after))) => format!("{before}\"...\"{after}"),
-        None => reason.to_owned(),
-    }
-}
-
 /// Writes the content of a file with the parts that did not fit, and their paths.
 pub(in crate::daemon) fn write_parts(misfits: &[Misfit], out: &mut dyn Write) -> io::Result<()> {
     let mut text = b"<set-aside>".to_vec();
-    for Misfit { path, reason, namespace, prefixes, xml } in misfits {
+    for Misfit { path, reason, namespace, prefixes, xml, .. } in misfits {
         if text.len() > 64 << 10 {
             out.write_all(&std::mem::take(&mut text))?;
         }

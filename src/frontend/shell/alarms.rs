@@ -3,8 +3,10 @@
 use super::print::{STALE_WARNING, tree_of};
 use super::{ShellResult, ShellSession};
 use crate::limits::{MEMBER_ANSWER_S, STATUS_ALARMS_MS};
+use crate::runtime::clock;
 use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
+use crate::status::show::{self, status_in};
 use quorate_model::management::operational::ietf_alarms;
 use quorate_model::management::read::Read;
 use quorate_model::yang::xpath::RetrievalMode;
@@ -12,8 +14,10 @@ use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::alarms::{
     AlarmTable, DEVICE_ALARMS, NO_PROVIDER, SHOW_DEVICE_ALARMS,
 };
-use quorate_protocols::shell::reports::StateReport;
+use quorate_protocols::shell::pipes::DataFormat;
+use quorate_protocols::shell::reports::CLUSTER_STATE;
 use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::words::printable;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -21,7 +25,7 @@ impl ShellSession<'_> {
     /// Returns the lines of `show alarms`.
     pub(super) async fn alarms(&mut self) -> ShellResult<Lines> {
         let mut table = AlarmTable::default();
-        table.add_of_agents(self.schema, &self.state(StateReport::Cluster.path()).await?);
+        table.add_of_agents(self.schema, &self.state(CLUSTER_STATE).await?);
         self.add_alarms_of_devices(&mut table).await?;
 
         table.gaps().iter().for_each(|gap| self.complain(gap.clone()));
@@ -29,9 +33,8 @@ impl ShellSession<'_> {
     }
 
     /// Returns the lines of `show cluster`.
-    pub(super) async fn cluster_report(&mut self) -> ShellResult<Lines> {
-        let state = self.state(StateReport::Cluster.path()).await?;
-        let mut lines = StateReport::Cluster.lines(self.schema, state.as_ref());
+    pub(super) async fn cluster_report(&mut self, format: DataFormat) -> ShellResult<Lines> {
+        let state = status_in(self.schema, self.state(CLUSTER_STATE).await?, clock::wall());
 
         let mut table = AlarmTable::merging();
         let within = Duration::from_millis(STATUS_ALARMS_MS);
@@ -40,9 +43,19 @@ impl ShellSession<'_> {
             Err(_late) => table.add_gap("a device", "it does not answer"),
         }
 
-        let alarms = table.major_lines();
-        lines.extend((!alarms.is_empty()).then(String::new));
-        Ok(Box::new(lines.into_iter().chain(alarms)))
+        let device = table.major();
+        let lines = match (state, format) {
+            (state, DataFormat::Json) => {
+                let json = match state {
+                    Some(state) => serde_json::to_string_pretty(&state.with_device(device)),
+                    None => serde_json::to_string_pretty(&device),
+                };
+                json.unwrap_or_default().lines().map(|it| printable(it).into_owned()).collect()
+            }
+            (Some(state), _) => show::lines(&state.with_device(device)),
+            (None, _) => device.lines(),
+        };
+        Ok(Box::new(lines.into_iter()))
     }
 
     async fn add_alarms_of_devices(&mut self, table: &mut AlarmTable) -> ShellResult {

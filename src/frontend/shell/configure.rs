@@ -5,15 +5,14 @@ use crate::frontend::ending::Ending;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::runtime::{clock, random};
 use crate::service::write::candidate::PrivateCandidate;
-use crate::service::write::commit::NOT_SAVED;
-use quorate_model::base::growth::NoMemory;
 use quorate_model::base::time::WallTime;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::request::{
-    Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, UNKNOWN_PERSIST_ID,
-    ViewScope,
+    Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, ViewScope,
 };
 use quorate_model::management::view::PendingCommit;
+use quorate_model::yang::error::Cause;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
 use quorate_protocols::shell::command::EntryCopy;
@@ -162,7 +161,7 @@ impl<'a> ShellSession<'a> {
 
     pub(super) async fn rollback(&mut self, name: RevisionName) -> ShellResult {
         let revision = self.candidate()?.roll_back(name).await.map_err(|mut error| {
-            if error.message == NoMemory.to_string() {
+            if error.is(AppTag::MemoryFull) {
                 "this node has too little memory to prepare this: `quorate cluster rollback` needs less"
                     .clone_into(&mut error.message);
             }
@@ -207,10 +206,10 @@ impl<'a> ShellSession<'a> {
         let result = self.candidate.transact(transaction).await;
         let accepted = match self.accepted(result) {
             Err(ShellStop::Refused(errors)) => {
-                let has = |tag| errors.iter().any(|it| it.app_tag.as_deref() == Some(tag));
-                if has("quorate:conflict") {
+                let has = |tag| errors.iter().any(|it| it.is(tag));
+                if has(AppTag::Conflict) {
                     self.tell_of_pending_commit();
-                } else if has("quorate:outcome-unknown")
+                } else if has(AppTag::OutcomeUnknown)
                     && matches!(kind, TransactionKind::Confirmed { .. })
                 {
                     self.awaited = Some(persist);
@@ -265,20 +264,20 @@ impl<'a> ShellSession<'a> {
     fn reworded(&mut self, error: RequestError) -> RequestError {
         let base = self.candidate.base();
         let pending = self.session.service().cluster().confirmed.clone();
-        let message = match (error.app_tag.as_deref(), pending) {
-            (Some("quorate:conflict"), _) => format!(
+        let message = match (error.own_tag(), pending) {
+            (Some(AppTag::Conflict), _) => format!(
                 "another commit has changed this since revision {base}: `update` keeps your values, and `discard` drops them"
             ),
-            (Some("quorate:confirmed-commit-pending"), Some(pending)) => pending_text(&pending),
-            _ if error.message.starts_with(NOT_SAVED) => {
+            (Some(AppTag::ConfirmedCommitPending), Some(pending)) => pending_text(&pending),
+            _ if error.cause == Some(Cause::NotSaved) => {
                 self.awaited = None;
                 format!("{}. The next commit of a change saves it too", error.message)
             }
-            (Some("quorate:outcome-unknown"), _) => format!(
+            (Some(AppTag::OutcomeUnknown), _) => format!(
                 "{} (`run request get-outcome transaction-id ID`). If it was, `discard` the changes here before you go on",
                 error.message
             ),
-            (_, pending) if error.message.starts_with(UNKNOWN_PERSIST_ID) => {
+            (Some(AppTag::UnknownPersistId), pending) => {
                 self.awaited = None;
                 pending.map_or(TOO_LATE.to_owned(), |it| {
                     format!("{TOO_LATE}. Now {}", pending_text(&it))

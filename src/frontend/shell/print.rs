@@ -20,7 +20,7 @@ use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::changes::change_lines;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::{DataFormat, Pipes};
-use quorate_protocols::shell::reports::{StateReport, schema_lines};
+use quorate_protocols::shell::reports::schema_lines;
 use quorate_protocols::shell::request::{call_of, output_lines};
 use quorate_protocols::shell::show::{Lines, data_lines, with_export_marks};
 use quorate_protocols::shell::table::table_lines;
@@ -83,7 +83,7 @@ impl ShellSession<'_> {
             }
             OutputSource::OnMember(command) => Box::pin(self.lines_of_member(*command)).await?,
             OutputSource::Schema(node) => schema_lines(schema, node),
-            OutputSource::Report(StateReport::Cluster) => Box::pin(self.cluster_report()).await?,
+            OutputSource::Cluster => Box::pin(self.cluster_report(format)).await?,
             OutputSource::Report(report) => Box::new(
                 report.lines(schema, self.state(report.path()).await?.as_ref()).into_iter(),
             ),

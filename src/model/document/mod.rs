@@ -176,6 +176,24 @@ mod tests {
     use super::read_fitting;
     use crate::yang::libyang::compile_for_test;
 
+    #[test]
+    fn the_reason_for_the_log_repeats_no_value() {
+        let model = r#"module t { yang-version 1.1; namespace "urn:t"; prefix t;
+            leaf n { type uint8; } leaf e { type enumeration { enum a; } } leaf b { type bits { bit a; } } }"#;
+        let schema = compile_for_test(&[("t", model)]);
+        let text = "<data xmlns='urn:t'><n>47110</n><e>47110</e><b>a 47110</b><x>47110</x></data>";
+
+        let (_, misfits) = read_fitting(text.as_bytes(), &schema).unwrap();
+        let reasons = Vec::from_iter(misfits.iter().map(|it| &*it.logged_reason));
+        let expected = [
+            "the value is out of range",
+            "the value is not in the enumeration",
+            "the value is not valid",
+            "there is no node x here",
+        ];
+        assert_eq!(reasons, expected);
+    }
+
     /// The error of an entry is found at its end.
     #[test]
     fn an_entry_without_its_key_is_set_aside_as_a_whole() {

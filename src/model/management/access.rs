@@ -1,6 +1,7 @@
 //! Access control as clients notice it: its errors, and errors that reveal nothing hidden.
 
 use super::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
+use crate::management::app_tag::AppTag;
 use crate::nacm::configuration::{Nacm, nacm_node};
 use crate::nacm::rights::Rights;
 use crate::nacm::rule::locks_everybody_out;
@@ -141,7 +142,7 @@ pub fn conceal(error: &mut RequestError, rights: &Rights) {
         |info| if let ErrorInfo::NonUnique(path) = info { shorten(path) } else { true },
     );
     // The message of a conflict has no data, and says what to do.
-    if has_hidden && error.app_tag.as_deref() != Some("quorate:conflict") {
+    if has_hidden && !error.is(AppTag::Conflict) {
         "the request fails because of data that this user may not read"
             .clone_into(&mut error.message);
         error.info.retain(

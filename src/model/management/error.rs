@@ -2,7 +2,7 @@
 //! 7.1).
 
 use crate::base::growth::NoMemory;
-use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::error::{Cause, DataError, DataErrorKind};
 use crate::yang::path::InstancePath;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -17,6 +17,9 @@ pub struct RequestError {
     /// Never empty.
     pub message: String,
     pub info: Vec<ErrorInfo>,
+    /// It does not travel between members. An error that does needs an app-tag instead.
+    #[serde(skip)]
+    pub cause: Option<Cause>,
 }
 
 /// The layer that found the error.
@@ -123,6 +126,7 @@ impl RequestError {
             path: None,
             message: message.into(),
             info: Vec::new(),
+            cause: None,
         }
     }
 
@@ -141,6 +145,11 @@ impl RequestError {
     pub fn tagged(mut self, app_tag: impl Into<String>) -> Self {
         self.app_tag = Some(app_tag.into());
         self
+    }
+
+    /// Returns the error with a cause.
+    pub fn because(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
     }
 
     /// Returns the error with a path.
@@ -265,6 +274,7 @@ impl From<DataError> for RequestError {
             path: error.path,
             message: error.message,
             info,
+            cause: error.cause,
         }
     }
 }

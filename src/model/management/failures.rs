@@ -1,5 +1,6 @@
 //! Counts the changes that have failed, by their reason.
 
+use super::app_tag::AppTag;
 use super::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use portable_atomic::{AtomicU64, Ordering};
 
@@ -29,16 +30,50 @@ fn reason_of(error: &RequestError) -> &'static str {
         return "veto";
     }
 
-    let own_tag = error.app_tag.as_deref().and_then(|tag| tag.strip_prefix("quorate:"));
-    match (own_tag, error.tag) {
-        (Some("conflict" | "precondition-failed"), _) => "conflict",
-        (Some("no-quorum" | "no-leader" | "member-unreachable"), _) => "no-quorum",
-        (Some("lock-lost"), _) | (_, ErrorTag::InUse | ErrorTag::LockDenied) => "lock",
-        (_, ErrorTag::AccessDenied | ErrorTag::ResourceDenied | ErrorTag::TooBig) => "other",
-        (None | Some("other-view"), _) if error.error_type == ErrorType::Application => {
-            "validation"
-        }
+    if let Some(reason) = error.own_tag().and_then(reason_of_tag) {
+        return reason;
+    }
+
+    let is_of_data = error.own_tag().is_none() && error.error_type == ErrorType::Application;
+    match error.tag {
+        ErrorTag::InUse | ErrorTag::LockDenied => "lock",
+        ErrorTag::AccessDenied | ErrorTag::ResourceDenied | ErrorTag::TooBig => "other",
+        _ if is_of_data => "validation",
         _ => "other",
+    }
+}
+
+/// Returns the reason, if the app-tag says more than the `error-tag`.
+fn reason_of_tag(tag: AppTag) -> Option<&'static str> {
+    match tag {
+        AppTag::Conflict | AppTag::PreconditionFailed => Some("conflict"),
+        AppTag::NoQuorum | AppTag::NoLeader | AppTag::MemberUnreachable => Some("no-quorum"),
+        AppTag::LockLost => Some("lock"),
+        AppTag::OtherView => Some("validation"),
+        AppTag::NotConfirmed
+        | AppTag::NotReady
+        | AppTag::QueueFull
+        | AppTag::MemoryFull
+        | AppTag::StorageFull
+        | AppTag::ReadOnly
+        | AppTag::MajorityNeeded
+        | AppTag::OutcomeUnknown
+        | AppTag::OutcomeForgotten
+        | AppTag::HandlerTimeout
+        | AppTag::InvalidOutput
+        | AppTag::CandidateDiscarded
+        | AppTag::Refused
+        | AppTag::OtherMember
+        | AppTag::PartialExport
+        | AppTag::ConfirmedCommitPending
+        | AppTag::UnknownPersistId
+        | AppTag::TransactionIdUsed
+        | AppTag::RolledBack
+        | AppTag::FilterTooCostly
+        | AppTag::ProviderFailed
+        | AppTag::TooManyRules
+        | AppTag::TooManyLocks
+        | AppTag::QuestionOpen => None,
     }
 }
 

@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod alarms;
+pub mod app_tag;
 mod application_state;
 pub mod audit;
 pub mod call;

@@ -510,12 +510,11 @@ pub struct PendingCommit {
 }
 
 impl PendingCommit {
-    /// Adds the remaining time to an error that names this commit.
+    /// Adds the remaining time to an error that this commit has caused.
     pub fn add_remaining_time(&self, error: &mut RequestError) {
-        let Some(seconds) = self.remaining_s else { return };
-        let sentence = format!("{} is pending.", self.owner);
-        error.message =
-            error.message.replace(&sentence, &format!("{sentence} {seconds} s are left."));
+        if let Some(seconds) = self.remaining_s {
+            error.message += &format!(". {seconds} s are left");
+        }
     }
 }
 

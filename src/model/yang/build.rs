@@ -126,7 +126,7 @@ pub(crate) fn find_child(
     };
     match candidates.iter().find(is_it) {
         Some(id) => check_content(schema, content, *id).map(|()| *id),
-        None => Err(unknown(name, schema.no_node(parent, name))),
+        None => Err(schema.unknown_node(parent, name)),
     }
 }
 
@@ -134,10 +134,7 @@ pub(crate) fn find_child(
 pub fn check_content(schema: &Schema, content: ParsedContent, id: NodeId) -> Result<(), DataError> {
     let node = schema.node(id);
     if content == ParsedContent::Configuration && !node.config {
-        return Err(unknown(
-            &node.name,
-            format!("{} is state data, which cannot be configured", node.name),
-        ));
+        return Err(DataError::state_data(&node.name));
     }
     Ok(())
 }
@@ -296,10 +293,6 @@ fn repeated(schema: &Schema, node: NodeId, selector: Selector) -> DataError {
     let message = format!("the same entry of {} is given more than once", schema.node(node).name);
     let kind = DataErrorKind::NotUnique { non_unique: Vec::new() };
     DataError::new(kind, message).tagged("data-not-unique").at(step(node, selector))
-}
-
-fn unknown(name: &str, message: String) -> DataError {
-    DataError::new(DataErrorKind::UnknownElement { element: name.to_owned() }, message)
 }
 
 fn step(node: NodeId, selector: Selector) -> InstancePath {

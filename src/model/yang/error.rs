@@ -16,7 +16,49 @@ pub struct DataError {
     pub(crate) app_tag: Option<String>,
     /// The error message. Never empty.
     pub message: String,
+    pub(crate) cause: Option<Cause>,
+    pub(crate) quote: Quote,
 }
+
+/// The cause of an error, where a front end has advice of its own for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// A configuration contains a node with `config false`.
+    StateData,
+    /// A value has a prefix that means nothing.
+    UndeclaredPrefix,
+    /// The node needs a feature that is not enabled.
+    Disabled,
+    /// A deviation has removed the node.
+    Deviated,
+    /// The change is in running, but not in startup.
+    NotSaved,
+}
+
+/// The part of a message that repeats the data, which may be secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Quote {
+    Nothing,
+    /// So many bytes at its start are the value.
+    Start(u16),
+    Anywhere,
+}
+
+impl Quote {
+    /// Returns the message without this part. `instead` replaces one that has the data anywhere.
+    pub(crate) fn removed_from(self, message: &str, instead: &str) -> String {
+        match self {
+            Self::Nothing => message.to_owned(),
+            Self::Start(bytes) => {
+                format!("the value{}", message.get(usize::from(bytes)..).unwrap_or_default())
+            }
+            Self::Anywhere => instead.to_owned(),
+        }
+    }
+}
+
+/// The message for an invalid value that must not be repeated.
+pub(crate) const NOT_VALID: &str = "the value is not valid";
 
 /// The kinds of errors, each with the data that its `error-info` needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,8 +97,8 @@ pub enum DataErrorKind {
 }
 
 impl From<ValueError> for DataError {
-    fn from(ValueError { message, app_tag }: ValueError) -> Self {
-        Self { app_tag, ..Self::new(DataErrorKind::InvalidValue, message) }
+    fn from(ValueError { message, app_tag, cause, quote }: ValueError) -> Self {
+        Self { app_tag, cause, quote, ..Self::new(DataErrorKind::InvalidValue, message) }
     }
 }
 
@@ -69,7 +111,32 @@ impl From<NoMemory> for DataError {
 impl DataError {
     /// Returns an error without path and app-tag.
     pub fn new(kind: DataErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, path: None, app_tag: None, message: message.into() }
+        let quote = match kind {
+            DataErrorKind::InvalidValue
+            | DataErrorKind::BadAttribute { .. }
+            | DataErrorKind::DataMissing
+            | DataErrorKind::NotUnique { .. } => Quote::Anywhere,
+            // These messages quote only the models.
+            _ => Quote::Nothing,
+        };
+        Self { kind, path: None, app_tag: None, message: message.into(), cause: None, quote }
+    }
+
+    /// Returns the message for a log, without the values of the data.
+    pub fn without_values(&self) -> String {
+        let instead = match self.kind {
+            DataErrorKind::DataMissing => "the instance that it refers to does not exist",
+            DataErrorKind::NotUnique { .. } => "the entries are not unique",
+            _ => NOT_VALID,
+        };
+        self.quote.removed_from(&self.message, instead)
+    }
+
+    /// Returns the error for state data in a configuration.
+    pub(crate) fn state_data(name: &str) -> Self {
+        let kind = DataErrorKind::UnknownElement { element: name.to_owned() };
+        let message = format!("{name} is state data, which cannot be configured");
+        Self { cause: Some(Cause::StateData), ..Self::new(kind, message) }
     }
 
     /// Returns the same error with a path.

@@ -1,5 +1,6 @@
 //! Finds parts of a schema: nodes by name, modules by namespace, and the keys of entries.
 
+use super::error::{Cause, DataError, DataErrorKind};
 use super::schema::SUBSCRIPTIONS;
 use super::schema::{
     Choice, ChoiceId, IdentityId, Lookup, Module, ModuleId, NodeId, NodeKind, Schema,
@@ -158,6 +159,16 @@ impl Schema {
                 },
                 |id| Lookup::Found(*id),
             )
+    }
+
+    /// Returns the error for a child of `parent` that a look-up has not found.
+    pub(crate) fn unknown_node(&self, parent: Option<NodeId>, name: &str) -> DataError {
+        let conditions = self.removed.get(&(parent, name.into()));
+        let cause =
+            conditions.map(|it| if it.is_empty() { Cause::Deviated } else { Cause::Disabled });
+
+        let kind = DataErrorKind::UnknownElement { element: name.to_owned() };
+        DataError { cause, ..DataError::new(kind, self.no_node(parent, name)) }
     }
 
     /// Returns the message for a child of `parent` that a look-up has not found.

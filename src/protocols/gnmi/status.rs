@@ -2,6 +2,7 @@
 
 use crate::limits::PUSH_UPDATE_BYTES_MAX;
 use quorate_model::base::steps::Stopped;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
@@ -30,14 +31,45 @@ fn message_of(schema: &Schema, error: &RequestError) -> String {
 
 fn code_of(error: &RequestError) -> Code {
     // Our own tags come first, because they tell a client whether it may try again.
-    let app_tag = error.app_tag.as_deref().and_then(|tag| tag.strip_prefix("quorate:"));
-    match app_tag.unwrap_or_default() {
-        "no-leader" | "no-quorum" | "not-confirmed" | "not-ready" | "queue-full"
-        | "provider-failed" => Code::Unavailable,
-        "outcome-unknown" | "outcome-forgotten" => Code::Unknown,
-        "conflict" => Code::Aborted,
-        "read-only" if error.tag != ErrorTag::AccessDenied => Code::FailedPrecondition,
-        _ => code_of_tag(error.tag),
+    let own = error.own_tag().and_then(|tag| code_of_own_tag(tag, error.tag));
+    own.unwrap_or_else(|| code_of_tag(error.tag))
+}
+
+fn code_of_own_tag(tag: AppTag, error_tag: ErrorTag) -> Option<Code> {
+    match tag {
+        AppTag::NoLeader
+        | AppTag::NoQuorum
+        | AppTag::NotConfirmed
+        | AppTag::NotReady
+        | AppTag::QueueFull
+        | AppTag::MemberUnreachable
+        | AppTag::ProviderFailed => Some(Code::Unavailable),
+        AppTag::OutcomeUnknown
+        | AppTag::OutcomeForgotten
+        | AppTag::HandlerTimeout
+        | AppTag::InvalidOutput => Some(Code::Unknown),
+        AppTag::Conflict => Some(Code::Aborted),
+        AppTag::ReadOnly => {
+            (error_tag != ErrorTag::AccessDenied).then_some(Code::FailedPrecondition)
+        }
+        AppTag::MemoryFull
+        | AppTag::StorageFull
+        | AppTag::MajorityNeeded
+        | AppTag::CandidateDiscarded
+        | AppTag::Refused
+        | AppTag::OtherMember
+        | AppTag::OtherView
+        | AppTag::PartialExport
+        | AppTag::PreconditionFailed
+        | AppTag::ConfirmedCommitPending
+        | AppTag::UnknownPersistId
+        | AppTag::LockLost
+        | AppTag::TransactionIdUsed
+        | AppTag::RolledBack
+        | AppTag::FilterTooCostly
+        | AppTag::TooManyRules
+        | AppTag::TooManyLocks
+        | AppTag::QuestionOpen => None,
     }
 }
 

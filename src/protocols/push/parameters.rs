@@ -5,9 +5,11 @@ use super::refusal::{NO_NAMED_FILTERS, Reason, TargetKind, bad_filter, refusal};
 use quorate_model::base::time::EventTime;
 use quorate_model::datastore::choices::exclude_each_other;
 use quorate_model::management::call::Call;
+use quorate_model::management::error::ErrorInfo;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::input::required;
 use quorate_model::management::subscriptions::Part;
+use quorate_model::yang::error::Cause;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::{Child, ChildRef, Container, Text};
 use quorate_model::yang::types::date_time::microseconds;
@@ -156,10 +158,12 @@ fn input_refusal(schema: &Schema, error: RequestError) -> RequestError {
 
 /// Replaces the advice of the parser for parameters that no setting can enable.
 fn replace_advice(mut error: RequestError) -> RequestError {
-    if let Some((name, _)) = error.message.split_once(" is disabled") {
-        error.message = format!("{name} is not supported: leave it out");
-    } else if error.message.contains("is removed by a deviation") {
-        NO_NAMED_FILTERS.clone_into(&mut error.message);
+    match (error.cause, error.info.first()) {
+        (Some(Cause::Disabled), Some(ErrorInfo::BadElement(name))) => {
+            error.message = format!("{name} is not supported: leave it out");
+        }
+        (Some(Cause::Deviated), _) => NO_NAMED_FILTERS.clone_into(&mut error.message),
+        _ => {}
     }
     error
 }

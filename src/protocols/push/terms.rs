@@ -165,9 +165,8 @@ impl ParsedFilter {
     fn xpath(schema: &Schema, text: &str, target: TargetKind) -> Result<Self, RequestError> {
         // The scope is empty, because the parser of the request has replaced each known prefix by
         // the name of its module.
-        let expression = filter::xpath(text, &Scope::default(), schema).map_err(|error| {
-            bad_filter(target, error.to_string().replace("is not declared", "names no module"))
-        })?;
+        let expression = filter::xpath(text, &Scope::default(), schema)
+            .map_err(|error| bad_filter(target, error.with_modules_as_prefixes().to_string()))?;
 
         Ok(Self { filter: EventFilter::Xpath(expression), text: text.to_owned() })
     }

@@ -9,6 +9,7 @@ use quorate_model::management::error::ErrorTag;
 use quorate_model::management::instances::instance_steps;
 use quorate_model::xml::{Event, Reader};
 use quorate_model::yang::build::{ParsedContent, add_entry, check_content};
+use quorate_model::yang::error::Cause;
 use quorate_model::yang::json::parse::JsonParser;
 use quorate_model::yang::json::without_position;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
@@ -305,12 +306,16 @@ impl<'a> Visitor<'a> for FirstMembers {
 
 /// Adds to the error of a body the advice that only RESTCONF has.
 pub fn with_advice(mut fault: HttpFault, encoding: Encoding) -> HttpFault {
-    for message in fault.errors.iter_mut().map(|error| &mut error.message) {
-        if message.ends_with("which cannot be configured") {
-            message.push_str(": read data that you want to send back with ?content=config");
-        } else if encoding == Encoding::Json && message.ends_with("is not declared") {
-            message.push_str(": JSON has the name of the module there");
-        }
+    for error in &mut fault.errors {
+        error.message += match (error.cause, encoding) {
+            (Some(Cause::StateData), _) => {
+                ": read data that you want to send back with ?content=config"
+            }
+            (Some(Cause::UndeclaredPrefix), Encoding::Json) => {
+                ": JSON has the name of the module there"
+            }
+            _ => "",
+        };
     }
     fault
 }

@@ -4,6 +4,7 @@ use super::NAMESPACE;
 use super::media::Encoding;
 use quorate_model::base::BASE_NAMESPACE;
 use quorate_model::document::nodes::NodeFault;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::xml::{Writer, XmlError};
 use quorate_model::yang::error::DataError;
@@ -237,7 +238,8 @@ fn enclosing_operation<'a>(
 }
 
 fn status_of(error: &RequestError) -> u16 {
-    if let Some(status) = error.app_tag.as_deref().and_then(status_of_app_tag) {
+    let of_subscription = || error.app_tag.as_deref().and_then(status_of_subscription_tag);
+    if let Some(status) = error.own_tag().map_or_else(of_subscription, status_of_own_tag) {
         return status;
     }
 
@@ -256,19 +258,49 @@ fn status_of(error: &RequestError) -> u16 {
     }
 }
 
-/// Returns the status for an `error-app-tag` that says more than the `error-tag`.
-fn status_of_app_tag(app_tag: &str) -> Option<u16> {
-    match app_tag.split_once(':')? {
-        // RFC 8650, 3.3.
-        (_, "no-such-subscription" | "no-such-subscription-resync") => Some(404),
-        (_, "update-too-big" | "sync-too-big") => Some(400),
-        // The client can try again later.
-        ("quorate", "no-leader" | "no-quorum" | "not-confirmed" | "not-ready") => Some(503),
-        ("quorate", "queue-full" | "member-unreachable") => Some(503),
-        // The request may have had an effect.
-        ("quorate", "outcome-unknown" | "outcome-forgotten") => Some(500),
-        // An application has failed.
-        ("quorate", "handler-timeout" | "invalid-output" | "provider-failed") => Some(500),
+/// Returns the status for an app-tag, if it says more than the `error-tag`.
+fn status_of_own_tag(tag: AppTag) -> Option<u16> {
+    match tag {
+        // These pass without an operator, or do not concern other members.
+        AppTag::NoLeader
+        | AppTag::NoQuorum
+        | AppTag::NotConfirmed
+        | AppTag::NotReady
+        | AppTag::QueueFull
+        | AppTag::MemberUnreachable => Some(503),
+        AppTag::OutcomeUnknown
+        | AppTag::OutcomeForgotten
+        | AppTag::HandlerTimeout
+        | AppTag::InvalidOutput
+        | AppTag::ProviderFailed => Some(500),
+        AppTag::MemoryFull
+        | AppTag::StorageFull
+        | AppTag::ReadOnly
+        | AppTag::MajorityNeeded
+        | AppTag::CandidateDiscarded
+        | AppTag::Conflict
+        | AppTag::Refused
+        | AppTag::OtherMember
+        | AppTag::OtherView
+        | AppTag::PartialExport
+        | AppTag::PreconditionFailed
+        | AppTag::ConfirmedCommitPending
+        | AppTag::UnknownPersistId
+        | AppTag::LockLost
+        | AppTag::TransactionIdUsed
+        | AppTag::RolledBack
+        | AppTag::FilterTooCostly
+        | AppTag::TooManyRules
+        | AppTag::TooManyLocks
+        | AppTag::QuestionOpen => None,
+    }
+}
+
+/// Returns the status for the errors of RFC 8650, 3.3.
+fn status_of_subscription_tag(app_tag: &str) -> Option<u16> {
+    match app_tag.split_once(':')?.1 {
+        "no-such-subscription" | "no-such-subscription-resync" => Some(404),
+        "update-too-big" | "sync-too-big" => Some(400),
         _ => None,
     }
 }

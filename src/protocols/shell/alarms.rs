@@ -9,6 +9,7 @@ use quorate_model::management::operational::ietf_alarms::OWN_TYPE;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Container;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -17,9 +18,6 @@ pub const DEVICE_ALARMS: &str = "/ietf-alarms:alarms/alarm-list";
 
 /// The command with which another member prints them for `add_printed`.
 pub const SHOW_DEVICE_ALARMS: &str = "show state ietf-alarms:alarms alarm-list | display json";
-
-/// The beginning of the lines of `AlarmTable::major_lines`.
-pub const DEVICE_LINE: &str = "- Device alarm";
 
 /// The reason for a gap if a provider of state fails.
 pub const NO_PROVIDER: &str = "an application has not provided them";
@@ -39,13 +37,54 @@ pub struct AlarmTable {
 }
 
 /// An alarm without its source.
-#[derive(PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct ShownAlarm {
     severity: String,
     since: String,
     name: String,
     resource: String,
     text: String,
+}
+
+/// The major and critical alarms of the device, for the status of the cluster.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct DeviceAlarms {
+    /// The worst come first.
+    #[serde(rename = "device-alarm")]
+    alarms: Vec<DeviceAlarm>,
+    /// True if there may be others.
+    #[serde(rename = "device-alarms-incomplete")]
+    is_incomplete: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct DeviceAlarm {
+    sources: Vec<String>,
+    #[serde(flatten)]
+    alarm: ShownAlarm,
+}
+
+impl DeviceAlarms {
+    /// Returns the value for alarms that cannot be read.
+    pub fn unknown() -> Self {
+        Self { alarms: Vec::new(), is_incomplete: true }
+    }
+
+    /// Returns a line for each alarm.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for DeviceAlarm { sources, alarm } in &self.alarms {
+            let ShownAlarm { severity, name, resource, text, .. } = alarm;
+            let sources = sources.join(", ");
+            let line =
+                format!("- Device alarm at {resource}: {text} [{name}, {severity}, {sources}]");
+            lines.push(printable(&line).replace('\n', " "));
+        }
+
+        let gap = "- Device alarms may be missing here: see `show alarms` in the CLI.";
+        lines.extend(self.is_incomplete.then(|| gap.to_owned()));
+        lines
+    }
 }
 
 impl AlarmTable {
@@ -116,24 +155,14 @@ impl AlarmTable {
     }
 
     /// Returns the major and critical alarms for the status of the cluster.
-    pub fn major_lines(mut self) -> Vec<String> {
+    pub fn major(mut self) -> DeviceAlarms {
         self.rows.retain(|(_, alarm)| matches!(&*alarm.severity, "critical" | "major"));
         self.rows.sort_by_key(|(_, alarm)| alarm.severity != "critical");
 
-        let mut lines = Vec::new();
-        for (sources, alarm) in self.rows.iter().take(MAJOR_LINES_MAX) {
-            let ShownAlarm { severity, name, resource, text, .. } = alarm;
-            let sources = sources.join(", ");
-            let line =
-                format!("{DEVICE_LINE} at {resource}: {text} [{name}, {severity}, {sources}]");
-            lines.push(printable(&line).replace('\n', " "));
-        }
-        if self.rows.len() > MAJOR_LINES_MAX || !self.gaps.is_empty() {
-            lines.push(format!(
-                "{DEVICE_LINE}s may be missing here: see `show alarms` at the prompt."
-            ));
-        }
-        lines
+        let is_incomplete = self.rows.len() > MAJOR_LINES_MAX || !self.gaps.is_empty();
+        let rows = self.rows.into_iter().take(MAJOR_LINES_MAX);
+        let alarms = rows.map(|(sources, alarm)| DeviceAlarm { sources, alarm }).collect();
+        DeviceAlarms { alarms, is_incomplete }
     }
 
     /// Returns the table, with the worst alarm first.

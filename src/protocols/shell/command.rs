@@ -56,6 +56,8 @@ pub enum OutputSource {
     State(InstancePath),
     Operational(InstancePath),
     Schema(Option<NodeId>),
+    /// The status of the cluster.
+    Cluster,
     Report(StateReport),
     /// The differences of the candidate from its base, or from this revision.
     Changes(Option<u64>),
@@ -278,7 +280,7 @@ fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellComm
             Ok(OutputSource::Report(StateReport::Applications))
         }),
         Keyword("cluster", "The members, the leader and the alarms.", |_, _| {
-            Ok(OutputSource::Report(StateReport::Cluster))
+            Ok(OutputSource::Cluster)
         }),
         Keyword("configuration", "The running configuration.", |parser, top| {
             parser.path(top, Reach::Configuration).map(OutputSource::Running)

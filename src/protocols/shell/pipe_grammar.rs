@@ -95,7 +95,10 @@ fn pipe_names(printed: &OutputSource, pipes: &Pipes) -> Vec<Keyword<PipeName>> {
     names.push(Keyword("last", "Show only the last lines.", PipeName::Last));
     names.push(Keyword("no-more", "Do not wait after each page.", PipeName::NoMore));
     if printed.path().is_some()
-        || matches!(printed, OutputSource::Changes(_) | OutputSource::Revision(_))
+        || matches!(
+            printed,
+            OutputSource::Changes(_) | OutputSource::Revision(_) | OutputSource::Cluster
+        )
     {
         names.push(Keyword("display", "Use another format.", PipeName::Display));
     }
@@ -116,8 +119,10 @@ fn display(
     printed: &OutputSource,
     pipes: &mut Pipes,
 ) -> WordResult<()> {
-    let mut formats =
-        vec![Keyword("set", "Commands that create these data.", Some(DataFormat::Commands))];
+    let mut formats = vec![match printed {
+        OutputSource::Cluster => Keyword("json", "The whole status.", Some(DataFormat::Json)),
+        _ => Keyword("set", "Commands that create these data.", Some(DataFormat::Commands)),
+    }];
     if let Some(path) = printed.path() {
         formats.push(Keyword("json", "JSON, as in RFC 7951.", Some(DataFormat::Json)));
         formats.push(Keyword("xml", "XML, as in NETCONF.", Some(DataFormat::Xml)));

@@ -4,19 +4,18 @@ use super::names::name;
 use super::show::Lines;
 use super::words::printable;
 use quorate_model::base::table::Table;
-use quorate_model::management::alarms::clocks::offset_text;
-use quorate_model::management::pair::{failover_line, role_line};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::tree::ContainerRef;
 use quorate_model::yang::types::words::type_text;
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The path of the state of the cluster.
+pub const CLUSTER_STATE: &str = "/quorate-cluster:cluster-state";
 
 /// A table from the operational state of the agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StateReport {
     Applications,
-    Cluster,
     History,
     Sessions,
 }
@@ -63,7 +62,7 @@ impl StateReport {
     /// Returns the path of the state that the report shows.
     pub fn path(self) -> &'static str {
         match self {
-            Self::Applications | Self::Cluster => "/quorate-cluster:cluster-state",
+            Self::Applications => CLUSTER_STATE,
             Self::History => "/quorate-cluster:commit-history",
             Self::Sessions => "/ietf-netconf-monitoring:netconf-state/sessions",
         }
@@ -74,7 +73,6 @@ impl StateReport {
         let root = NamedData::root(schema, content);
         let lines = match self {
             Self::Applications => root.container("cluster-state").map(super::applications::lines),
-            Self::Cluster => root.container("cluster-state").map(cluster),
             Self::History => root.container("commit-history").map(|history| {
                 let mut commits = history.entries("commit");
                 commits.reverse();
@@ -94,77 +92,6 @@ impl StateReport {
     }
 }
 
-fn cluster(state: NamedData<'_>) -> Vec<String> {
-    let heading = [
-        ("Cluster", &["cluster-name"][..]),
-        ("Policy", &["policy"]),
-        ("Leader", &["leader"]),
-        ("Revision", &["revision"]),
-        ("This node", &["member-name", "role", "phase"]),
-        ("Address", &["virtual-addresses"]),
-    ];
-    let mut lines = Vec::new();
-    for (label, leafs) in heading {
-        let values: Vec<&str> = leafs.iter().filter_map(|leaf| state.leaf(leaf)).collect();
-        lines.extend((!values.is_empty()).then(|| format!("{label:11}{}", values.join(", "))));
-    }
-    if let Some(cards) = state.container("pair") {
-        lines.extend(pair(cards));
-    }
-    if let Some(pending) = state.container("confirmed-commit") {
-        let [user, since] =
-            ["user", "since"].map(|leaf| printable(pending.leaf(leaf).unwrap_or("?")));
-        let left = pending
-            .leaf("remaining-time")
-            .map(|seconds| format!(", {seconds} s are left"))
-            .unwrap_or_default();
-        lines.push(format!(
-            "Pending    a commit of {user} waits for confirmation since {since}{left}"
-        ));
-    }
-
-    let all = state.entries("member");
-    lines.extend(site_lines(
-        all.iter().filter_map(|member| member.leaf("site").zip(member.leaf("name"))),
-    ));
-    lines.push(String::new());
-    lines.extend(members(state));
-
-    for member in all {
-        if let Some((name, settings)) = member.leaf("name").zip(member.leaf("different-settings")) {
-            lines.extend([String::new(), format!("- {}", settings_note(name, settings))]);
-        }
-    }
-    for alarm in [state.entries("alarm"), state.entries("member-alarm")].concat() {
-        let member = alarm.leaf("member").map(|name| format!("{name}: ")).unwrap_or_default();
-        let detail =
-            alarm.leaf("detail").map(|text| format!(" ({})", printable(text))).unwrap_or_default();
-        let cause = alarm.leaf("cause").unwrap_or_default();
-        lines.extend([String::new(), format!("! {member}{cause}{detail}")]);
-        lines.extend(
-            alarm.leaf("remedy").into_iter().flat_map(str::lines).map(|line| format!("  {line}")),
-        );
-    }
-    lines
-}
-
-/// Returns a line for each site, from pairs of a site and a member.
-pub fn site_lines<'a>(members: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
-    let mut sites = BTreeMap::<&str, Vec<&str>>::new();
-    for (site, member) in members {
-        sites.entry(site).or_default().push(member);
-    }
-    sites.iter().map(|(site, names)| format!("Site       {site}: {}", names.join(", "))).collect()
-}
-
-/// Describes the differences of a member that raise no alarm.
-pub fn settings_note(member: &str, settings: &str) -> String {
-    format!(
-        "Clients could notice a failover to {member}, whose settings differ: {}.",
-        printable(settings)
-    )
-}
-
 /// Adds to a comment in the history what the commit did to a confirmed commit.
 pub fn marked_comment(comment: &str, mark: Option<&str>) -> String {
     let mark = match mark {
@@ -173,49 +100,6 @@ pub fn marked_comment(comment: &str, mark: Option<&str>) -> String {
         Some(step) => format!("(confirmed commit {step})"),
     };
     format!("{comment} {mark}").trim_start().to_owned()
-}
-
-fn members(state: NamedData<'_>) -> Vec<String> {
-    let mut table =
-        Table::new(&["NAME", "ADDRESS", "ROLE", "VOTING", "REACHABLE", "VERSION", "CLOCK"]);
-    for member in state.entries("member") {
-        let text = |leaf| printable(member.leaf(leaf).unwrap_or_default()).into_owned();
-        let offset = member.leaf("clock-offset").and_then(|ms| ms.parse().ok());
-        table.line([
-            text("name"),
-            text("address"),
-            role_of(state, member).to_owned(),
-            text("voting"),
-            text("active"),
-            text("version"),
-            offset.map(offset_text).unwrap_or_default(),
-        ]);
-    }
-    table.to_string().lines().map(str::to_owned).collect()
-}
-
-/// Returns the role of a member, as far as this node knows it.
-fn role_of(state: NamedData<'_>, member: NamedData<'_>) -> &'static str {
-    let (name, is_reachable) = (member.leaf("name"), member.leaf("active") == Some("true"));
-    match state.container("pair") {
-        Some(pair) if pair.leaf("active") == name => "active",
-        None if state.leaf("leader") == name => "leader",
-        _ if !is_reachable => "unknown",
-        Some(_) => "standby",
-        None if member.leaf("witness").is_some() => "witness",
-        None => "follower",
-    }
-}
-
-fn pair(state: NamedData<'_>) -> Vec<String> {
-    let mut lines = Vec::new();
-    if let Some(role) = state.leaf("role") {
-        lines.push(role_line(role, state.leaf("partner")));
-    }
-    if let Some(possible) = state.leaf("failover-possible") {
-        lines.push(failover_line(possible == "true", state.leaf("obstacle")));
-    }
-    lines
 }
 
 fn table(entries: &[NamedData<'_>], leafs: &[&str]) -> Vec<String> {

@@ -1,9 +1,11 @@
 //! The files in the folder of this member. A part that cannot be read has the reason in its place.
 
 use super::MemberFiles;
+use crate::runtime::clock;
 use crate::runtime::{host, recent_log};
 use crate::service::ClientSession;
 use crate::service::read::reads::ReadOptions;
+use crate::status::show;
 use quorate_model::management::filter::xpath::by_module_names;
 use quorate_model::management::operational::ietf_alarms;
 use quorate_model::management::read::{Read, ReadOutput};
@@ -12,7 +14,7 @@ use quorate_model::yang::tree::Container;
 use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::shell::alarms::{AlarmTable, DEVICE_ALARMS, NO_PROVIDER};
 use quorate_protocols::shell::pipes::DataFormat;
-use quorate_protocols::shell::reports::StateReport;
+use quorate_protocols::shell::reports::{CLUSTER_STATE, StateReport};
 use quorate_protocols::shell::show::data_lines;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -28,13 +30,17 @@ pub(super) async fn collect(session: &ClientSession) -> MemberFiles {
         text(data_lines(schema, root.as_ref(), &InstancePath::default(), format))
     };
     let report = |report: StateReport, root: Container| text(report.lines(schema, root.as_ref()));
+    let status = |root| {
+        let state = show::status_in(schema, root, clock::wall());
+        text(state.as_ref().map(show::lines).unwrap_or_default())
+    };
 
-    let cluster = state(session, StateReport::Cluster.path()).await;
+    let cluster = state(session, CLUSTER_STATE).await;
     let history = state(session, StateReport::History.path()).await;
     let applications = state(session, APPLICATIONS).await;
     let files = [
         ("version.txt", Ok(version())),
-        ("status.txt", cluster.clone().map(|root| report(StateReport::Cluster, root))),
+        ("status.txt", cluster.clone().map(status)),
         ("status.json", cluster.clone().map(|root| print(root, DataFormat::Json))),
         ("alarms.txt", Ok(alarms(session, cluster).await)),
         ("applications.txt", applications.map(|root| print(root, DataFormat::Braces))),

@@ -7,11 +7,12 @@ use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::request::{ClusterRequest, Request};
+use quorate_model::yang::error::Cause;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The beginning of the error for a commit that is in running, but not in startup.
-pub(crate) const NOT_SAVED: &str = "the change is in running, but is lost at a restart";
+const NOT_SAVED: &str = "the change is in running, but is lost at a restart";
 
 impl ClientSession {
     /// Passes a request to the agent. If it is a commit that is saved, the answer follows the save.
@@ -143,5 +144,6 @@ async fn save_running(
         let message = format!("{NOT_SAVED} unless it is saved: {}", error.message);
         RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
             .tagged("quorate:outcome-unknown")
+            .because(Cause::NotSaved)
     })
 }

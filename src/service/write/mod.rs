@@ -12,15 +12,13 @@ mod restoring;
 pub(crate) mod startup;
 pub(super) mod transfers;
 
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 
-/// The app tag of a change that has failed because others have changed the same data.
-const CONFLICT_TAG: &str = "quorate:conflict";
-
 pub(crate) fn conflict(message: &str) -> RequestError {
-    RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged(CONFLICT_TAG)
+    RequestError::new(ErrorType::Application, ErrorTag::InUse, message).tagged(AppTag::Conflict)
 }
 
 fn is_conflict(error: &RequestError) -> bool {
-    error.app_tag.as_deref() == Some(CONFLICT_TAG)
+    error.is(AppTag::Conflict)
 }

@@ -19,6 +19,7 @@ use quorate_model::base::ids::Revision;
 use quorate_model::datastore::ages::{ClientEtags, Versions};
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::management::access::concealed;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::etags::check_etags;
 use quorate_model::management::request::{
@@ -279,7 +280,7 @@ impl ClientSession {
                 self.name_operation(&access, &mut errors);
                 self.note(&access, &errors);
                 if let [error] = &mut *errors
-                    && matches!(error.tag, ErrorTag::InUse | ErrorTag::LockDenied)
+                    && error.is(AppTag::ConfirmedCommitPending)
                     && let Some(pending) = &self.service.cluster().confirmed
                 {
                     pending.add_remaining_time(error);

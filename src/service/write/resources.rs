@@ -17,6 +17,7 @@ use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::datastore::partial_locks::exists;
 use quorate_model::management::access::BASE_MODULE;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::etags::check_contents;
 use quorate_model::management::export_mark::ExportMarks;
@@ -425,7 +426,7 @@ fn is_missing_below(error: &RequestError, resource: &KeyPath) -> bool {
 
 /// Adapts the error of a member without a majority to a change. Its advice is meant for reads.
 pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
-    if matches!(error.app_tag.as_deref(), Some("quorate:no-quorum" | "quorate:no-leader"))
+    if matches!(error.own_tag(), Some(AppTag::NoQuorum | AppTag::NoLeader))
         && !advises_takeover(&error)
     {
         error.message = "nothing has changed, because this node has no contact to a majority: \

@@ -10,6 +10,7 @@ use crate::replication::entry::Body;
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::partial_locks::PartialStep;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::RequestError;
 use quorate_model::yang::tree::KeyPath;
 
@@ -125,7 +126,8 @@ fn may_lock(
             // may have ended.
             let owner = if is_open(around, pending.owner) { pending.owner.id.0 } else { 0 };
             let why = pending_commit(head).map(|it| fault::pending_commit(&it, Some(session)));
-            Err(fault::lock_denied(owner, why.unwrap_or_default()))
+            let error = fault::lock_denied(owner, why.unwrap_or_default());
+            Err(error.tagged(AppTag::ConfirmedCommitPending))
         }
         Some(_) | None => Ok(()),
     }

@@ -25,6 +25,7 @@ use quorate_model::base::time::Timestamp;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::overlay::Overlay;
 use quorate_model::datastore::stated::Stated;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::view::OwnDataState;
 use quorate_model::yang::tree::{Tree, encode_tree};
@@ -530,5 +531,5 @@ fn is_own_view_valid(around: &Surroundings) -> bool {
 }
 
 fn is_conflict(error: &RequestError) -> bool {
-    error.app_tag.as_deref() == Some("quorate:conflict")
+    error.is(AppTag::Conflict)
 }

@@ -3,7 +3,7 @@
 use super::files::length_of;
 use super::views::ConvertedViews;
 use super::{DATA_BYTES_MAX, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert};
-use crate::daemon::migration::set_aside::{without_values, write_parts};
+use crate::daemon::migration::set_aside::write_parts;
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::replication::state::State;
@@ -139,9 +139,11 @@ impl PreparedConversion {
 
         let name = state.members.first().map_or("", |member| &member.name);
         let document = write_document(from, &state.running.view(name));
+        let reason = "this content of running was not saved to startup";
         converted.misfits.push(Misfit {
             path: "/".to_owned(),
-            reason: "this content of running was not saved to startup".into(),
+            reason: reason.into(),
+            logged_reason: reason.into(),
             namespace: SmolStr::default(),
             prefixes: Vec::new(),
             xml: String::from_utf8_lossy(&document).into_owned(),
@@ -175,7 +177,7 @@ impl PreparedConversion {
         }
 
         for misfit in converted.misfits.iter().take(LOSS_PARTS_MAX) {
-            parts.push(shortened(format!("{}: {}", misfit.path, without_values(&misfit.reason))));
+            parts.push(shortened(format!("{}: {}", misfit.path, misfit.logged_reason)));
         }
         if converted.misfits.len() > LOSS_PARTS_MAX {
             parts.push(format!("and {} more", converted.misfits.len() - LOSS_PARTS_MAX));

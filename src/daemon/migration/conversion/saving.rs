@@ -7,7 +7,7 @@ use super::{
 };
 use crate::daemon::kept_files::{FileSeries, backup_head};
 use crate::daemon::migration::set_aside::{
-    SET_ASIDE, first_line_for, set_aside_file, short, without_values, write_parts,
+    SET_ASIDE, first_line_for, set_aside_file, short, write_parts,
 };
 use quorate_cluster::replication::state::State;
 use quorate_cluster::storage::Reserve;
@@ -56,7 +56,7 @@ impl ModelChange<'_> {
         let mut comment = history_comment(state, method);
         if let Some(first) = misfits.first() {
             let (parts, file) = (misfits.len(), set_aside_file(revision.0));
-            let (path, reason) = (&first.path, without_values(&first.reason));
+            let (path, reason) = (&first.path, first.logged_reason.as_str());
             let head = first_line_for(source, &from);
             let text = |out: &mut dyn Write| {
                 out.write_all(head.as_bytes())?;

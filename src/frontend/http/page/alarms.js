@@ -76,10 +76,17 @@ export function followDeviceAlarms(signal) {
   poll(() => !signal.aborted, refresh);
 }
 
+/** Returns the alarms of the agents. Like the status of the commands, it has one of the whole cluster only once. */
+function agentAlarms() {
+  const all = [...(cluster.value?.alarm ?? []), ...(cluster.value?.["member-alarm"] ?? [])];
+  const isFirst = (/** @type {Alarm} */ alarm) => all.find((it) => it.id === alarm.id && it.resource === alarm.resource) === alarm;
+  return all.filter((alarm) => alarm.resource !== "cluster" || isFirst(alarm));
+}
+
 /** Returns all alarms, the worst first. */
 export function allAlarms() {
   const order = Object.keys(SEVERITIES);
-  const alarms = [...(cluster.value?.alarm ?? []), ...(cluster.value?.["member-alarm"] ?? []), ...deviceAlarms.value.alarms];
+  const alarms = [...agentAlarms(), ...deviceAlarms.value.alarms];
   return alarms.sort((a, b) => order.indexOf(a.severity) - order.indexOf(b.severity));
 }
 

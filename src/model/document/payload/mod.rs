@@ -33,7 +33,6 @@ use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{List, NodeId, NodeKind, Schema};
 use crate::yang::tree::{Key, Text, Tree};
-use crate::yang::types::ValueError;
 use attributes::EditAttributes;
 use smol_str::SmolStr;
 use std::ops::Range;
@@ -124,6 +123,8 @@ pub struct Misfit {
     /// The path of the part. If the YANG modules do not define the part, its name has no prefix.
     pub path: String,
     pub reason: SmolStr,
+    /// The reason without values, which may be secret.
+    pub logged_reason: SmolStr,
     /// The default namespace around the part. Empty at the top level.
     pub namespace: SmolStr,
     /// The prefixes and namespaces that are declared around the part, and that its text may use.
@@ -322,13 +323,16 @@ impl Payload<'_, '_> {
             // Each entry of a long list may lose the same leafs.
             let shared = |text: &str| {
                 let recent = aside.misfits.iter().rev().take(WIDTH_MAX);
-                let mut texts = recent.flat_map(|misfit| [&misfit.reason, &misfit.namespace]);
+                let mut texts = recent
+                    .flat_map(|misfit| [&misfit.reason, &misfit.logged_reason, &misfit.namespace]);
                 texts.find(|known| *known == text).cloned().unwrap_or_else(|| text.into())
             };
-            let [reason, namespace] = [&fault.message, namespace].map(shared);
+            let [reason, logged_reason, namespace] =
+                [&fault.message, &fault.without_values(), namespace].map(shared);
             aside.misfits.push(Misfit {
                 path,
                 reason,
+                logged_reason,
                 namespace,
                 prefixes: used.map(|(a, b)| (a.to_owned(), b.to_owned())).collect(),
                 xml: xml.trim().to_owned(),
@@ -362,9 +366,7 @@ impl Payload<'_, '_> {
         let schema = self.schema;
         let node = schema.node(id);
         if !node.config {
-            let message =
-                format!("{} is state data, which cannot be configured", self.reader.name());
-            return Err(self.fault(unknown_element(self.reader.name()), message).into());
+            return Err(self.placed(DataError::state_data(self.reader.name())).into());
         }
         let attributes = self.attributes(id, node)?;
         match &node.kind {
@@ -450,7 +452,7 @@ impl Payload<'_, '_> {
     /// Returns the canonical form of the last text, as a value of `id`.
     fn canonical(&self, id: NodeId) -> Result<Text, PayloadFault> {
         self.schema.canonical_in_xml(id, self.reader.text(), self.reader.scope()).map_err(|error| {
-            Box::new(invalid_value(error).at(self.path().child(id, Selector::None)))
+            Box::new(DataError::from(error).at(self.path().child(id, Selector::None)))
         })
     }
 
@@ -526,7 +528,11 @@ impl Payload<'_, '_> {
 
     /// Returns an error for a child of the innermost node. The path is that of the innermost node.
     fn fault(&self, kind: DataErrorKind, message: String) -> PayloadFault {
-        let error = DataError::new(kind, message);
+        self.placed(DataError::new(kind, message))
+    }
+
+    /// Gives an error the path of the innermost node.
+    fn placed(&self, error: DataError) -> PayloadFault {
         Box::new(if self.top.node.is_some() { error.at(self.path()) } else { error })
     }
 
@@ -584,14 +590,6 @@ fn unknown_element(name: &str) -> DataErrorKind {
 fn unknown_namespace(name: &str, namespace: &str) -> DataErrorKind {
     let (element, namespace) = (name.to_owned(), namespace.to_owned());
     DataErrorKind::UnknownNamespace { element, namespace }
-}
-
-fn invalid_value(error: ValueError) -> DataError {
-    let data_error = DataError::new(DataErrorKind::InvalidValue, error.message);
-    match error.app_tag {
-        Some(app_tag) => data_error.tagged(app_tag),
-        None => data_error,
-    }
 }
 
 /// Returns whether the schema node has this name and namespace.

@@ -1,6 +1,6 @@
 //! Finds the schema node for an element of an edit.
 
-use super::{Payload, PayloadFault, is_named, unknown_element, unknown_namespace};
+use super::{Payload, PayloadFault, is_named, unknown_namespace};
 use crate::base::BASE_NAMESPACE;
 use crate::yang::error::DataError;
 use crate::yang::schema::{Lookup, NodeId, Schema};
@@ -52,9 +52,7 @@ impl Payload<'_, '_> {
                     .unwrap_or_default();
                 Err(self.fault(kind, format!("no YANG module has the namespace {namespace}{hint}")))
             }
-            Lookup::UnknownElement => {
-                Err(self.fault(unknown_element(name), schema.no_node(self.top.node, name)))
-            }
+            Lookup::UnknownElement => Err(self.placed(schema.unknown_node(self.top.node, name))),
         }
     }
 
@@ -85,7 +83,7 @@ pub(in crate::document) fn without_namespace(
     found.retain(|id| Some(rank(id)) == best);
     match *found {
         [id] => Ok(id),
-        [] => Err(DataError::new(unknown_element(name), schema.no_node(parent, name))),
+        [] => Err(schema.unknown_node(parent, name)),
         _ => {
             let all: Vec<_> = found.iter().map(|id| &*schema.module_of(*id).namespace).collect();
             let message = format!("{name} needs a namespace: {}", all.join(" or "));

@@ -29,7 +29,7 @@ impl Xpath {
     pub fn new(expression: CompiledExpression, schema: &Schema) -> Result<Self, SyntaxError> {
         if expression.value_type() != ValueType::Nodes {
             let message = "the result of the expression is not a node-set".to_owned();
-            return Err(SyntaxError { position: 0, message });
+            return Err(SyntaxError { position: 0, message, undeclared: None });
         }
         let tops = expression.reads_as_filter(schema).filter(|reads| !reads.is_root).map(|reads| {
             let top = |id: &NodeId| schema.ancestors(*id).last().unwrap_or(*id);

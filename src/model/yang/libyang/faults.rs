@@ -27,7 +27,7 @@
 
 use super::context::LibyangError;
 use super::locate::DataTree;
-use crate::yang::error::{DataError, DataErrorKind};
+use crate::yang::error::{DataError, DataErrorKind, Quote};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::types::ModuleNames;
@@ -63,7 +63,7 @@ pub(super) fn of_parsing(schema: &Schema, fault: &LibyangError) -> DataError {
         Some(_) | None if path.is_some() => DataErrorKind::InvalidValue,
         Some(_) | None => DataErrorKind::OperationFailed,
     };
-    DataError { kind, path, app_tag: fault.app_tag.clone(), message: message(fault) }
+    DataError { kind, path, ..general(fault) }
 }
 
 /// Returns the error for a constraint in the list above, except `min-elements`.
@@ -72,12 +72,7 @@ fn of_rule(schema: &Schema, fault: &LibyangError) -> Option<DataError> {
     let app_tag = fault.app_tag.as_deref();
     let path = fault.data_path.as_deref().and_then(|path| data_path(schema, path));
     let name = quoted(text).map(str::to_owned);
-    let mut error = DataError {
-        kind: DataErrorKind::OperationFailed,
-        path,
-        app_tag: app_tag.map(str::to_owned),
-        message: message(fault),
-    };
+    let mut error = DataError { path, ..general(fault) };
     match app_tag {
         Some("data-not-unique") if text.starts_with("Unique data leaf(s) ") => {
             error.kind = DataErrorKind::NotUnique { non_unique: non_unique(schema, text)? };
@@ -121,12 +116,8 @@ fn of_rule(schema: &Schema, fault: &LibyangError) -> Option<DataError> {
 
 /// Returns an error that contains only the text and the app-tag.
 fn general(fault: &LibyangError) -> DataError {
-    DataError {
-        kind: DataErrorKind::OperationFailed,
-        path: None,
-        app_tag: fault.app_tag.clone(),
-        message: message(fault),
-    }
+    let error = DataError::new(DataErrorKind::OperationFailed, message(fault));
+    DataError { app_tag: fault.app_tag.clone(), quote: Quote::Anywhere, ..error }
 }
 
 /// Returns the text in one line. It is never empty.

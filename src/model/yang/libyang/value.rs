@@ -21,7 +21,8 @@ impl CompiledContext {
     /// # Errors
     /// The text is not a valid value of the type.
     pub(crate) fn canonical(&self, handle: TypeHandle, text: &str) -> Result<String, ValueError> {
-        let refused = |message: String, app_tag| Err(ValueError { message, app_tag });
+        let refused =
+            |message: String, app_tag| Err(ValueError { app_tag, ..ValueError::new(message) });
         let Some((type_, node)) = self.type_of_handle(handle) else {
             return refused("the type belongs to another schema".to_owned(), None);
         };

@@ -31,7 +31,7 @@ impl StringForm {
                 (midnight.map(|_| text.replace("-00:00", "Z")), "a date")
             }
         };
-        value.ok_or_else(|| ValueError::new(format!("\"{text}\" is not {what}")))
+        value.ok_or_else(|| ValueError::about(text, format_args!("is not {what}")))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Values of type identityref (RFC 7950, 9.10).
 
 use super::{ValueError, ValueScope};
+use crate::yang::error::Cause;
 use crate::yang::schema::{IdentityId, ModuleId, Schema};
 use crate::yang::tree::Text;
 
@@ -55,7 +56,10 @@ impl Schema {
                     *it.name == *prefix && self.module_by_namespace(&it.namespace).is_none()
                 }) {
                     Some(imported) => self.no_module(&imported.namespace),
-                    None => ValueError::new(format!("prefix \"{prefix}\" is not declared")),
+                    None => ValueError {
+                        cause: Some(Cause::UndeclaredPrefix),
+                        ..ValueError::new(format!("prefix \"{prefix}\" is not declared"))
+                    },
                 },
             ),
         }

@@ -24,9 +24,11 @@ mod tests;
 pub(crate) use instance::RulePath;
 pub use xpath_names::rename_prefixes;
 
+use super::error::{Cause, NOT_VALID, Quote};
 use super::libyang::TypeHandle;
 use super::schema::{ForeignText, ModuleId, NodeId, Pattern, Restriction, Schema, Type, TypeId};
 use super::tree::Text;
+use std::fmt;
 
 /// Resolves the prefixes in a value.
 pub(crate) trait PrefixResolver {
@@ -76,21 +78,38 @@ pub struct ValueError {
     pub message: String,
     /// The `error-app-tag` of the restriction.
     pub(crate) app_tag: Option<String>,
+    pub(crate) cause: Option<Cause>,
+    pub(crate) quote: Quote,
 }
 
 impl ValueError {
-    fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), app_tag: None }
+    /// Returns an error whose message may repeat any part of the value.
+    pub(crate) fn new(message: impl Into<String>) -> Self {
+        Self { message: message.into(), app_tag: None, cause: None, quote: Quote::Anywhere }
     }
 
-    /// Returns the error for a violated restriction. `message` is used if the restriction has no
+    /// Returns an error whose message says nothing of the value.
+    fn general(message: impl Into<String>) -> Self {
+        Self { quote: Quote::Nothing, ..Self::new(message) }
+    }
+
+    /// Returns the error that begins with the value in quotes, and goes on with `fault`.
+    fn about(value: &str, fault: impl fmt::Display) -> Self {
+        Self::beginning_with(value.len().saturating_add(2), format!("\"{value}\" {fault}"))
+    }
+
+    /// Returns an error whose message begins with so many bytes of the value.
+    fn beginning_with(bytes: usize, message: String) -> Self {
+        let quote = u16::try_from(bytes).map_or(Quote::Anywhere, Quote::Start);
+        Self { quote, ..Self::new(message) }
+    }
+
+    /// Returns the error for a violated restriction. `own` is used if the restriction has no
     /// `error-message`.
-    fn restricted(restriction: &Restriction, message: impl FnOnce() -> String) -> Self {
+    fn restricted(restriction: &Restriction, own: impl FnOnce() -> Self) -> Self {
         let stated = restriction.message.as_deref().filter(|stated| !stated.is_empty());
-        Self {
-            message: stated.map_or_else(message, str::to_owned),
-            app_tag: restriction.app_tag.as_deref().map(str::to_owned),
-        }
+        let app_tag = restriction.app_tag.as_deref().map(str::to_owned);
+        Self { app_tag, ..stated.map_or_else(own, Self::general) }
     }
 }
 
@@ -156,7 +175,7 @@ impl Schema {
                 return Ok(Text::new(text));
             }
 
-            let mut error = self.without_secret(node, text, error);
+            let mut error = self.without_secret(node, error);
             if text.starts_with("$6$rounds") && !self.may_hold_passwords(type_id) {
                 error.message += " (such a hash needs the setting logins.users for this leaf)";
             }
@@ -169,7 +188,7 @@ impl Schema {
             }
             let value = self
                 .possibly_stored(type_id, trimmed, scope)
-                .map_err(|error| self.without_secret(node, trimmed, error))?;
+                .map_err(|error| self.without_secret(node, error))?;
             if self.value_type(node, &value).is_some_and(is_string) {
                 Err(error)
             } else {
@@ -179,11 +198,13 @@ impl Schema {
     }
 
     /// Removes the value of a secret from an error, because clients write errors to their logs.
-    fn without_secret(&self, node: NodeId, value: &str, mut error: ValueError) -> ValueError {
-        if self.is_secret(node) {
-            error.message = error.message.replace(&format!("\"{value}\""), "the value");
+    fn without_secret(&self, node: NodeId, error: ValueError) -> ValueError {
+        if !self.is_secret(node) {
+            return error;
         }
-        error
+
+        let message = error.quote.removed_from(&error.message, NOT_VALID);
+        ValueError { message, quote: Quote::Nothing, ..error }
     }
 
     /// Reads a value. Unless it must be a new one, it may also be one that only stored data can have.
@@ -269,10 +290,10 @@ impl Schema {
         match self.type_facts(type_id) {
             Type::Boolean => match text {
                 "true" | "false" => Ok(Text::new(text)),
-                _ => Err(ValueError::new(format!("\"{text}\" is not true or false"))),
+                _ => Err(ValueError::about(text, "is not true or false")),
             },
             Type::Empty if text.is_empty() => Ok(Text::default()),
-            Type::Empty => Err(ValueError::new("a leaf of type empty cannot have a value")),
+            Type::Empty => Err(ValueError::general("a leaf of type empty cannot have a value")),
             Type::Int { ranges, error, .. } => number::signed(text, ranges, error),
             Type::Uint { ranges, error, .. } => number::unsigned(text, ranges, error),
             Type::Decimal64 { fraction_digits, ranges, error } => {
@@ -300,7 +321,7 @@ impl Schema {
             Type::Binary { lengths, error } => text::binary(text, lengths, error),
             Type::Enumeration(names) => match names.iter().any(|(name, _)| **name == *text) {
                 true => Ok(Text::new(text)),
-                false => Err(ValueError::new(format!("\"{text}\" is not in the enumeration"))),
+                false => Err(ValueError::about(text, "is not in the enumeration")),
             },
             Type::Bits(names) => text::bits(text, names),
             Type::Identityref(bases) => self.identity_value(text, bases, scope),
@@ -319,7 +340,9 @@ impl Schema {
                         if let Some(name) =
                             name.filter(|_| error.message.starts_with("Unsatisfied pattern"))
                         {
-                            error.message = format!("\"{text}\" is not a valid {name}");
+                            let own =
+                                ValueError::about(text, format_args!("is not a valid {name}"));
+                            error = ValueError { app_tag: error.app_tag, ..own };
                         }
                         error
                     })?;
@@ -348,11 +371,11 @@ impl Schema {
             .iter()
             .filter_map(|id| Some((*id, self.canonical_value(*id, text, scope).ok()?)));
         let Some((first, value)) = forms.next() else {
-            return Err(ValueError::new(match self.type_name(type_id) {
-                _ if self.may_hold_passwords(type_id) => text::NOT_A_PASSWORD.to_owned(),
-                Some(name) => format!("\"{text}\" is not a valid {name}"),
-                None => format!("no member type of the union accepts \"{text}\""),
-            }));
+            return Err(match self.type_name(type_id) {
+                _ if self.may_hold_passwords(type_id) => ValueError::general(text::NOT_A_PASSWORD),
+                Some(name) => ValueError::about(text, format_args!("is not a valid {name}")),
+                None => ValueError::new(format!("no member type of the union accepts \"{text}\"")),
+            });
         };
         // If the reference has no instance, a later member gets the text as it is written.
         let is_open = scope.strictness != Strictness::New
@@ -386,7 +409,7 @@ impl Schema {
                 self.libyang.canonical(handle, text)?;
                 date_time::canonical(text)
                     .map(Text::from)
-                    .ok_or_else(|| ValueError::new(format!("\"{text}\" is not a date and time")))
+                    .ok_or_else(|| ValueError::about(text, "is not a date and time"))
             }
             ForeignText::NodeInstanceIdentifier => {
                 // It is an XPath expression, so white space may surround it.

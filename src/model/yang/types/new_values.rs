@@ -23,7 +23,7 @@ impl Schema {
         let Some(type_id) = self.type_of(leaf).filter(|_| is_concerned) else { return Ok(()) };
 
         let value = self.read_as(leaf, type_id, password, Strictness::New);
-        value.map(drop).map_err(|error| self.without_secret(leaf, password, error))
+        value.map(drop).map_err(|error| self.without_secret(leaf, error))
     }
 
     /// Returns whether the rules concern this node or one below it.
@@ -69,13 +69,13 @@ impl Schema {
         if is_unusable_hash(value)
             && self.path_names(node) == "/ietf-system:system/authentication/user/password"
         {
-            return Err(ValueError::new(format!(
+            return Err(ValueError::general(format!(
                 "nobody could log in with this hash: send $0$ followed by the password, or a hash \
                  $5$ or $6$ with {PASSWORD_ROUNDS_MIN} to {PASSWORD_ROUNDS_MAX} rounds"
             )));
         }
         self.read_as(node, type_id, value, Strictness::New)
-            .map_err(|error| self.without_secret(node, value, error))
+            .map_err(|error| self.without_secret(node, error))
     }
 
     /// Returns a text that is the same for all spellings of a value.

@@ -13,7 +13,7 @@ pub(super) fn signed(
 ) -> Result<Text, ValueError> {
     let digits = trimmed(text);
     if !is_integer(digits) {
-        return Err(ValueError::new(format!("\"{text}\" is not an integer")));
+        return Err(ValueError::about(text, "is not an integer"));
     }
     // `parse` accepts signs and leading zeros, so it fails only if the number does not fit into an
     // `i64`.
@@ -31,7 +31,7 @@ pub(super) fn unsigned(
 ) -> Result<Text, ValueError> {
     let digits = trimmed(text);
     if !is_integer(digits) {
-        return Err(ValueError::new(format!("\"{text}\" is not an integer")));
+        return Err(ValueError::about(text, "is not an integer"));
     }
     let value = match digits.strip_prefix('-') {
         // Unsigned types also accept `-0`.
@@ -57,9 +57,10 @@ pub(super) fn decimal64(
             Ok(Text::from(decimal::canonical(units, fraction_digits)))
         }
         Some(_) => Err(out_of_range(trimmed(text), error)),
-        None => Err(ValueError::new(format!(
-            "\"{text}\" is not a decimal number with at most {fraction_digits} fraction digits"
-        ))),
+        None => Err(ValueError::about(
+            text,
+            format_args!("is not a decimal number with at most {fraction_digits} fraction digits"),
+        )),
     }
 }
 
@@ -90,5 +91,7 @@ pub(super) fn within<T: PartialOrd + Copy>(value: T, ranges: &[(T, T)]) -> bool 
 }
 
 fn out_of_range(text: &str, error: &Restriction) -> ValueError {
-    ValueError::restricted(error, || format!("{text} is out of range"))
+    ValueError::restricted(error, || {
+        ValueError::beginning_with(text.len(), format!("{text} is out of range"))
+    })
 }

@@ -52,13 +52,16 @@ pub(super) fn check_patterns(
         let alone = std::slice::from_ref(pattern);
         let type_name = type_name.or(are_of_domains(alone).then_some("domain-name"));
         let verb = if pattern.invert { "matches inverted" } else { "does not match" };
+        let fault = match type_name.filter(|_| pattern.source.len() > SHOWN_PATTERN_BYTES_MAX) {
+            _ if are_of_passwords(alone) => return ValueError::general(NOT_A_PASSWORD),
+            Some(name) => format!("is not a valid {name}"),
+            None => format!("{verb} pattern \"{}\"", pattern.source),
+        };
+
         // Clients write errors to their logs.
-        let value =
-            if are_of_passwords(patterns) { "the value".to_owned() } else { format!("\"{text}\"") };
-        match type_name.filter(|_| pattern.source.len() > SHOWN_PATTERN_BYTES_MAX) {
-            _ if are_of_passwords(alone) => NOT_A_PASSWORD.to_owned(),
-            Some(name) => format!("{value} is not a valid {name}"),
-            None => format!("{value} {verb} pattern \"{}\"", pattern.source),
+        match are_of_passwords(patterns) {
+            true => ValueError::general(format!("the value {fault}")),
+            false => ValueError::about(text, fault),
         }
     }))
 }
@@ -98,7 +101,9 @@ fn check_length(
 ) -> Result<(), ValueError> {
     match within(length, lengths) {
         true => Ok(()),
-        false => Err(ValueError::restricted(error, || format!("length {length} is out of range"))),
+        false => Err(ValueError::restricted(error, || {
+            ValueError::general(format!("length {length} is out of range"))
+        })),
     }
 }
 

@@ -26,7 +26,7 @@ pub struct ValidPart {
 #[derive(Debug)]
 pub struct Removed {
     pub path: KeyPath,
-    pub reason: String,
+    pub reason: DataError,
     /// A tree that contains only this part, without its ancestors.
     pub part: Tree,
 }
@@ -81,7 +81,7 @@ struct Fitting<'a> {
 
 /// A part that was removed. It does not contain the parts that were removed from it before.
 struct RemovedPart {
-    reason: String,
+    reason: DataError,
     /// True if it was removed because it lacks a node.
     lacks: bool,
     part: Tree,
@@ -110,7 +110,7 @@ impl Fitting<'_> {
             if rounds > FITTING_ROUNDS_MAX || self.steps.left() < self.half {
                 growth = growth.saturating_mul(2).max(1);
             }
-            last = faults.last().map(|fault| fault.message.clone()).unwrap_or_default();
+            last = faults.last().map(DataError::without_values).unwrap_or_default();
             let before = self.tree.clone();
             let (is_changed, lacking) = self.remove_faults(faults, growth);
             if is_changed {
@@ -168,7 +168,7 @@ impl Fitting<'_> {
                 continue;
             }
             for place in places {
-                parts.entry(place).or_insert_with(|| (fault.message.clone(), is_lack(&fault)));
+                parts.entry(place).or_insert_with(|| (fault.clone(), is_lack(&fault)));
             }
         }
         let is_changed = !parts.is_empty() || self.kept.len() > kept;
@@ -183,7 +183,7 @@ impl Fitting<'_> {
     }
 
     /// Removes a part, unless it was already removed with another one.
-    fn remove(&mut self, place: Vec<NodeStep>, reason: String, lacks: bool) {
+    fn remove(&mut self, place: Vec<NodeStep>, reason: DataError, lacks: bool) {
         let seed = self.tree.seed;
         let Some(part) = extract(self.tree.root.as_ref(), &place, seed) else { return };
         remove(self.schema, &mut self.tree.root, &place);

@@ -266,7 +266,8 @@ fn an_entry_without_its_reference_is_removed_for_the_same_reason() {
     let content = format!("<next><k>1</k><to>2</to></next>{SYSTEM}");
     let (whole, nothing) = (tree(&schema, &content), tree(&schema, ""));
     let part = valid_part(&schema, &whole, &nothing, &Steps::only(u64::MAX)).unwrap();
-    let reasons: Vec<_> = part.removed.iter().map(|removed| removed.reason.as_str()).collect();
+    let reasons: Vec<_> =
+        part.removed.iter().map(|removed| removed.reason.message.as_str()).collect();
     assert_eq!(reasons, ["the instance that \"2\" refers to does not exist"]);
 }
 

@@ -77,7 +77,7 @@ impl<'a> XpathLexer<'a> {
         }
         let Some(symbol) = SYMBOLS.into_iter().find(|symbol| rest.starts_with(symbol)) else {
             let message = format!("{first:?} is not expected");
-            return Err(SyntaxError { position: self.at, message });
+            return Err(SyntaxError { position: self.at, message, undeclared: None });
         };
         self.at += symbol.len();
         if symbol == "*" && !self.after_operand {
@@ -101,7 +101,7 @@ impl<'a> XpathLexer<'a> {
         let inner = self.rest().get(1..).unwrap_or_default();
         let Some((literal, _)) = inner.split_once(quote) else {
             let message = format!("the literal has no closing {quote}");
-            return Err(SyntaxError { position: self.at, message });
+            return Err(SyntaxError { position: self.at, message, undeclared: None });
         };
         self.at += literal.len() + 2;
         Ok(XpathToken::Literal(literal))
@@ -114,6 +114,7 @@ impl<'a> XpathLexer<'a> {
             return operator.map(XpathToken::Symbol).ok_or_else(|| SyntaxError {
                 position: self.at - first.len(),
                 message: format!("an operator is expected, not {first:?}"),
+                undeclared: None,
             });
         }
         let behind = self.rest();

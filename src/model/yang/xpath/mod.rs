@@ -76,6 +76,16 @@ pub struct SyntaxError {
     pub(crate) position: usize,
     /// The description of the error. Never empty.
     pub(crate) message: String,
+    /// The prefix that means nothing, if that is the error.
+    pub(crate) undeclared: Option<String>,
+}
+
+impl SyntaxError {
+    /// Returns the error for an expression whose prefixes must be names of modules.
+    pub fn with_modules_as_prefixes(self) -> Self {
+        let Some(prefix) = &self.undeclared else { return self };
+        Self { message: format!("prefix {prefix:?} names no module"), ..self }
+    }
 }
 
 impl std::fmt::Display for SyntaxError {

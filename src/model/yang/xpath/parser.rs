@@ -23,7 +23,7 @@ impl CompiledExpression {
     ) -> Result<Self, SyntaxError> {
         if text.len() > XPATH_BYTES_MAX {
             let message = format!("there are more than {XPATH_BYTES_MAX} bytes");
-            return Err(SyntaxError { position: XPATH_BYTES_MAX, message });
+            return Err(SyntaxError { position: XPATH_BYTES_MAX, message, undeclared: None });
         }
         let mut lexer = XpathLexer::new(text);
         let (position, token) = lexer.next()?;
@@ -425,10 +425,10 @@ impl<'a> XpathParser<'a> {
 
     /// Returns the module that a prefix means, or `None` if no module has its namespace.
     fn module(&self, position: usize, prefix: &str) -> Result<Option<ModuleId>, SyntaxError> {
-        self.names
-            .prefixes
-            .module(self.schema, prefix)
-            .ok_or_else(|| error(position, format!("prefix {prefix:?} is not declared")))
+        self.names.prefixes.module(self.schema, prefix).ok_or_else(|| SyntaxError {
+            undeclared: Some(prefix.to_owned()),
+            ..error(position, format!("prefix {prefix:?} is not declared"))
+        })
     }
 
     fn advance(&mut self) -> Result<(), SyntaxError> {
@@ -472,5 +472,5 @@ fn with(mut parts: Vec<Expr>, part: Expr) -> Vec<Expr> {
 }
 
 fn error(position: usize, message: String) -> SyntaxError {
-    SyntaxError { position, message }
+    SyntaxError { position, message, undeclared: None }
 }

@@ -5,11 +5,12 @@ use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::names_file;
 use crate::service::access::Authorized;
+use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::pass_on;
-use crate::service::write::{CONFLICT_TAG, is_conflict};
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::management::request::{
     ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
@@ -190,7 +191,7 @@ impl PrivateCandidate<'_> {
 
         let conflict = |path| {
             RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, CONFLICT_ADVICE)
-                .tagged(CONFLICT_TAG)
+                .tagged(AppTag::Conflict)
                 .at(path)
         };
         self.candidate = session.work(update).await.map_err(|paths| {

@@ -1,9 +1,9 @@
-//! The alarms that the agent reports, as `quorate cluster status` prints them.
+//! The alarms that the agent reports, as lines of the status.
 
 use super::advice::{Line, Severity};
+use super::element::XmlElement;
 use super::state::ClusterStatus;
-use crate::cli::client::XmlElement;
-use crate::runtime::clock;
+use quorate_model::base::time::WallTime;
 use quorate_model::management::alarms::{duration, rank};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -32,11 +32,11 @@ const OF_OWN_RESOURCES: [&str; 15] = [
 /// An entry of the list `alarm` or `member-alarm`.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) struct AlarmStatus {
+pub(crate) struct AlarmStatus {
     /// The other member that reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     member: Option<String>,
-    pub(super) id: String,
+    pub(crate) id: String,
     resource: String,
     severity: String,
     cause: String,
@@ -46,12 +46,12 @@ pub(super) struct AlarmStatus {
     /// Seconds since the cause began. Other members do not report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     age: Option<u64>,
-    pub(super) blocks_changes: bool,
+    pub(crate) blocks_changes: bool,
 }
 
 impl AlarmStatus {
     /// Returns the alarms in a list of `cluster-state`, in the order in which operators should read them.
-    pub(super) fn all_of(state: &XmlElement, list: &str) -> Vec<Self> {
+    pub(crate) fn all_of(state: &XmlElement, list: &str) -> Vec<Self> {
         let mut all: Vec<Self> = state.all(list).map(Self::of).collect();
         all.sort_by_key(|alarm| rank(&alarm.id));
         all
@@ -59,7 +59,7 @@ impl AlarmStatus {
 
     /// Returns the alarms of the other members. Their unapplied paths arrive a moment earlier, and a
     /// script that checks the status right after its commit must not miss these.
-    pub(super) fn of_members(state: &XmlElement) -> Vec<Self> {
+    pub(crate) fn of_members(state: &XmlElement, now: WallTime) -> Vec<Self> {
         let mut all = Self::all_of(state, "member-alarm");
         let is_foreign = |it: &&XmlElement| it.value("member") != state.value("member-name");
 
@@ -75,7 +75,7 @@ impl AlarmStatus {
                     severity: "major".to_owned(),
                     cause: format!("The application {name} could not apply a change."),
                     remedy: "See: quorate applications".to_owned(),
-                    since: clock::wall().date_and_time(),
+                    since: now.date_and_time(),
                     ..Self::default()
                 });
             }
@@ -97,6 +97,11 @@ impl AlarmStatus {
             age: entry.get("age"),
             blocks_changes: entry.get("blocks-changes").unwrap_or(false),
         }
+    }
+
+    /// Returns the cause and the first step of the remedy, in one line.
+    pub(crate) fn summary(&self) -> String {
+        self.line().summary()
     }
 
     pub(super) fn line(&self) -> Line {
@@ -130,11 +135,14 @@ pub(super) fn lines(state: &ClusterStatus) -> Vec<Line> {
     let mut lines: Vec<Line> = state.alarms.iter().map(AlarmStatus::line).collect();
     let (text, remedy) = match state.alarm_count {
         Some(count) if count <= state.alarms.len() => return lines,
-        Some(_) => ("The access rules hide alarms from this user.", "Run this command as root."),
-        None => (
+        None if !state.is_of_this_version => (
             "The agent reports no alarms, because its version is older than that of this command. \
              Problems may exist that are not shown here.",
             "Restart the agent with the new version, or use the command of its own version.",
+        ),
+        Some(_) | None => (
+            "The access rules hide alarms from this user.",
+            "Run this command as root, or as a user who may read them.",
         ),
     };
     let serves = state.phase == "ready" && state.leader.is_some();

@@ -1,5 +1,4 @@
-//! The lines below the table of `quorate cluster status`: the alarms of the agent, and tips for the
-//! person at the prompt.
+//! The lines below the table of members: the alarms of the agents, and tips.
 //!
 //! `CHECKS` contains one function for each topic. A tip contains a command only if a test has run
 //! the command in this situation (`netconf-tests/cluster/advice.rs`).
@@ -8,8 +7,8 @@ use super::state::{
     AckDegradedStatus, BlockerStatus, ClusterStatus, ConfirmedCommitStatus, LockStatus,
     MemberStatus, WaitStatus,
 };
-use quorate_model::base::advice::LISTEN_LINE;
-use quorate_protocols::shell::reports::settings_note;
+use quorate_model::base::advice::{LISTEN_LINE, shell_operand};
+use quorate_protocols::shell::words::printable;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -68,27 +67,43 @@ impl fmt::Display for Line {
     }
 }
 
+/// The readers of a line.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Readers {
+    All,
+    /// The line needs a shell on the member, or a NETCONF client. `show cluster` leaves it out.
+    WithShell,
+}
+
+type Check = fn(&ClusterStatus) -> Vec<Line>;
+
 /// All checks, in the order of their output.
-const CHECKS: &[fn(&ClusterStatus) -> Vec<Line>] = &[
-    super::alarms::lines,
-    super::alarms::lines_of_members,
-    waits,
-    super::local::advice,
-    locks,
-    confirmed_commit,
-    different_settings,
-    divided_votes,
-    learners,
-    late_acknowledgements,
-    first_steps,
-    number_of_voters,
-    where_to_ask,
-    all_is_well,
+const CHECKS: &[(Check, Readers)] = &[
+    (super::alarms::lines, Readers::All),
+    (super::alarms::lines_of_members, Readers::All),
+    (waits, Readers::All),
+    (former_members, Readers::WithShell),
+    (locks, Readers::WithShell),
+    (confirmed_commit, Readers::WithShell),
+    (different_settings, Readers::All),
+    (divided_votes, Readers::All),
+    (learners, Readers::All),
+    (late_acknowledgements, Readers::All),
+    (first_steps, Readers::WithShell),
+    (number_of_voters, Readers::WithShell),
+    (where_to_ask, Readers::WithShell),
+    (all_is_well, Readers::WithShell),
 ];
 
 /// Returns the advice for this state.
 pub(super) fn advice(state: &ClusterStatus) -> Vec<Line> {
-    CHECKS.iter().flat_map(|check| check(state)).collect()
+    CHECKS.iter().flat_map(|(check, _)| check(state)).collect()
+}
+
+/// Returns the part of it that `show cluster` prints.
+pub(super) fn advice_for_all(state: &ClusterStatus) -> Vec<Line> {
+    let checks = CHECKS.iter().filter(|(_, readers)| *readers == Readers::All);
+    checks.flat_map(|(check, _)| check(state)).collect()
 }
 
 fn voters(state: &ClusterStatus) -> impl Iterator<Item = &MemberStatus> {
@@ -113,6 +128,26 @@ fn waits(state: &ClusterStatus) -> Vec<Line> {
         Line::new(Severity::Hint, format!("A commit waits for {what}."))
     };
     state.transactions.waiting_for.iter().map(line).collect()
+}
+
+/// Returns the tips about the node-local data of former members.
+fn former_members(state: &ClusterStatus) -> Vec<Line> {
+    let former = state.node_local.former_member.iter().map(|name| {
+        let text =
+            format!("The node-local data of {name} are kept for a node that joins with this name.");
+        let may_forget =
+            state.leader.is_some() && state.locks.is_empty() && state.confirmed_commit.is_none();
+        let line = Line::new(Severity::Hint, text);
+        if may_forget {
+            line.remedy(format!(
+                "To delete them: quorate cluster remove --forget {}",
+                shell_operand(name)
+            ))
+        } else {
+            line
+        }
+    });
+    former.collect()
 }
 
 fn locks(state: &ClusterStatus) -> Vec<Line> {
@@ -146,7 +181,11 @@ fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
 
 fn different_settings(state: &ClusterStatus) -> Vec<Line> {
     let line = |MemberStatus { name, different_settings, .. }: &MemberStatus| {
-        Some(Line::new(Severity::Hint, settings_note(name, different_settings.as_ref()?)))
+        let settings = printable(different_settings.as_ref()?);
+        let text = format!(
+            "Clients could notice a failover to {name}, whose settings differ: {settings}."
+        );
+        Some(Line::new(Severity::Hint, text))
     };
     state.members.iter().filter_map(line).collect()
 }
@@ -239,7 +278,7 @@ fn where_to_ask(state: &ClusterStatus) -> Vec<Line> {
 /// Reports that all is well, unless another check has found a problem.
 fn all_is_well(state: &ClusterStatus) -> Vec<Line> {
     let voters = voters(state).count();
-    let mut others = CHECKS.iter().take(CHECKS.len() - 1).flat_map(|check| check(state));
+    let mut others = CHECKS.iter().take(CHECKS.len() - 1).flat_map(|(check, _)| check(state));
     let is_healthy = others.all(|line| line.severity == Severity::Hint);
     if !is_healthy || voters < 2 || !is_leader(state) {
         return Vec::new();

@@ -1,15 +1,21 @@
-use super::*;
-use crate::cli::client::XmlElement;
+use super::advice::advice;
+use super::element::XmlElement;
+use super::state::ClusterStatus;
+use super::text::{self, exit_status, this_node, why_not_serving};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::report::{AwaitedStep, CommitWait, ReportedAlarm};
 use quorate_model::base::time::WallTime;
+use quorate_model::management::alarms::duration;
 use quorate_model::management::alarms::samples::{
     full, member, own, progress, silent, state, three, xml,
 };
+use quorate_model::management::test_server::{NO_FEATURES, server};
 use quorate_model::management::view::{ClusterState, MemberState, NodePhase};
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::types::words::type_text;
 
 fn parsed(xml: &str) -> ClusterStatus {
-    ClusterStatus::of(&XmlElement::parse(xml.as_bytes()).unwrap())
+    ClusterStatus::of(&XmlElement::parse(xml.as_bytes()).unwrap(), WallTime(0))
 }
 
 /// Returns the state as the command gets it from an agent.
@@ -18,7 +24,7 @@ fn reported(state: &ClusterState) -> ClusterStatus {
 }
 
 fn page(state: &ClusterState) -> String {
-    super::page(&reported(state))
+    text::page(&reported(state))
 }
 
 #[test]
@@ -318,7 +324,7 @@ fn json_uses_the_names_of_the_yang_module() {
         <member><name>n2</name><last-contact>12</last-contact><progress>\
         <match-index>7</match-index><lag>13</lag><state>probe</state></progress></member>\
         </cluster-state>";
-    let state = ClusterStatus::of(&XmlElement::parse(xml.as_bytes()).unwrap());
+    let state = parsed(xml);
     let json = serde_json::to_value(&state).unwrap();
     let hint = "- Changes that were answered with ok before every member had them: 3 since the \
                 start, the last one without n2, n3 at 2026-11-21T13:59:59Z.";
@@ -379,8 +385,59 @@ fn nothing_is_called_well_if_there_may_be_unseen_alarms() {
         let xml = xml(&ClusterState { phase, ..state(three()) });
         let start = xml.split("<alarm-count>").next().unwrap();
         let state = parsed(&format!("{start}{count}</cluster-state>"));
-        let page = super::page(&state);
+        let page = text::page(&state);
         assert!(page.contains(part) && !page.contains("All 3 voters"), "{page}");
         assert_eq!(exit_status(&state), status);
     }
+}
+
+/// Returns XML with one instance of a node and of all nodes below it. Adds the JSON pointer of each leaf.
+fn filled(schema: &Schema, id: NodeId, above: &str, pointers: &mut Vec<String>) -> String {
+    let node = schema.node(id);
+    let is_repeated = matches!(node.kind, NodeKind::List(_) | NodeKind::LeafList(_));
+    let pointer = format!("{above}/{}{}", node.name, if is_repeated { "/0" } else { "" });
+
+    let content = match node.type_id() {
+        Some(type_id) => {
+            pointers.push(pointer);
+            if type_text(schema, type_id).contains("true") { "true" } else { "7" }.to_owned()
+        }
+        None => node.children.iter().map(|it| filled(schema, *it, &pointer, pointers)).collect(),
+    };
+    format!("<{0}>{content}</{0}>", node.name)
+}
+
+#[test]
+fn json_has_each_leaf_of_the_state() {
+    let schema = &server(NO_FEATURES).schema;
+    let top = schema.child(None, Some("urn:quorate:cluster"), "cluster-state").found().unwrap();
+    let mut pointers = Vec::new();
+    let state = parsed(&filled(schema, top, "", &mut pointers));
+
+    let json = serde_json::json!({ "cluster-state": state });
+    let has_value = |pointer: &String| {
+        let text = json.pointer(pointer).map(ToString::to_string).unwrap_or_default();
+        ["7", "\"7\"", "true"].contains(&&*text)
+    };
+    assert!(pointers.len() > 100, "{pointers:?}");
+    pointers.retain(|pointer| !has_value(pointer));
+    assert_eq!(pointers, [""; 0], "add these leafs to `ClusterStatus`");
+}
+
+#[test]
+fn show_cluster_calls_a_learner_so_and_has_an_alarm_of_all_members_once() {
+    let learner = MemberState { voter: false, ..member("n3") };
+    let mut state = state(vec![own("n1"), member("n2"), learner]);
+    for member in ["n2", "n3"] {
+        let [id, cause] = ["too-few-voters", "Too few."].map(str::to_owned);
+        state
+            .member_alarms
+            .push((member.into(), ReportedAlarm { id, cause, ..Default::default() }));
+    }
+
+    let lines = super::show::lines(&reported(&state));
+    let rows = lines.iter().skip_while(|it| !it.starts_with("NAME")).skip(1).take(3);
+    let roles = Vec::from_iter(rows.filter_map(|row| row.split_whitespace().nth(2)));
+    assert_eq!(roles, ["leader", "follower", "learner"]);
+    assert_eq!(lines.iter().filter(|it| it.contains("Too few")).count(), 1, "{lines:#?}");
 }

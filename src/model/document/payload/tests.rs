@@ -433,7 +433,7 @@ const EVERYTHING: &str = "<box xmlns=\"urn:m\"><name>a &lt;&amp;&gt; ]]&gt; é</
 fn printed_data_is_parsed_into_the_same_tree() {
     let schema = schema();
     let once = print(&schema, &tree(&schema, EVERYTHING));
-    assert_eq!(once, EVERYTHING);
+    assert_eq!(once, EVERYTHING.replace("</blob>", "</blob>\n").replace("</raw>", "</raw>\n"));
 }
 
 #[test]

@@ -313,7 +313,7 @@ fn get_schema_returns_the_text_of_a_module() {
         let data = "<data xmlns=\"urn:ietf:params:xml:ns:yang:ietf-netconf-monitoring\">";
         let text = sent.split_once(data).map(|(_, text)| text.trim_start().to_owned());
         assert!(text.is_some_and(|text| text.starts_with(start)), "{sent}");
-        assert!(sent.contains("</data></rpc-reply>\n##\n"), "{sent}");
+        assert!(sent.contains("</data>\n</rpc-reply>\n##\n"), "{sent}");
     }
     for inner in [
         "<identifier>nowhere</identifier>",

@@ -88,7 +88,10 @@ fn selected_nodes_are_returned_with_their_ancestors_and_keys() {
             "<top xmlns=\"urn:m\"><item><id>2</id>\
              <deep><sub><k>p</k><v>q</v></sub></deep></item></top>",
         ),
-        ("/top/any", "<top xmlns=\"urn:m\"><any><thing xmlns=\"urn:x\">hidden</thing></any></top>"),
+        (
+            "/top/any",
+            "<top xmlns=\"urn:m\"><any><thing xmlns=\"urn:x\">hidden</thing></any>\n</top>",
+        ),
     ] {
         let selected = selected(expression);
         let printed = String::from_utf8(print_all(schema(), &selected)).unwrap();

@@ -43,6 +43,13 @@ pub(crate) struct AttendSettings {
     pub(crate) fence: Option<FenceSettings>,
 }
 
+impl AttendSettings {
+    /// Returns whether the agent may name the addresses. It has fewer privileges than this process.
+    fn takes_addresses(&self) -> bool {
+        self.addresses.is_empty() && self.interface.is_some()
+    }
+}
+
 /// The state that the parts of the process share. They run on one thread.
 #[derive(Default)]
 struct Attending {
@@ -159,6 +166,7 @@ impl AgentLink<'_> {
             };
             let answer: AttendAnswer = serde_json::from_str(&line)?;
             if let Some(addresses) = &answer.addresses
+                && self.settings.takes_addresses()
                 && answer.addresses != self.offered
             {
                 // The permit was for the earlier addresses.
@@ -188,10 +196,17 @@ impl AgentLink<'_> {
     /// Replaces the addresses by those of the cluster. After an error, hooks and the fence go on.
     async fn take_addresses(&mut self, list: &str, last_answer: Option<&AttendAnswer>) {
         self.offered = Some(list.to_owned());
+        let addresses = match VirtualAddress::list_of_cluster(list) {
+            Ok(addresses) => addresses,
+            Err(error) => {
+                tracing::error!(addresses = list, error, "refused the addresses of the cluster");
+                return;
+            }
+        };
+
         self.holder.revoke();
         self.act(last_answer);
 
-        let addresses = Vec::from_iter(list.split(", ").flat_map(str::parse::<VirtualAddress>));
         match self.network.replace(&addresses).await {
             Ok(()) => {
                 tracing::info!(addresses = list, "took the virtual addresses from the cluster");
@@ -218,8 +233,7 @@ impl AgentLink<'_> {
             configured: Some(self.network.configured()),
             fence: self.fence.report(),
             has_gate: self.holder.has_gate(),
-            takes_addresses: self.settings.addresses.is_empty()
-                && self.settings.interface.is_some(),
+            takes_addresses: self.settings.takes_addresses(),
         }
     }
 

@@ -60,6 +60,19 @@ impl fmt::Display for VirtualAddress {
 }
 
 impl VirtualAddress {
+    /// Parses the addresses that an agent names, which are separated by commas.
+    ///
+    /// # Errors
+    /// One of them is not valid, or is a loopback address, which local services may trust.
+    pub fn list_of_cluster(list: &str) -> Result<Vec<Self>, &'static str> {
+        let addresses: Vec<Self> =
+            list.split_terminator(", ").map(str::parse).collect::<Result<_, _>>()?;
+        if addresses.iter().any(|address| address.ip.to_canonical().is_loopback()) {
+            return Err("a loopback address must be given with --address");
+        }
+        Ok(addresses)
+    }
+
     /// Returns whether `other` is another address with the same prefix.
     pub fn is_neighbour_of(self, other: IpAddr) -> bool {
         let equal_bits = match (self.ip, other) {
@@ -199,5 +212,16 @@ mod tests {
     #[test]
     fn the_checksum_is_that_of_the_example_in_rfc_1071() {
         assert_eq!(checksum(&[0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7]), !0xddf2);
+    }
+
+    #[test]
+    fn the_addresses_of_a_cluster_are_taken_whole_and_never_on_loopback() {
+        let count = |list| VirtualAddress::list_of_cluster(list).map(|all| all.len()).ok();
+
+        assert_eq!(count("192.0.2.1/24, 2001:db8::1/64"), Some(2));
+        for list in ["127.0.0.2/8", "::1/128", "::ffff:127.0.0.1/128", "192.0.2.1/24, 224.0.0.1/4"]
+        {
+            assert_eq!(count(list), None, "{list}");
+        }
     }
 }

@@ -21,7 +21,7 @@ mod long {
         }
         chassis.start_both();
 
-        for id in 1..=3 {
+        for id in 1..=4 {
             chassis.card(1).pause();
             await_write(&chassis, 0, id);
             chassis.agent(1).await_end();
@@ -29,9 +29,12 @@ mod long {
             let since = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
             chassis.bring_back(1);
             let waited = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap() - since;
-            assert!(waited.as_secs() >= 10 * u64::from(id - 1), "{waited:?}");
+            assert!(id == 1 || waited.as_secs() >= 10, "{waited:?}");
         }
-        check_fence_runs(&chassis, 3);
+        check_fence_runs(&chassis, 4);
+
+        // Nothing has shown that the card is slow.
+        assert_eq!(chassis.card(0).agent.log().matches("delay_s=10").count(), 3);
     }
 
     #[test]

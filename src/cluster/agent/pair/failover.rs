@@ -3,7 +3,9 @@
 use crate::agent::context::Context;
 use crate::agent::pair::Pairing;
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::limits::{FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, TICKS_AT_ONCE};
+use crate::limits::{
+    FENCE_PAUSE_MS, FENCE_PAUSE_MS_MAX, PAIR_REPORT_MS, SLOW_FLUSH_PERCENT, TICKS_AT_ONCE,
+};
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::entry::{Author, Body, Entry, Seat, Task};
@@ -91,6 +93,18 @@ impl Pairing {
         let is_silent = failover.silent_ms > PAIR_REPORT_MS && !context.node.is_only_voter();
         let is_busy = is_silent || failover.is_under_way() || self.test.is_some();
         self.partner_in_pair(context).is_none() || !is_busy && !self.stops
+    }
+
+    /// Records a sign that the partner takes part. A card that goes on after a long silence on the
+    /// same connection is slow, because a pulled one would have connected again.
+    pub(super) fn heard_partner(&mut self, context: &Context) {
+        let now = context.now.monotonic;
+        let long_ms = Self::fence_after_ms(context).saturating_mul(SLOW_FLUSH_PERCENT) / 100;
+        if self.failover.silent_ms >= long_ms && self.reports.has_spoken {
+            self.back_off.partner_is_slow();
+        }
+
+        self.failover.heard_partner(now);
     }
 
     /// Returns the boot of the partner that was fenced or has stopped, once.

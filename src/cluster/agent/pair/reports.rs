@@ -8,7 +8,7 @@ use crate::limits::PAIR_REPORT_MS;
 use crate::logging;
 use crate::raft::is_frame_of_leader;
 use crate::replication::message::PeerMessage;
-use crate::replication::pair::{CardState, PairReport};
+use crate::replication::pair::{CardState, PairReport, YieldReason};
 use crate::replication::shared::Serial;
 use crate::rules::Rule;
 use quorate_model::attend::AttendTrouble;
@@ -22,6 +22,8 @@ pub(super) struct ReportExchange {
     repeat_at: Timestamp,
     /// The time at which the partner has last connected.
     pub(super) connected_at: Timestamp,
+    /// True if it has sent a report since then.
+    pub(super) has_spoken: bool,
     pub(super) heard: Option<PairReport>,
     /// The first report since which this card has decided alone.
     alone_since: Option<Serial>,
@@ -75,6 +77,7 @@ impl Pairing {
     pub(in crate::agent) fn meet_partner(&mut self, context: &Context) {
         self.back_off.partner_is_back(context.now.monotonic);
         self.reports.connected_at = context.now.monotonic;
+        self.reports.has_spoken = false;
         self.reports.repeat_at = context.now.monotonic;
     }
 
@@ -102,7 +105,7 @@ impl Pairing {
 
         // A quarantined partner runs, but never acknowledges an entry again.
         if !matches!(message, PeerMessage::Quarantined { .. } | PeerMessage::Restored) {
-            self.failover.heard_partner(context.now.monotonic);
+            self.heard_partner(context);
         }
 
         match message {
@@ -131,6 +134,11 @@ impl Pairing {
         let is_old = self.reports.heard.is_some_and(|heard| heard.serial >= report.serial);
         if self.partner != Some(from) || is_old {
             return;
+        }
+
+        self.reports.has_spoken = true;
+        if report.card.yields == Some(YieldReason::Disk) {
+            self.back_off.partner_is_slow();
         }
 
         // A report from before this card was alone proves nothing.

@@ -5,18 +5,15 @@ use super::frame::{self, FrameError};
 use super::greeting::{ConnectionPurpose, Greeting, Opening, PeerMismatch, TAKEN_OVER, one_line};
 use super::link::{LinkIdentity, LinkStage};
 use super::meeting::TakeoverNews;
-use super::roster::Standing;
 use super::server::PeerContext;
 use super::tls::key_of;
-use super::{PeerEvent, meeting, models, snapshot};
+use super::{PeerEvent, meeting, models};
 use crate::limits::{
-    PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN,
-    PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_YIELD_MS,
+    PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_YIELD_MS,
 };
 use crate::runtime::random;
 use crate::runtime::shutdown::Shutdown;
-use quorate_cluster::agent::effects::{PeerAddress, SendSnapshot};
-use quorate_cluster::raft::Delivery;
+use quorate_cluster::agent::effects::PeerAddress;
 use quorate_cluster::replication::message::{Lane, PeerMessage};
 use quorate_model::base::ids::{Digest, Lineage};
 use quorate_model::base::models::ServedModels;
@@ -26,7 +23,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpStream, ToSocketAddrs};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsConnector, TlsStream};
 
 /// The time limit for each step of opening a connection.
@@ -314,7 +311,8 @@ async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), Di
     }
 }
 
-async fn open_in_time(
+/// Opens a connection like `open`, with a time limit.
+pub(super) async fn open_in_time(
     shared: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
@@ -457,92 +455,11 @@ pub(super) fn set_options(stream: &TcpStream) {
     }
 }
 
-/// Sends a snapshot, and reports the result to the agent.
-pub(super) async fn send_snapshot(
-    shared: Arc<PeerContext>,
-    wanted: SendSnapshot,
-    mut stop: Shutdown,
-) {
-    let SendSnapshot { to, index, frame } = wanted;
-    let began = Instant::now();
-    let sent = tokio::select! {
-        () = stop.requested() => None,
-        sent = Box::pin(try_snapshot(&shared, to, index, frame)) => Some(sent),
-    };
-    shared.sending.end(index);
-    let delivery = match sent {
-        Some(Ok(())) => {
-            tracing::info!(member = to.0, index = index.0, "snapshot sent");
-            Delivery::Arrived
-        }
-        Some(Err(error)) => {
-            tracing::warn!(
-                member = to.0,
-                index = index.0,
-                error,
-                "could not send a snapshot, trying again later"
-            );
-            if shared.links.current(to).is_some() {
-                let why = format!("it cannot receive the snapshot that it needs: {error}");
-                shared.tell_refusal(to, why);
-            }
-            // Wait before the failure is reported, because Raft then sends the next snapshot
-            // immediately.
-            tokio::select! {
-                () = stop.requested() => {}
-                () = sleep(pause_after(began.elapsed())) => {}
-            }
-            Delivery::Failed
-        }
-        None => Delivery::Failed,
-    };
-    shared.events.tell(PeerEvent::SnapshotSent { to, delivery }).await;
-}
-
-/// Returns the delay after a failed transfer. It is usually much longer than the transfer, so that
-/// a member with a full disk does not receive snapshots all the time.
-fn pause_after(sending: Duration) -> Duration {
-    let (min, max) = (PEER_SNAPSHOT_PAUSE_MS_MIN, PEER_SNAPSHOT_PAUSE_MS_MAX);
-    sending.saturating_mul(10).clamp(Duration::from_millis(min), Duration::from_millis(max))
-}
-
-async fn try_snapshot(
-    shared: &PeerContext,
-    to: quorate_model::base::ids::Incarnation,
-    index: quorate_model::base::ids::LogIndex,
-    frame: Vec<u8>,
-) -> Result<(), String> {
-    // This node leads and has applied its log, so there is only one record of each member.
-    let peer = match shared.roster.standing(to) {
-        Standing::Member(named) => named.into_iter().next(),
-        Standing::Removed | Standing::Unknown => None,
-    };
-    let peer = peer.ok_or("the node is not a member")?;
-    let opened = open_in_time(shared, &peer, ConnectionPurpose::Snapshot).await;
-    let (mut stream, _) = opened.map_err(|error| error.to_string())?;
-    let disk = Arc::clone(&shared.disk);
-    snapshot::send(&mut stream, disk, index, frame).await.map_err(|error| error.to_string())
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{RetryDelay, pause_after};
-    use crate::limits::{
-        PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_SNAPSHOT_PAUSE_MS_MAX,
-        PEER_SNAPSHOT_PAUSE_MS_MIN,
-    };
+    use super::RetryDelay;
+    use crate::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN};
     use std::time::Duration;
-
-    #[test]
-    fn failing_transfers_take_a_tenth_of_the_time() {
-        for (sending, pause) in [
-            (0, PEER_SNAPSHOT_PAUSE_MS_MIN),
-            (700, 7000),
-            (PEER_SNAPSHOT_PAUSE_MS_MAX, PEER_SNAPSHOT_PAUSE_MS_MAX),
-        ] {
-            assert_eq!(pause_after(Duration::from_millis(sending)), Duration::from_millis(pause));
-        }
-    }
 
     #[test]
     fn delays_grow_to_a_second() {

@@ -203,6 +203,15 @@ impl Links {
         self.begun.subscribe()
     }
 
+    /// Waits until another process of a member has connected than the present one, if there is any.
+    pub(super) async fn restarted(&self, peer: Incarnation) {
+        let mut begun = self.begun();
+        let boot = || self.current(peer).map(|link| link.identity.boot);
+
+        let before = boot();
+        while begun.changed().await.is_ok() && boot().is_none_or(|now| Some(now) == before) {}
+    }
+
     /// Returns the member lists from the greetings of all connected members.
     pub(super) fn greetings(&self) -> Vec<(Incarnation, MemberList)> {
         let current = self.lock();

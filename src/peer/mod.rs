@@ -33,6 +33,7 @@ mod snapshot;
 pub(crate) mod snapshot_files;
 mod time_stamp;
 mod tls;
+mod transfers;
 mod work;
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 use super::addresses::SeenAddresses;
 use super::authority::{MemberName, Proof};
 use super::connect::{
-    HANDSHAKE_TIMEOUT, keep_connected, read_opening, send_snapshot, set_options, shown_key,
-    write_opening,
+    HANDSHAKE_TIMEOUT, keep_connected, read_opening, set_options, shown_key, write_opening,
 };
 use super::credentials::certified;
 use super::forks::StoredFork;
@@ -15,7 +14,8 @@ use super::meeting::{tell_of_takeover, watch_seeds};
 use super::notes::Notes;
 use super::roster::{Roster, Standing};
 use super::tls::{JOIN_PROTOCOL, PEER_PROTOCOL, SEED_PROTOCOL, Tls, is_certificate_of};
-use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join, snapshot};
+use super::transfers::{Receiving, receive_snapshot, send_snapshot};
+use super::{PeerEvent, PeerEventSender, PeerEvents, PeerHandle, SentSnapshots, join};
 use crate::limits::{PEER_BULK_EVENTS_MAX, PEER_PROMPT_EVENTS_MAX, PEER_SNAPSHOTS_MAX};
 use crate::runtime::admission::{AdmissionControl, ConnectionPlace};
 use crate::runtime::clock;
@@ -38,7 +38,7 @@ use quorate_model::yang::schema::Schema;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsStream};
 
@@ -98,8 +98,7 @@ pub(super) struct PeerContext {
     pub(super) forks: Vec<StoredFork>,
     pub(super) terms: join::JoinTerms,
     pub(super) agent: AgentHandle,
-    /// Allows one incoming snapshot at a time.
-    receiving: Semaphore,
+    pub(super) receiving: Receiving,
     notes: Mutex<Notes>,
     /// Limits the log lines about refused join requests.
     refusals: RareLine,
@@ -166,7 +165,7 @@ impl PeerServer {
             contacts,
             terms: settings.terms,
             agent,
-            receiving: Semaphore::new(1),
+            receiving: Receiving::default(),
             notes: Mutex::default(),
             refusals: RareLine::default(),
             strangers: RareLine::default(),
@@ -473,25 +472,7 @@ impl PeerContext {
                 self.forget_note(from);
                 self.run(&link, lane, stream);
             }
-            ConnectionPurpose::Snapshot => {
-                let Ok(_one) = self.receiving.try_acquire() else {
-                    let why = "this member is already receiving another snapshot".to_owned();
-                    return Ok(write_opening(&mut stream, &Opening::Refused(why)).await?);
-                };
-                write_opening(&mut stream, &answer).await?;
-                let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
-                let received = tokio::select! {
-                    () = self.roster.wait_until_removed(from) => return Ok(()),
-                    received = snapshot::receive(&mut stream, from, disk, schema, &self.events) => received,
-                };
-                if let Err(error) = received {
-                    tracing::warn!(
-                        member = from.0,
-                        %error,
-                        "could not receive a snapshot, the sender will try again"
-                    );
-                }
-            }
+            ConnectionPurpose::Snapshot => receive_snapshot(self, stream, from, &answer).await?,
         }
         Ok(())
     }

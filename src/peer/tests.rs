@@ -56,6 +56,7 @@ struct Member {
     questions: mpsc::Receiver<AgentRequest>,
     address: String,
     directory: TempDir,
+    disk: Arc<dyn Disk>,
     stop: ShutdownSender,
     serving: JoinHandle<()>,
 }
@@ -128,7 +129,7 @@ impl Member {
             members: MemberList::default(),
             contacts: Vec::new(),
             seeds: Vec::new(),
-            disk,
+            disk: Arc::clone(&disk),
             schema: schema(),
         };
         let (handle, events, server) = open(settings);
@@ -143,7 +144,18 @@ impl Member {
         let agent = AgentHandle::new(asking, views, ends);
         let serving = tokio::spawn(server.serve(agent, AdmissionControl::default(), shutdown));
         let address = address.to_string();
-        Self { incarnation, key, handle, events, questions, address, directory, stop, serving }
+        Self {
+            incarnation,
+            key,
+            handle,
+            events,
+            questions,
+            address,
+            directory,
+            disk,
+            stop,
+            serving,
+        }
     }
 
     fn at(&self, address: &str) -> PeerAddress {

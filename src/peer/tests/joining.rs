@@ -1,6 +1,7 @@
 //! Tests the transfer of snapshots, and how nodes join the cluster.
 
 use super::*;
+use crate::limits::PEER_SNAPSHOT_STALL_S;
 use quorate_cluster::level;
 
 fn meta(index: u64) -> SnapshotMeta {
@@ -83,9 +84,91 @@ async fn a_received_snapshot_is_durable_and_decoded_and_both_sides_know_it() {
     assert_eq!((read.revision, read.running), (state.revision, state.running));
     second.stop.request();
     second.serving.await.unwrap();
+    drop(second.disk);
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(second.directory.path()).unwrap());
     let mut reader = SnapshotReader::open(disk, LogIndex(7)).unwrap();
     while reader.read().unwrap().is_some() {}
+}
+
+/// Returns the address of a proxy whose connections freeze after 100 kB, and the count of those.
+async fn freezing_proxy(target: String) -> (String, watch::Receiver<usize>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (frozen, count) = watch::channel(0);
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let Ok(mut server) = TcpStream::connect(&target).await else { continue };
+            let frozen = frozen.clone();
+            tokio::spawn(async move {
+                let (from_client, mut to_client) = client.split();
+                let (mut from_server, mut to_server) = server.split();
+                let mut first_bytes = from_client.take(100_000);
+                tokio::select! {
+                    _ = tokio::io::copy(&mut first_bytes, &mut to_server) => {}
+                    _ = tokio::io::copy(&mut from_server, &mut to_client) => {}
+                }
+                if first_bytes.limit() == 0 {
+                    frozen.send_modify(|count| *count += 1);
+                    std::future::pending::<()>().await;
+                }
+            });
+        }
+    });
+    (address, count)
+}
+
+/// Lets a member send a snapshot to the member 2, with a first frame of this length.
+fn begin_snapshot(sender: &Member, frame_bytes: usize) {
+    let (to, index, frame) = (Incarnation(2), LogIndex(7), vec![9; frame_bytes]);
+    sender.handle.send_snapshot(SendSnapshot { to, index, frame }).unwrap();
+}
+
+async fn delivery(sender: &mut Member) -> Delivery {
+    loop {
+        if let PeerEvent::SnapshotSent { delivery, .. } = sender.event().await {
+            return delivery;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_frozen_transfer_makes_way_when_either_end_returns_at_another_address() {
+    for returning in [1, 2] {
+        let authority = create("lab").unwrap();
+        let mut first = Member::start(&authority, own(1)).await;
+        let mut second = Member::start(&authority, own(2)).await;
+        let (proxy, mut frozen) = freezing_proxy(second.address.clone()).await;
+        let list = members(vec![first.at(""), second.at(&proxy)]);
+        second.handle.set_peers(list.clone());
+        first.handle.set_peers(list);
+        first.connected().await;
+
+        write_snapshot(&first.directory, Arc::clone(&first.disk), 7);
+        begin_snapshot(&first, 200_000);
+        frozen.wait_for(|count| *count == 1).await.unwrap();
+
+        let again = LocalMember { boot: Boot { counter: 2, nonce: 7 }, ..own(returning) };
+        let again = Member::start(&authority, again).await;
+        let place = if returning == 1 { &mut first } else { &mut second };
+        std::mem::replace(place, again).end().await;
+        let list = members(vec![first.at(""), second.here()]);
+        second.handle.set_peers(list.clone());
+        first.handle.set_peers(list);
+
+        // By itself, the first transfer would end only after twice this time.
+        let next = timeout(Duration::from_secs(PEER_SNAPSHOT_STALL_S / 2), async {
+            if returning == 1 {
+                write_snapshot(&first.directory, Arc::clone(&first.disk), 7);
+            } else {
+                assert_eq!(delivery(&mut first).await, Delivery::Failed);
+            }
+            begin_snapshot(&first, 1);
+            while delivery(&mut first).await == Delivery::Failed {
+                begin_snapshot(&first, 1);
+            }
+        });
+        assert!(next.await.is_ok(), "member {returning} has returned");
+    }
 }
 
 fn applicant(member: &Member, authority: &Authority) -> JoinSettings {

@@ -281,6 +281,7 @@ impl Engine {
     fn run(&mut self, mut inbox: Inbox, replayed: oneshot::Sender<()>) -> Result<(), EngineError> {
         self.pulse.progress.watch_this_thread();
         self.peers.work().progress.watch_this_thread();
+        self.peers.work().progress.watch_counted_steps();
 
         if self.agent.room().is_full() {
             self.free_log_space();

@@ -39,6 +39,8 @@ pub(crate) const PEER_WORKING_MS: u64 = 50;
 pub(crate) const PEER_STIRRED_MS: u64 = 1_000;
 /// Milliseconds for which an agent whose step makes no progress counts as alive.
 pub(crate) const AGENT_WORK_MS_MAX: u64 = 10_000;
+/// Milliseconds of processor time without a counted step after which members go on without an agent.
+pub(crate) const UNCOUNTED_MS_MAX: u64 = 20_000;
 /// Milliseconds for which the use of a processor counts as progress. Then it is an endless loop.
 pub(crate) const COMPUTING_MS_MAX: u64 = 600_000;
 /// Milliseconds per MiB that a write to the log may take. The agent that waits for the write counts

@@ -6,7 +6,9 @@
 //! long: computations, and long writes. If the disk does not even complete a short write, another
 //! leader must be elected.
 
-use crate::limits::{AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS};
+use crate::limits::{
+    AGENT_WORK_MS_MAX, DISK_MS_PER_MIB, PEER_STIRRED_MS, PEER_WORKING_MS, UNCOUNTED_MS_MAX,
+};
 use crate::runtime::clock;
 use crate::runtime::progress::ThreadProgress;
 use portable_atomic::{AtomicBool, AtomicU64, Ordering};
@@ -102,8 +104,11 @@ impl Work {
     /// Returns whether the agent is busy, but not for too long.
     pub(super) fn goes_on(&self) -> bool {
         let now = clock::now();
-        let since = self.computes_since.load(Ordering::Relaxed);
-        if since != 0 && self.progress.stalled_ms(Timestamp(since), now) < AGENT_WORK_MS_MAX {
+        let since = Timestamp(self.computes_since.load(Ordering::Relaxed));
+        if since.0 != 0
+            && self.progress.stalled_ms(since, now) < AGENT_WORK_MS_MAX
+            && self.progress.uncounted_ms(since) < UNCOUNTED_MS_MAX
+        {
             return true;
         }
         [&self.thread, &self.long_write].iter().any(|until| now.0 < until.load(Ordering::Relaxed))

@@ -2,18 +2,23 @@
 
 use super::lock;
 use crate::limits::COMPUTING_MS_MAX;
+use quorate_model::base::steps;
 use quorate_model::base::time::Timestamp;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
 
 /// A shorter step is not worth a question to the kernel.
 const SHORT_STEP_MS: u64 = 1_000;
+/// The unit of the times in `/proc`, on all architectures that Linux has except Alpha.
+const TICK_MS: u64 = 10;
 
 /// The signs of life of one thread. Without `/proc`, it has none.
 #[derive(Debug, Default)]
 pub(crate) struct ThreadProgress {
     stat: OnceLock<File>,
+    has_stepped: OnceLock<&'static AtomicBool>,
     last: Mutex<Sighting>,
 }
 
@@ -23,6 +28,8 @@ struct Sighting {
     at: Timestamp,
     processor_ticks: u64,
     progressed_at: Timestamp,
+    /// The value of `processor_ticks` when a counted step was last seen.
+    stepped_ticks: u64,
 }
 
 impl ThreadProgress {
@@ -31,6 +38,19 @@ impl ThreadProgress {
         if let Ok(stat) = File::open("/proc/thread-self/stat") {
             self.stat.get_or_init(|| stat);
         }
+    }
+
+    /// Also watches the steps that the calling thread counts. Only one watcher of a thread can do that.
+    pub(crate) fn watch_counted_steps(&self) {
+        self.has_stepped.get_or_init(steps::watch_this_thread);
+    }
+
+    /// Returns the processor time that the thread has used since `began` and its last counted step,
+    /// as far as `stalled_ms` has seen that.
+    pub(crate) fn uncounted_ms(&self, began: Timestamp) -> u64 {
+        let last = lock(&self.last);
+        let ticks = last.processor_ticks.saturating_sub(last.stepped_ticks);
+        if last.at > began { ticks.saturating_mul(TICK_MS) } else { 0 }
     }
 
     /// Returns for how long the step that has begun at `began` has made no progress.
@@ -45,6 +65,11 @@ impl ThreadProgress {
         if is_runnable || last.at > began && ticks > last.processor_ticks {
             last.progressed_at = now;
         }
+        let has_stepped =
+            self.has_stepped.get().is_some_and(|it| it.swap(false, Ordering::Relaxed));
+        if has_stepped || last.at <= began {
+            last.stepped_ticks = ticks;
+        }
         last.at = now;
         last.processor_ticks = ticks;
         now.ms_since(last.progressed_at.max(began))
@@ -58,13 +83,16 @@ impl ThreadProgress {
 
         let mut fields = text.rsplit_once(") ")?.1.split(' ');
         let is_runnable = fields.next()? == "R";
-        Some((is_runnable, fields.nth(10)?.parse().ok()?))
+        let in_program: u64 = fields.nth(10)?.parse().ok()?;
+        let in_kernel: u64 = fields.next()?.parse().ok()?;
+        Some((is_runnable, in_program.saturating_add(in_kernel)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::{COMPUTING_MS_MAX, ThreadProgress, Timestamp};
+    use quorate_model::base::steps::Steps;
     use std::sync::Barrier;
 
     #[test]
@@ -76,6 +104,24 @@ mod tests {
         progress.watch_this_thread();
         assert_eq!(after(60_000), 0);
         assert_eq!(after(COMPUTING_MS_MAX), COMPUTING_MS_MAX);
+    }
+
+    #[test]
+    fn processor_time_adds_up_until_a_counted_step_or_the_next_task() {
+        let progress = ThreadProgress::default();
+        progress.watch_this_thread();
+        progress.watch_counted_steps();
+        let uncounted = |began| {
+            progress.stalled_ms(Timestamp(began), Timestamp(began + 60_000));
+            progress.uncounted_ms(Timestamp(began))
+        };
+
+        while uncounted(0) < 30 {}
+        Steps::only(1).take(1).unwrap();
+        assert_eq!(uncounted(0), 0);
+
+        while uncounted(0) < 30 {}
+        assert_eq!(uncounted(70_000), 0);
     }
 
     #[test]

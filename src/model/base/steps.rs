@@ -1,6 +1,27 @@
 //! Long computations count their steps, so that they can be stopped.
 
 use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+thread_local! {
+    static HAS_STEPPED: Cell<Option<&'static AtomicBool>> = const { Cell::new(None) };
+}
+
+/// Returns a flag that each step of the calling thread sets. An endless loop is unlikely to count any.
+/// The flag is never freed.
+pub fn watch_this_thread() -> &'static AtomicBool {
+    let flag = Box::leak(Box::default());
+    HAS_STEPPED.set(Some(flag));
+    flag
+}
+
+/// Notes a step for `watch_this_thread`.
+#[inline]
+pub(crate) fn note_step() {
+    if let Some(flag) = HAS_STEPPED.get() {
+        flag.store(true, Ordering::Relaxed);
+    }
+}
 
 /// The steps that a computation may take.
 ///
@@ -38,6 +59,8 @@ impl<'a> Steps<'a> {
     /// # Errors
     /// Fewer steps are left. After this error, the computation must end as soon as it can.
     pub fn take(&self, steps: u64) -> Result<(), Stopped> {
+        note_step();
+
         let mut left = self.left.get();
         while left < steps {
             match (self.grant)() {

@@ -8,7 +8,8 @@ models:
   # The modules to implement, and their features, as in the settings of the agent.
   modules: [ietf-interfaces, iana-if-type]
   features: []
-  # The texts of your modules, by their names. Beyond 1 MiB, add them to /usr/share/quorate/yang in the image.
+  # The texts of your modules, by their names, such as acme or acme@2024-01-01.
+  # Beyond 1 MiB, add them to /usr/share/quorate/yang in the image.
   files: {}
 
 # The tables [[users]] of the settings. They are stored in a Secret.
@@ -16,6 +17,19 @@ users: []
 # - name: ann
 #   admin: true
 #   authorized-keys: ["ssh-ed25519 AAAA..."]
+
+# Further settings of the agent, in the structure of quorate.toml. They override those of the chart.
+settings: {}
+#   http: {listen: "0.0.0.0:9339"}   # RESTCONF, gNMI and the web page
+#   applications:
+#     required: [{name: driver, paths: ["/acme-unit:unit"]}]
+
+# Further ports of the Service for clients.
+ports: {}
+#   gnmi: 9339
+
+# Your own Secrets, such as certificates. Their keys become files beside the settings.
+secrets: []
 
 # The memory limit, in Mi or Gi, is also the budget of the agent.
 resources:
@@ -31,3 +45,6 @@ application:
 
 # A Secret whose key `secret` has at least 32 random characters. By default, the chart creates one.
 existingSecret: ""
+
+# An upgrade is refused while it would end the majority. Its error has the value for a repair.
+repair: ""

@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
@@ -19,8 +20,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(sys.argv[1]).resolve()
+EARLIER_CHART = ROOT / "netconf-tests/data/chart-0.1.6.tgz"
 PATH = "/usr/sbin:/usr/bin"
-MODEL = 'module unit { namespace "urn:unit"; prefix u; container unit { %s } }'
+MODEL = 'module unit { namespace "urn:unit"; prefix u; revision %s; container unit { %s } }'
 LEAFS = ["leaf label { type string; }", "leaf place { type string; }"]
 SIDECAR = """import quorate
 app = quorate.Application("sidecar")
@@ -97,7 +99,9 @@ def template_of(name):
 def files_of(volume):
     for source in volume.get("projected", {}).get("sources", [volume]):
         if "configMap" in source:
-            yield from get("configmap", source["configMap"]["name"])["data"].items()
+            files = get("configmap", source["configMap"]["name"])["data"]
+            paths = {item["key"]: item["path"] for item in source["configMap"].get("items", [])}
+            yield from ((paths.get(key, key), text) for key, text in files.items())
         if "secret" in source:
             for name, content in get("secret", source["secret"]["name"])["data"].items():
                 yield name, base64.b64decode(content).decode()
@@ -127,6 +131,8 @@ class Pod:
             folder.mkdir(parents=True, exist_ok=True)
             os.chown(folder, 0, spec["securityContext"]["fsGroup"])
             folder.chmod(0o2777)
+            for earlier in folder.glob("*.yang"):
+                earlier.unlink()
             for name, content in files_of(volume):
                 (folder / name).write_text(content)
                 (folder / name).chmod(0o440)
@@ -188,7 +194,7 @@ def prepare_machine():
 def install():
     run("ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", "ann")
     values = {
-        "models": {"modules": ["unit"], "files": {"unit": MODEL % LEAFS[0]}},
+        "models": {"modules": ["unit"], "files": {"unit": MODEL % ("2023-01-01", LEAFS[0])}},
         "users": [{"name": "ann", "admin": True, "authorized-keys": [Path("ann.pub").read_text()]}],
         "application": {
             "image": "python",
@@ -196,7 +202,57 @@ def install():
             "env": [{"name": "PYTHONPATH", "value": "/opt/python"}],
         },
     }
-    run("helm", "install", "unit", ROOT / "conf/chart", "--values=-", text=json.dumps(values))
+    run("helm", "install", "unit", EARLIER_CHART, "--values=-", text=json.dumps(values))
+
+
+def upgrade(*flags):
+    """Returns the error of a refused upgrade."""
+    command = ["helm", "upgrade", "unit", ROOT / "conf/chart", "--reuse-values", *flags]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    return done.stderr if done.returncode else None
+
+
+def report_ready(number, is_ready):
+    status = {"status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]}}
+    words = f"patch pod unit-{number} --subresource=status --patch"
+    run("kubectl", *words.split(), json.dumps(status))
+
+
+def check_failed_upgrade(pods, spec):
+    """The pods of the last good revision must be able to restart, one after the other."""
+    assert upgrade("--set=models.modules={uint}", "--set=models.files.unit=typo") is None
+
+    for pod in pods[:3]:
+        pod.start(spec)
+        pod.await_probes(spec)
+    assert "label kept" in pods[0].prompt("show configuration")
+
+
+def check_unready_pods(spec):
+    def strategy():
+        return get("statefulset", "unit")["spec"]["updateStrategy"]["type"]
+
+    for number in range(3):
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"unit-{number}"}}
+        run("kubectl", "create", "--filename=-", text=json.dumps({**pod, "spec": spec}))
+        report_ready(number, True)
+
+    for number in 0, 1:
+        image = f"--set=image=repaired:{number}"
+        report_ready(number, False)
+        assert upgrade(f"--set=replicas={4 + number}") is None
+
+        refusal = upgrade(image)
+        assert f"the pod unit-{number} is not ready" in refusal, refusal
+        assert upgrade(image, *refusal.split()[-2:]) is None and strategy() == "OnDelete"
+
+        report_ready(number, True)
+        assert upgrade() is None and strategy() == "RollingUpdate"
+
+    # The rollout begins at this pod.
+    report_ready(2, False)
+    assert upgrade("--set=image=repaired:2") is None and strategy() == "RollingUpdate"
+    run("helm", "rollback", "unit")
 
 
 def check():
@@ -213,11 +269,28 @@ def check():
     until("sidecar", lambda: "sidecar" in pods[0].prompt("show state cluster-state application"))
     assert "Committed" in pods[0].prompt("configure; set unit label kept; commit")
 
-    Path("unit.yang").write_text(MODEL % "".join(LEAFS))
-    changes = ["--reuse-values", "--set=replicas=4", "--set-file=models.files.unit=unit.yang"]
-    run("helm", "upgrade", "unit", ROOT / "conf/chart", *changes)
+    check_failed_upgrade(pods, first["spec"])
+    run("helm", "rollback", "unit")
+
+    values = {
+        "replicas": 4,
+        "models": {"files": {"unit@2024-01-01.yang": MODEL % ("2024-01-01", "".join(LEAFS))}},
+        "settings": {
+            "http": {"listen": "0.0.0.0:9339"},
+            "cluster": {"learner-timeout-s": 900},
+            "applications": {"required": [{"name": "sidecar", "paths": ["/unit:unit"]}]},
+        },
+        "ports": {"gnmi": 9339},
+    }
+    Path("values.json").write_text(json.dumps(values))
+    assert "cannot change" in upgrade("--set=settings.monitor.listen=0.0.0.0:9100")
+    assert upgrade("--values=values.json") is None
     second = template_of("unit")
     assert get("secret", "unit")["data"] == secret and second["metadata"] != first["metadata"]
+    assert [port["port"] for port in get("service", "unit-clients")["spec"]["ports"]] == [
+        9339,
+        8300,
+    ]
 
     for pod in reversed(pods):
         pod.start(second["spec"])
@@ -226,6 +299,10 @@ def check():
         "new models", lambda: "Committed" in pods[3].prompt("configure; set unit place a; commit")
     )
     assert "label kept" in pods[3].prompt("show configuration")
+    socket.create_connection((pods[3].address, 9339)).close()
+
+    check_failed_upgrade(pods, second["spec"])
+    check_unready_pods(second["spec"])
 
 
 with stack:

@@ -5,7 +5,9 @@ metadata: {name: {{ .Release.Name }}-clients}
 spec:
   selector: {app: {{ .Release.Name }}}
   ports:
-    - {name: netconf, port: 8300}
+    {{- range $name, $port := merge (dict) (.Values.ports | default dict) (dict "netconf" 8300) }}
+    - {name: {{ quote $name }}, port: {{ int $port }}}
+    {{- end }}
 ---
 # This Service gives the members their names.
 apiVersion: v1

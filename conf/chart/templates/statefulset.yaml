@@ -9,13 +9,18 @@ spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel
+  {{- if include "quorate.repairedPod" . }}
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- else }}
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  {{- end }}
   selector: {matchLabels: {app: {{ .Release.Name }}}}
   template:
     metadata:
       labels: {app: {{ .Release.Name }}}
       annotations:
         # A change restarts the pods.
-        checksum/settings: {{ print (include "quorate.settings" .) (toJson .Values.models) | sha256sum | quote }}
+        checksum/settings: {{ include "quorate.podChecksum" . | quote }}
     spec:
       # Otherwise, services would set variables that begin with QUORATE_.
       enableServiceLinks: false
@@ -62,9 +67,21 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - secret: {name: {{ .Release.Name }}-settings}
+              - secret: {name: {{ include "quorate.settingsName" . }}}
               - secret: {name: {{ .Values.existingSecret | default .Release.Name }}}
-        - {name: models, configMap: {name: {{ .Release.Name }}-models}}
+              {{- range .Values.secrets }}
+              - secret: {name: {{ quote . }}}
+              {{- end }}
+        - name: models
+          configMap:
+            name: {{ include "quorate.modelsName" . }}
+            {{- with .Values.models.files }}
+            items:
+              {{- range $module, $_ := . }}
+              - key: {{ include "quorate.modelKey" $module }}
+                path: {{ trimSuffix ".yang" $module }}.yang
+              {{- end }}
+            {{- end }}
         - {name: sockets, emptyDir: {}}
   volumeClaimTemplates:
     - metadata: {name: data}

@@ -414,6 +414,97 @@ fn an_endless_answer_ends_the_connection() {
     listener.accept().unwrap().0.write_all(&vec![b' '; 4 << 20]).unwrap_err();
 }
 
+/// The test answers in the name of the agent.
+#[test]
+fn the_agent_chooses_addresses_only_if_none_were_given() {
+    needs::NETWORKS.require();
+
+    // There is no such interface, so nothing is set.
+    for (given, named, expected) in [
+        (&[][..], "203.0.113.2/24", "203.0.113.2/24"),
+        (&[], "127.0.0.2/8", ""),
+        (&["--address", "203.0.113.1/24"], "203.0.113.2/24", "203.0.113.1/24"),
+    ] {
+        let agent = Agent::stopped(Settings::default());
+        let listener = UnixListener::bind(agent.path("attend.sock")).unwrap();
+        let flags = [given, &["--interface", "quorate-none"]].concat();
+        let _attend = attend(Command::new(program()), &agent, &flags);
+
+        let (mut stream, _) = listener.accept().unwrap();
+        let answer = serde_json::json!({
+            "permit_ms": 0, "serves": true, "node": "a", "term": 1, "revision": 1, "addresses": named
+        });
+        writeln!(stream, "{answer}").unwrap();
+
+        let report = BufReader::new(stream).lines().nth(1).unwrap().unwrap();
+        let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+        assert_eq!(report["configured"], expected, "{given:?} {named}");
+    }
+}
+
+#[test]
+fn a_flip_to_a_site_without_the_address_needs_force_and_raises_an_alarm() {
+    needs::NETWORKS.require();
+
+    let mut cluster = Cluster::start_with(1, &format!("{ATTENDED}site = 'east'\n"));
+    cluster.file = "[cluster]\nsite = 'west'\n".to_owned();
+    cluster.join(0);
+    let [east, west] = &cluster.nodes[..] else { unreachable!() };
+
+    // This thread reports in the name of `quorate attend`, and sets nothing.
+    let stream = UnixStream::connect(east.agent.socket().with_file_name("attend.sock")).unwrap();
+    std::thread::spawn(move || {
+        let mut report = serde_json::json!({"configured": "203.0.113.1/24"});
+        let mut answers = BufReader::new(&stream).lines();
+        while writeln!(&stream, "{report}").is_ok()
+            && let Some(Ok(answer)) = answers.next()
+        {
+            let is_permitted = !answer.contains(r#""permit_ms":0"#);
+            report["held"] = is_permitted.then_some("203.0.113.1/24 on x").into();
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    });
+    let flip = |words: &[&str]| {
+        let words = [&["flip", "--to"], words].concat();
+        eventually("the flip", || east.try_cluster_command(&words).status.success().then_some(()));
+    };
+    flip(&["east"]);
+
+    for _ in 0..2 {
+        eventually("the address", || {
+            let status = east.try_status()?;
+            status["virtual-addresses"].as_str()?;
+            (status["member"][1]["site"] == "west").then_some(())
+        });
+        eventually("the reason", || {
+            let refusal = east.refused_command(&["flip", "--to", "west"]);
+            refusal.contains("no member at west can hold the virtual IP").then_some(())
+        });
+
+        flip(&["west", "--force"]);
+        for node in [east, west] {
+            let text = "major cluster: Nobody holds the virtual IP, because the leader node-1 cannot.\n*\n*flip back.";
+            await_alarm(&node.agent, "address-unheld", text);
+            assert_eq!(node.status_text().0, 4);
+        }
+
+        flip(&["east"]);
+        await_no_alarm(&west.agent, "address-unheld");
+    }
+
+    // The alarm outlasts the last member that has the address.
+    flip(&["west", "--force"]);
+    west.cluster_command(&["remove", "node-0"]);
+    cluster.join(1);
+    let west = &cluster.nodes[1];
+    await_alarm(&west.agent, "address-unheld", "*\n*\n*flip to this site again with force.");
+    eventually("the flip", || {
+        let output = west.try_cluster_command(&["flip", "--to", "west", "--force"]);
+        output.status.success().then_some(())
+    });
+    await_no_alarm(&west.agent, "address-unheld");
+}
+
 #[test]
 fn other_addresses_raise_an_alarm() {
     needs::NETWORKS.require();

@@ -1,6 +1,7 @@
 //! Clusters that form and scale from equal settings (PROTOCOL G1 to G4).
 
 mod pods;
+mod sites;
 mod splits;
 
 use super::load::{check_ledgers, common_gap, under_load};

@@ -50,7 +50,8 @@ pub(crate) const WEB_LOGINS: FeatureLevel = FeatureLevel(18);
 /// From this level on, two members can be a pair, a leader can say how soon its addresses end, and
 /// members give receipts.
 pub const PAIRS: FeatureLevel = FeatureLevel(19);
-/// From this level on, members tell each other what their applications have not applied.
+/// From this level on, members tell each other what their applications have not applied, and the
+/// cluster remembers the site of a flip.
 pub const CONVERGENCE: FeatureLevel = FeatureLevel(20);
 /// The newest level that this program supports.
 pub const NEWEST: FeatureLevel = CONVERGENCE;

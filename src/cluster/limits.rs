@@ -97,6 +97,8 @@ pub(crate) const TICKS_AT_ONCE: u64 = 8;
 pub(crate) const THROTTLED_ELECTION_TICKS: usize = 200;
 /// Milliseconds for which that timeout stays in force.
 pub(crate) const THROTTLED_COUNTS_MS: u64 = 60_000;
+/// Milliseconds after which the followers report a leader that only computes.
+pub(crate) const BUSY_LEADER_MS: u64 = 10_000;
 /// Milliseconds between two `Keepalive` messages of a member to the leader.
 pub(crate) const KEEPALIVE_MS: u64 = 50;
 /// The duration of a read lease in milliseconds: a member may answer reads for this long without a

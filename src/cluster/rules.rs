@@ -198,6 +198,10 @@ pub(crate) enum Rule {
     CallStopsFounding,
     /// The role in a token becomes that of the member (G2).
     TokenGivesRole,
+    /// After a flip, a seed at another site joins as a learner (G7).
+    VotesStayAtSite,
+    /// The followers report a leader that only computes for a long time (F12).
+    BusyLeaderIsShown,
     /// The leader removes no voter because of its silence (G3).
     VotersStay,
     /// A member tells its settings again, also on each new connection (G5).
@@ -401,6 +405,8 @@ impl Rule {
         (Rule::AllSeedsEmpty, "all-seeds-empty"),
         (Rule::CallStopsFounding, "call-stops-founding"),
         (Rule::TokenGivesRole, "token-gives-role"),
+        (Rule::VotesStayAtSite, "votes-stay-at-site"),
+        (Rule::BusyLeaderIsShown, "busy-leader-is-shown"),
         (Rule::VotersStay, "voters-stay"),
         (Rule::SettingsAgain, "settings-again"),
         (Rule::SurvivorsFollow, "survivors-follow"),

@@ -17,7 +17,7 @@ use quorate_model::base::ids::{Digest, Lineage};
 use quorate_model::base::token::JoinToken;
 use quorate_model::management::split::Side;
 use quorate_model::management::view::ClusterState;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -44,6 +44,13 @@ pub(crate) struct TokenWish {
     pub(crate) schema_id: Digest,
     pub(crate) datastores: String,
     pub(crate) capacity: Capacity,
+    #[serde(deserialize_with = "unless_ended")]
+    pub(crate) site: Option<String>,
+}
+
+/// Reads the last field of a request, which earlier versions neither send nor read.
+fn unless_ended<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::deserialize(input).unwrap_or_default())
 }
 
 #[derive(Serialize, Deserialize)]
@@ -132,23 +139,29 @@ pub(crate) async fn remind_seeds(
 ) {
     let mut reminders = JoinSet::new();
     let connected = watch::Sender::new(Vec::new());
+    let mut called = Vec::new();
     loop {
         let state = Arc::clone(&agent.view().cluster);
         let members = state.members.iter().filter(|member| member.connected);
         connected.send_replace(members.map(|member| member.address.clone()).collect());
         let own_address = address_for_seeds(&state, &seeds);
+        let to_call =
+            if own_address.is_some() { nodes_to_call(&state, &seeds) } else { Vec::new() };
         drop(state);
 
         // A reminder must not be cancelled while it is needed, because a slow one would never arrive.
-        match own_address {
-            Some(address) if reminders.is_empty() => {
-                for seed in &seeds {
-                    let connected = connected.subscribe();
-                    reminders.spawn(remind(seed.clone(), secret, address.clone(), connected));
-                }
+        if to_call != called {
+            reminders.shutdown().await;
+            let address = own_address.unwrap_or_default();
+            for node in &to_call {
+                reminders.spawn(remind(
+                    node.clone(),
+                    secret,
+                    address.clone(),
+                    connected.subscribe(),
+                ));
             }
-            Some(_) => {}
-            None => reminders.shutdown().await,
+            called = to_call;
         }
 
         // Only a new view can change the answer.
@@ -170,6 +183,14 @@ async fn remind(
         let is_member = matches!(reply, Ok(SeedReply::Member));
         sleep(if is_member { MEMBER_PAUSE } else { REMINDER_PAUSE }).await;
     }
+}
+
+/// Returns the seeds. After a flip, they may be switched off, so a voter that has lost its disk must be
+/// called, too (PROTOCOL G7).
+fn nodes_to_call(state: &ClusterState, seeds: &[String]) -> Vec<String> {
+    let voters = state.members.iter().filter(|member| member.voter && state.voting_site.is_some());
+    let others = voters.map(|member| &member.address).filter(|address| !seeds.contains(address));
+    seeds.iter().chain(others).cloned().collect()
 }
 
 /// Returns the address of this member, unless it is a seed or follows a leader.
@@ -238,8 +259,8 @@ async fn invite(
 ) -> Result<String, String> {
     context.check_fit(Some(&wish.datastores))?;
     wish.capacity.check(agent).await?;
-    let event =
-        SessionEvent::Invite(random::bytes().map_err(|error| error.to_string())?, wish.node);
+    let secret = random::bytes().map_err(|error| error.to_string())?;
+    let event = SessionEvent::Invite(secret, wish.node, wish.site);
     match timeout(ANSWER_TIMEOUT, agent.ask(event)).await {
         Ok(Some(Answer::Output(leafs))) => Ok(leafs.into_iter().map(|(_, token)| token).collect()),
         Ok(Some(Answer::Refused(why))) => Err(why),

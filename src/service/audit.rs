@@ -432,7 +432,8 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         ClusterRequest::Remove { member: name }
         | ClusterRequest::TransferLeadership { to: name } => name.clone(),
         ClusterRequest::Init { name, .. }
-        | ClusterRequest::Flip { site: name }
+        | ClusterRequest::Flip { site: name, is_forced: false }
+        | ClusterRequest::RememberSite { site: name, .. }
         | ClusterRequest::Forget { member: name }
         | ClusterRequest::EndLogins { user: name } => Some(name.clone()),
         ClusterRequest::RetryApplication { name, member }
@@ -442,6 +443,7 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         ClusterRequest::Rollback { revision } | ClusterRequest::FallBack { revision } => {
             Some(revision.to_string())
         }
+        ClusterRequest::Flip { site, is_forced: true } => Some(format!("{site} force")),
         ClusterRequest::SetRole { member, stays_learner } => {
             Some(format!("{member} {}", role(*stays_learner)))
         }

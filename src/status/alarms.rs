@@ -4,7 +4,7 @@ use super::advice::{Line, Severity};
 use super::element::XmlElement;
 use super::state::ClusterStatus;
 use quorate_model::base::time::WallTime;
-use quorate_model::management::alarms::{duration, rank};
+use quorate_model::management::alarms::{POLICY_NEEDS_MEMBER, duration, rank};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -159,8 +159,14 @@ pub(super) fn lines_of_members(state: &ClusterStatus) -> Vec<Line> {
         let is_known = state.alarms.iter().any(|own| own.resource == it.resource);
         it.id != "member-silent" || it.member == state.leader && !is_known
     };
+    // The same goes for the members that the policy needs, and only the leader has the remedy.
+    let is_separate = |it: &AlarmStatus| {
+        OF_OWN_RESOURCES.contains(&&*it.id)
+            || it.id == POLICY_NEEDS_MEMBER && it.member == state.leader
+    };
+
     let all = state.member_alarms.iter().filter(is_news);
-    all.filter(|it| OF_OWN_RESOURCES.contains(&&*it.id) || subjects.insert((&it.id, &it.resource)))
+    all.filter(|it| is_separate(it) || subjects.insert((&it.id, &it.resource)))
         .map(AlarmStatus::line)
         .collect()
 }

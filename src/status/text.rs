@@ -62,7 +62,12 @@ pub(crate) fn site_lines(state: &ClusterStatus) -> Vec<String> {
             sites.entry(site).or_default().push(&member.name);
         }
     }
-    sites.iter().map(|(site, names)| format!("Site       {site}: {}", names.join(", "))).collect()
+
+    let line = |(site, names): (&str, Vec<&str>)| {
+        let mark = if state.voting_site.as_deref() == Some(site) { " (voting site)" } else { "" };
+        format!("Site       {site}: {}{mark}", names.join(", "))
+    };
+    sites.into_iter().map(line).collect()
 }
 
 fn heading(state: &ClusterStatus) -> String {

@@ -180,12 +180,16 @@ enum ClusterCommand {
     },
     /// Move the votes and the leadership to a site, while clients keep writing.
     ///
-    /// Its members must be reachable and caught up. The other members become learners. Repeat the
-    /// command if it is interrupted. If the voters are lost, use `takeover` instead.
+    /// Its members must be reachable and caught up, run the required applications, and be able to hold
+    /// the virtual IP. The other members become learners. Repeat the command if it is interrupted.
+    /// If the voters are lost, use `takeover` instead.
     Flip {
         /// The site, as in the setting cluster.site of its members.
         #[arg(long, value_name = "SITE")]
         to: String,
+        /// Flip even if the site lacks the virtual IP or a required application.
+        #[arg(long)]
+        force: bool,
     },
     /// Refuse configuration changes on all members, or accept them again.
     ///
@@ -356,7 +360,7 @@ fn carry_out(
             "Replaced the key for cookies. All users of the web page must sign in again.".to_owned()
         }
         ClusterCommand::Set { members, role } => roles::set_roles(client, &members, &role)?,
-        ClusterCommand::Flip { to } => roles::flip(client, &to)?,
+        ClusterCommand::Flip { to, force } => roles::flip(client, &to, force)?,
         ClusterCommand::ReadOnly { switch } => set_read_only(client, switch == "on")?,
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
         ClusterCommand::Rejoin(arguments) => return arguments.run(client, socket),

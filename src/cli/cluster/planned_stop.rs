@@ -6,7 +6,7 @@ use crate::status::state::ClusterStatus;
 use crate::status::text::why_not_serving;
 use anyhow::{bail, ensure};
 use quorate_model::base::policy::Policy;
-use quorate_model::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING};
+use quorate_model::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
 
 /// Fails with the reason, unless clients can change the configuration after a stop of this node.
 pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::Result<()> {
@@ -64,7 +64,7 @@ fn check_successor(
     ensure!(other.voting == Some(true), "it does not know of its vote yet");
 
     for alarm in &other.alarms {
-        let drops_address = alarm.id == "unattended" && own.virtual_addresses.is_some();
+        let drops_address = alarm.id == UNATTENDED && own.virtual_addresses.is_some();
         let lacks_application = [APPLICATION_AWAITED, APPLICATION_MISSING].contains(&&*alarm.id);
         ensure!(!drops_address && !lacks_application, alarm.summary());
     }

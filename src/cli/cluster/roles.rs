@@ -2,16 +2,25 @@
 
 use super::{call, state};
 use crate::cli::client::NetconfClient;
+use crate::status::state::ClusterStatus;
 
-pub(super) fn flip(client: &mut NetconfClient, site: &str) -> anyhow::Result<String> {
-    call(client, "flip", vec![("to", site)])?;
+pub(super) fn flip(client: &mut NetconfClient, site: &str, force: bool) -> anyhow::Result<String> {
+    let mut input = vec![("to", site)];
+    input.extend(force.then_some(("force", "true")));
+    call(client, "flip", input)?;
 
     let state = state::status(client)?;
     let voters = state.members.iter().filter(|member| member.voting);
     let names = Vec::from_iter(voters.map(|member| &*member.name));
     let warning =
         if names.len() < 3 { " With fewer than three, none of them may fail." } else { "" };
-    Ok(format!("The site {site} leads. Voters: {}.{warning}", names.join(", ")))
+    let forgets = match state.voting_site {
+        Some(_) => "",
+        None => {
+            "\nSeeds that rejoin still get a vote. To end that, finish the upgrade and flip again."
+        }
+    };
+    Ok(format!("The site {site} leads. Voters: {}.{warning}{forgets}", names.join(", ")))
 }
 
 /// Sets one role after the other. A wrong name changes nothing.
@@ -20,7 +29,7 @@ pub(super) fn set_roles(
     names: &[String],
     role: &str,
 ) -> anyhow::Result<String> {
-    let members = state::status(client)?.members;
+    let ClusterStatus { members, voting_site, .. } = state::status(client)?;
     // The agent has the error for a wrong name.
     let (known, wrong): (Vec<_>, Vec<_>) =
         names.iter().partition(|name| members.iter().any(|it| it.name == **name));
@@ -35,6 +44,14 @@ pub(super) fn set_roles(
                 );
             }
         }
+    }
+
+    if let Some(site) = voting_site
+        && state::status(client)?.voting_site.is_none()
+    {
+        done.push(format!(
+            "The cluster has forgotten the voting site {site}: until the next flip, only seeds rejoin as voters."
+        ));
     }
     Ok(done.join("\n"))
 }

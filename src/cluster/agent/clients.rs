@@ -9,6 +9,7 @@ use crate::agent::sharing::ShareEvent;
 use crate::agent::{Agent, fault};
 use crate::logging;
 use crate::replication::entry::Task;
+use crate::rules::Rule;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId, VoterEvent};
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::time::Now;
@@ -52,7 +53,8 @@ impl Agent {
             }
             SessionEvent::Read { wait_ms } => self.read(reply, wait_ms),
             SessionEvent::Join(join) => self.session.join_request(&mut self.around, reply, join),
-            SessionEvent::Invite(secret, invitee) => {
+            SessionEvent::Invite(secret, mut invitee, site) => {
+                invitee.is_seed = self.counts_as_seed(invitee.is_seed, site.as_deref());
                 self.session.invite(&mut self.around, reply, secret, invitee)
             }
             SessionEvent::Initial { user, edit } => {
@@ -117,6 +119,18 @@ impl Agent {
             | SessionEvent::Invite(..) => Answer::Refused(QUARANTINED.to_owned()),
         };
         self.around.answer(reply, answer);
+    }
+
+    /// Returns whether a node at this site has the rights of a seed (PROTOCOL G7).
+    fn counts_as_seed(&self, is_seed: bool, site: Option<&str>) -> bool {
+        let state = &self.around.state;
+        let voting = state.voting_site.as_ref();
+        let Some(voting) = voting.filter(|_| self.around.rules.hold(Rule::VotesStayAtSite)) else {
+            return is_seed;
+        };
+
+        let voters: u64 = state.members.iter().map(|it| u64::from(!it.role.stays_learner)).sum();
+        site == Some(&voting.name) && (is_seed || voters < self.around.parameters.seeds.count)
     }
 
     /// Handles a linearizable read. It is answered with ok as soon as the published view contains

@@ -207,8 +207,9 @@ pub enum SessionEvent {
     Attend(Option<AttendReport>),
     /// A question for an earlier content of running. The answer is `Earlier` or `Errors`.
     Earlier(RevisionName),
-    /// A node has proved the secret of the cluster. The answer is `Output` with a token of these random bytes, `Refused` or `Errors`.
-    Invite([u8; 16], Invitee),
+    /// A node at this site has proved the secret of the cluster. The answer is `Output` with a token of these random bytes,
+    /// `Refused` or `Errors`.
+    Invite([u8; 16], Invitee, Option<String>),
     /// A request about what members share outside the log. A quarantined node answers with `Refused`.
     Share(ShareRequest),
     /// A sign-out, or the offer of a key for cookies. It needs no session. The answer is `Ok` or `Errors`.

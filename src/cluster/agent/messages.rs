@@ -52,6 +52,7 @@ impl Agent {
             return;
         }
 
+        self.around.peers.note_work(&mut self.around.context, from, &message);
         let own = self.member.condition(&self.around);
         self.around.peers.wake_up(&mut self.around.context, own, from);
         self.dispatch_peer(from, message);

@@ -19,7 +19,7 @@ use crate::agent::effects::{Lease, MemberList, ToPeer};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::claims::Heard;
 use crate::agent::sharing::KnownDevices;
-use crate::limits::{KEEPALIVE_MS, LEASE_MS};
+use crate::limits::{BUSY_LEADER_MS, KEEPALIVE_MS, LEASE_MS};
 use crate::logging;
 use crate::raft::{LogPosition, MessageKind, Outgoing};
 use crate::replication::message::{Lane, PeerMessage, Room};
@@ -66,6 +66,8 @@ pub(in crate::agent) struct Peers {
     /// The members whose removal was applied here lately, with the time. They may still hold a read
     /// lease.
     removed: BTreeMap<Incarnation, Timestamp>,
+    /// A present or former leader, and the time since which it has sent nothing but `Working`.
+    busy_leader: Option<(Incarnation, Timestamp)>,
     /// The last lease that was published to readers.
     shown_lease: Option<Lease>,
     /// The last list of members that the transport got, without its index.
@@ -148,6 +150,7 @@ impl Peers {
             removed: BTreeMap::new(),
             boots: BTreeMap::new(),
             unlogged: UnloggedChanges::default(),
+            busy_leader: None,
             shown_lease: None,
             shown_peers: MemberList::default(),
             shown_authority: false,
@@ -208,9 +211,35 @@ impl Peers {
 
     /// Returns the milliseconds since the last keepalive of each member, as far as this leader
     /// knows.
-    pub(in crate::agent) fn heard_all(&self, now: Now) -> BTreeMap<Incarnation, u64> {
+    pub(in crate::agent) fn heard_all(&self, context: &Context) -> BTreeMap<Incarnation, u64> {
         let heard = self.contacts.iter().filter(|(_, one)| one.heard > Timestamp::default());
-        heard.map(|(member, one)| (*member, now.monotonic.ms_since(one.heard))).collect()
+        let heard = heard.map(|(member, one)| (*member, context.now.monotonic.ms_since(one.heard)));
+        self.long_busy_leader(context).into_iter().chain(heard).collect()
+    }
+
+    /// Notes whether the leader only computes. It keeps its office meanwhile, but no change succeeds.
+    pub(super) fn note_work(
+        &mut self,
+        context: &mut Context,
+        from: Incarnation,
+        message: &PeerMessage,
+    ) {
+        let earlier = self.busy_leader.filter(|(member, _)| *member == from);
+        let is_busy = matches!(message, PeerMessage::Working);
+        if earlier.is_none() && !(is_busy && context.node.leader() == Some(from)) {
+            return;
+        }
+
+        context.view_is_stale |= self.long_busy_leader(context).is_some();
+        self.busy_leader = is_busy.then(|| earlier.unwrap_or((from, context.now.monotonic)));
+    }
+
+    /// Returns the leader with the milliseconds for which it has only computed, if that is long.
+    fn long_busy_leader(&self, context: &Context) -> Option<(Incarnation, u64)> {
+        let (member, since) = self.busy_leader?;
+        let busy_ms = context.now.monotonic.ms_since(since);
+        let is_long = busy_ms >= BUSY_LEADER_MS && context.rules.hold(Rule::BusyLeaderIsShown);
+        is_long.then_some((member, busy_ms))
     }
 
     /// Returns the last entry that the member has applied, as far as this leader knows.

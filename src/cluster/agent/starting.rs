@@ -161,6 +161,7 @@ impl Agent {
             | Body::Candidate { .. }
             | Body::HostKeys { .. }
             | Body::Logins { .. }
+            | Body::Site { .. }
             | Body::Partial { .. }
             | Body::Policy { .. }
             | Body::Level { .. }

@@ -20,6 +20,7 @@ const CAUGHT_UP: &str = "fact caught up";
 const PASSWORD_LEAF: &str = "fact password leaf";
 const GIVEN_ADDRESSES: &str = "fact given addresses";
 const CAN_HOLD: &str = "fact can hold addresses";
+const MISSES_ADDRESSES: &str = "fact misses addresses";
 
 /// Returns the name for a setting whose difference is only noted.
 pub fn noted(setting: &str) -> String {
@@ -35,6 +36,7 @@ pub fn statements_of(facts: MemberFacts) -> impl Iterator<Item = (String, String
         (GIVEN_ADDRESSES, facts.given_addresses),
         (TAKEN_ADDRESSES, facts.taken_addresses),
         (CAN_HOLD, facts.can_hold_addresses.then(String::new)),
+        (MISSES_ADDRESSES, facts.misses_addresses.then(String::new)),
     ];
     all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
 }
@@ -49,6 +51,7 @@ pub(crate) fn facts_in(settings: &CommonSettings) -> MemberFacts {
         given_addresses: settings.get(GIVEN_ADDRESSES).cloned(),
         taken_addresses: settings.get(TAKEN_ADDRESSES).cloned(),
         can_hold_addresses: settings.contains_key(CAN_HOLD),
+        misses_addresses: settings.contains_key(MISSES_ADDRESSES),
     }
 }
 

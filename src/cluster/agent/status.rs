@@ -177,7 +177,7 @@ impl Agent {
             facts: self.around.facts.clone(),
             now: self.around.now.monotonic,
             wall: self.around.now.wall,
-            heard: self.around.peers.heard_all(self.around.now),
+            heard: self.around.peers.heard_all(&self.around.context),
             connected: self.around.peers.connected().clone(),
             broken_links: self.around.peers.links.broken().to_vec(),
             disks_full: self.around.peers.disks_full(&self.around.context),
@@ -307,7 +307,7 @@ struct Snapshot {
     facts: Facts,
     now: Timestamp,
     wall: WallTime,
-    /// Milliseconds since the last keepalive of each member. Empty if this node does not lead.
+    /// Milliseconds since the last keepalive of each member. A follower knows only of a busy leader.
     heard: BTreeMap<Incarnation, u64>,
     connected: BTreeSet<Incarnation>,
     broken_links: Vec<[Incarnation; 2]>,
@@ -376,6 +376,8 @@ impl Snapshot {
             voted_for: status.vote.map(|vote| self.name_of(vote)),
             policy: state.policy,
             is_read_only: state.is_read_only,
+            voting_site: state.voting_site.as_ref().map(|site| site.name.to_string()),
+            left_addresses: state.voting_site.as_ref().and_then(|site| site.left_addresses.clone()),
             first_index: status.first_index.0,
             last_index: status.last_index.0,
             last_term: self.last_term.0,

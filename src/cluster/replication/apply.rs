@@ -2,7 +2,7 @@
 //! the same result (PROTOCOL A1 to A7).
 
 use super::apply_cluster::{
-    add_token, init, raise_level, seat, set_host_keys, set_policy, set_switch,
+    add_token, init, raise_level, seat, set_host_keys, set_policy, set_site, set_switch,
 };
 use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
@@ -11,6 +11,7 @@ use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::history_marks::marked;
 use super::models::change_models;
 use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
+use super::voting_site::VotingSite;
 use super::web_logins::change_logins;
 use crate::level::{ACCESS_RULES, FeatureLevel, HOLDERS, PARTIAL_LOCKS};
 use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
@@ -181,6 +182,9 @@ fn apply_body(
         }
         Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
         Body::Logins { request, change } => change_logins(state, request, change),
+        Body::Site { request, site, left_addresses } => {
+            set_site(state, request, VotingSite::new(site.clone(), left_addresses.clone()))
+        }
         Body::Partial { request, step } => partial_step(state, request, step, knowledge.schema),
     }
 }

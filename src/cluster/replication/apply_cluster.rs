@@ -8,6 +8,7 @@ use super::apply::{
 use super::apply_sessions::release;
 use super::entry::{RequestHead, Seat, Switch};
 use super::state::{ClusterIdentity, Member, State, Token};
+use super::voting_site::VotingSite;
 use super::web_logins::withdraw_cookie_key;
 use crate::level::{FeatureLevel, HOLDERS, WEB_LOGINS};
 use crate::replication::limits::TOKENS_MAX;
@@ -66,6 +67,16 @@ pub(super) fn set_policy(state: &mut State, request: &RequestHead, policy: Polic
     state.policy = policy;
     state.applied_requests.insert(request.txid);
     note(state, request, format!("policy {}", policy.name()));
+    Applied::Done(Effect::default())
+}
+
+pub(super) fn set_site(state: &mut State, request: &RequestHead, site: VotingSite) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    state.applied_requests.insert(request.txid);
+    note(state, request, format!("the site {} has the votes", site.name));
+    state.voting_site = Some(Arc::new(site));
     Applied::Done(Effect::default())
 }
 
@@ -163,6 +174,9 @@ pub(super) fn seat(
                 joining.role.stays_learner = known.is_learner && rules.hold(Rule::TokenGivesRole);
             }
 
+            if let Some(site) = &mut state.voting_site {
+                Arc::make_mut(site).note_join(&joining);
+            }
             state.members.push(Member { key: *key, ..joining });
             state.next_incarnation = state.incarnation_after(*incarnation);
             format!("member {name} joined")
@@ -183,6 +197,9 @@ pub(super) fn seat(
         Seat::Removed { incarnation } => {
             let Some(member) = state.member(*incarnation).cloned() else { return Applied::Void };
             remove_member(state, request, *incarnation, &mut effect);
+            if let Some(site) = &mut state.voting_site {
+                Arc::make_mut(site).note_removal(&member);
+            }
             if !rules.hold(Rule::LocalByName) {
                 state.running.forget(&member.name);
             }
@@ -199,7 +216,9 @@ pub(super) fn seat(
             let Some(member) = member_mut(state, *incarnation) else { return Applied::Void };
             member.role.stays_learner = *stays_learner;
             let role = if *stays_learner { "learner" } else { "voter" };
-            format!("member {} has the role {role}", member.name)
+            let comment = format!("member {} has the role {role}", member.name);
+            state.voting_site = None;
+            comment
         }
     };
     state.applied_requests.insert(request.txid);

@@ -158,6 +158,12 @@ pub enum Body {
         request: RequestHead,
         change: WebLoginChange,
     },
+    /// A flip to this site is complete. From the feature level `CONVERGENCE` on.
+    Site {
+        request: RequestHead,
+        site: SmolStr,
+        left_addresses: Option<String>,
+    },
 }
 
 /// Something that is switched on or off.
@@ -241,6 +247,7 @@ impl Body {
             | Self::Candidate { request, .. }
             | Self::HostKeys { request, .. }
             | Self::Logins { request, .. }
+            | Self::Site { request, .. }
             | Self::Partial { request, .. }
             | Self::Policy { request, .. }
             | Self::Level { request, .. }

@@ -364,6 +364,11 @@ pub enum Control {
     SwitchModels(OnLoss),
     /// From the feature level `WEB_LOGINS` on.
     Logins(WebLoginChange),
+    /// From the feature level `CONVERGENCE` on.
+    Site {
+        site: String,
+        left_addresses: Option<String>,
+    },
 }
 
 impl Control {
@@ -378,6 +383,7 @@ impl Control {
 pub struct Invitee {
     pub name: String,
     pub address: String,
+    /// After a flip, this holds only at the voting site (PROTOCOL G7).
     pub is_seed: bool,
 }
 

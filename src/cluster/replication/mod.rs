@@ -24,6 +24,7 @@ pub mod snapshot;
 pub mod state;
 pub mod takeover;
 pub(crate) mod turnout;
+pub mod voting_site;
 pub mod web_logins;
 pub(crate) mod window;
 

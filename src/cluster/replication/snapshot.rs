@@ -10,6 +10,7 @@ use super::candidate::{CandidateStep, StoredFooting};
 use super::names::{Named, Names};
 use super::revisions::{RevisionsBuilder, WayBack};
 use super::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
+use super::voting_site::VotingSite;
 use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::shelf::Shelving;
@@ -228,6 +229,7 @@ fn with_later_parts(
     head = postcard::to_extend(&state.event_time, head).map_err(error)?;
     if state.level >= level::CONVERGENCE {
         head = postcard::to_extend(&StoredFooting::of(state, schema), head).map_err(error)?;
+        head = postcard::to_extend(&state.voting_site, head).map_err(error)?;
     }
     Ok(head)
 }
@@ -299,6 +301,7 @@ pub struct SnapshotDecoder<'a> {
     web_logins: WebLogins,
     event_time: EventTime,
     footing: StoredFooting,
+    voting_site: Option<Arc<VotingSite>>,
     is_read_only: bool,
     part: Part<'a>,
     running: Option<Running>,
@@ -349,6 +352,7 @@ impl<'a> SnapshotDecoder<'a> {
             web_logins: WebLogins::default(),
             event_time,
             footing: StoredFooting::Common,
+            voting_site: None,
             is_read_only: false,
             part,
             running: None,
@@ -437,6 +441,7 @@ impl<'a> SnapshotDecoder<'a> {
             tokens: head.tokens,
             policy: head.policy,
             is_read_only: self.is_read_only,
+            voting_site: self.voting_site,
         })
     }
 
@@ -524,7 +529,10 @@ impl<'a> SnapshotDecoder<'a> {
         (self.event_time, rest) = postcard::take_from_bytes(rest)
             .unwrap_or_else(|_| (times.fold(EventTime(0), EventTime::followed_by), &[]));
         if !rest.is_empty() {
-            self.footing = postcard::from_bytes(rest).map_err(error)?;
+            (self.footing, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        if !rest.is_empty() {
+            self.voting_site = postcard::from_bytes(rest).map_err(error)?;
         }
         let mut earlier = self.schema.earlier_models().iter();
         if let Some(former) = earlier.find(|former| former.schema_id == head.schema_id) {

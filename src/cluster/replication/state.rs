@@ -4,6 +4,7 @@ use super::candidate::SharedCandidate;
 use super::names::Names;
 use super::outcomes::Outcomes;
 use super::revisions::{EarlierRevisions, Recall};
+use super::voting_site::VotingSite;
 use super::window::Window;
 use crate::level::{FeatureLevel, HOLDERS};
 use crate::replication::confirmed::ConfirmedCommit;
@@ -260,6 +261,7 @@ pub struct State {
     pub policy: Policy,
     /// True if the changes of clients are refused (PROTOCOL L14).
     pub is_read_only: bool,
+    pub voting_site: Option<Arc<VotingSite>>,
     pub candidate: Option<Arc<SharedCandidate>>,
     /// The SSH host keys of all members.
     pub host_keys: Option<Arc<HostKeys>>,
@@ -372,6 +374,7 @@ impl State {
             tokens: Vec::new(),
             policy: Policy::default(),
             is_read_only: false,
+            voting_site: None,
             candidate: None,
             host_keys: None,
             web_logins: WebLogins::default(),

@@ -44,6 +44,7 @@ impl Takeover {
         let mut own = own.unwrap_or_else(|| Member::joining(self.survivor, &self.name, ""));
         own.role.stays_learner = false;
         state.members = vec![own];
+        state.voting_site = None;
         state.applied_requests = state
             .applied_requests
             .iter()

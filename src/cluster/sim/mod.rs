@@ -50,6 +50,7 @@ mod separation;
 mod sharing;
 mod small_members;
 mod stand_ins;
+mod status;
 mod trace;
 mod upgrade;
 mod views;
@@ -207,7 +208,7 @@ impl World {
             self.after(CALM_US + 500 * MS, WorldEvent::Outage);
             trouble = LONG_US;
         }
-        self.run_until(CALM_US + trouble)?;
+        self.run_with_status_check(CALM_US + trouble)?;
         self.phase = WorldPhase::Healed;
         if self.habits.is_wired {
             self.power_cut()?;
@@ -243,6 +244,8 @@ impl World {
         if self.has_seeds() {
             founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
+            self.rejoin_after_flip()?;
+            self.loop_as_leader()?;
         }
         if self.is_one_device() {
             self.work_as_one_device()?;

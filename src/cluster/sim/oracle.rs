@@ -554,6 +554,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("incarnations", a.next_incarnation == b.next_incarnation),
         ("policy", a.policy == b.policy),
         ("read-only", a.is_read_only == b.is_read_only),
+        ("voting site", a.voting_site == b.voting_site),
         ("candidate", a.candidate == b.candidate),
         ("host keys", a.host_keys == b.host_keys),
         ("web logins", a.web_logins == b.web_logins),

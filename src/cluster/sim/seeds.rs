@@ -4,11 +4,14 @@ use super::applications::Cast;
 use super::node::{Death, Node};
 use super::oracle::{Violation, ensure};
 use super::pair::FENCE_AFTER_MS;
+use super::plans::Action;
 use super::world::{MS, World};
 use crate::agent::SeedParameters;
 use crate::agent::event::SessionEvent;
+use crate::level::CONVERGENCE;
 use crate::replication::message::{CommonSettings, Invitee};
 use crate::storage::simulated_disk::Unsynced;
+use quorate_model::management::request::ClusterRequest;
 
 const LEARNER_TIMEOUT_MS: u64 = 4_000;
 /// The time for one step.
@@ -74,6 +77,35 @@ impl World {
         self.converge()
     }
 
+    /// Lets a seed return after a long absence at a site without votes, and a voter that is no seed
+    /// lose its disk (G7).
+    pub(super) fn rejoin_after_flip(&mut self) -> Result<(), Violation> {
+        let voters = self.members();
+        if voters.len() < 3 || self.oracle.history.last_state().level < CONVERGENCE {
+            return Ok(());
+        }
+        let count = |world: &Self| world.oracle.history.last_seats().voters.len();
+        let flip = ClusterRequest::RememberSite { site: "west".to_owned(), left_addresses: None };
+        self.run_plan(voters[0], vec![Action::Operate(flip)])?;
+
+        let seed = self.invite("east", true)?;
+        ensure("S32", count(self) == voters.len(), || "a seed of another site votes".to_owned())?;
+
+        let lost = voters[self.chance.place(voters.len())];
+        for n in [seed, lost] {
+            self.nodes[n].is_gone = true;
+            self.kill(n, Death { unsynced: Unsynced::Lost, power: true, down_us: 0 })?;
+        }
+        self.run_until(self.time + 3 * STEP_US)?;
+        self.invite(&self.nodes[lost].name.clone(), false)?;
+        ensure("V12", !self.is_member(lost) && count(self) == voters.len(), || {
+            "the voter of the site is not replaced".to_owned()
+        })?;
+
+        self.probe_all()?;
+        self.converge()
+    }
+
     /// Lets a node ask for a token, and join with it. Returns the node.
     fn invite(&mut self, name: &str, is_seed: bool) -> Result<usize, Violation> {
         let leader = self
@@ -83,7 +115,7 @@ impl World {
             .ok_or_else(|| Violation::new("V1", "there is no leader"))?;
         let (n, secret) = (self.nodes.len(), u128::from(self.chance.next()).to_le_bytes());
         let invitee = Invitee { name: name.to_owned(), address: format!("node-{n}:1"), is_seed };
-        self.ask_for_node(leader, name.to_owned(), SessionEvent::Invite(secret, invitee));
+        self.ask_for_node(leader, name.to_owned(), SessionEvent::Invite(secret, invitee, None));
         self.run_until(self.time + STEP_US)?;
         self.join_with(leader, name.to_owned(), secret);
         self.run_until(self.time + 2 * STEP_US)?;

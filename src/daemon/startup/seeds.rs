@@ -299,6 +299,7 @@ fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
         schema_id: setup.own_models,
         datastores: setup.settings.datastores.to_string(),
         capacity: Capacity::own(),
+        site: setup.settings.cluster.site.clone(),
     }
 }
 

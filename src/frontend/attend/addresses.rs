@@ -36,7 +36,8 @@ impl TakenAddresses {
         let prefix = format!("{:032x} ", cluster.cluster_id);
         let own = self.content.strip_prefix(&prefix);
 
-        let (number, addresses) = newest(own, &members, clock::wall().0)?;
+        let left = || Some((0, cluster.left_addresses.as_deref()?));
+        let (number, addresses) = newest(own, &members, clock::wall().0).or_else(left)?;
         let taken = format!("{number} {addresses}");
         let addresses = addresses.to_owned();
         if own != Some(&taken) {

@@ -62,6 +62,9 @@ pub const APPLICATION_MISSING: &str = "application-missing";
 /// The id of the alarm of a starting member that is not ready without an application.
 pub const APPLICATION_AWAITED: &str = "application-awaited";
 
+/// The id of the alarm of a member that avoids holding the virtual addresses.
+pub const UNATTENDED: &str = "unattended";
+
 /// The id of the alarm about a card that has survived a fence.
 pub const FENCE_LIED: &str = "fence-lied";
 
@@ -90,6 +93,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "access-disabled",
     "no-majority",
     "no-leader",
+    "address-unheld",
     "fence-failed",
     "no-partner",
     "no-failover",

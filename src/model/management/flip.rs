@@ -1,5 +1,7 @@
 //! Plans the move of all votes to one site.
 
+use super::alarms::tracker::DatedAlarm;
+use super::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
 use super::view::{ClusterState, MemberState};
 use std::collections::BTreeSet;
 
@@ -30,7 +32,7 @@ impl FlipPlan {
         if let Some(member) = learners.iter().find(|member| member.facts.is_none() && !member.voter)
         {
             return Err(format!(
-                "this node has not heard the site of {}: start that member, or remove it",
+                "this node has not heard the site of {}: wait until that member runs, or remove it",
                 member.name
             ));
         }
@@ -62,6 +64,36 @@ impl FlipPlan {
         let names =
             |members: Vec<&MemberState>| members.iter().map(|member| member.name.clone()).collect();
         Ok(Self { voters: names(voters), learners: names(learners) })
+    }
+
+    /// Returns why the site could not serve clients after the flip. `own` are the alarms of this node.
+    pub fn lack(&self, cluster: &ClusterState, site: &str, own: &[DatedAlarm]) -> Option<String> {
+        let own = own.iter().map(|it| (&cluster.node_name, it.alarm.id, &it.alarm.resource));
+        let others = cluster.member_alarms.iter().map(|(name, it)| (name, &*it.id, &it.resource));
+        let alarms =
+            Vec::from_iter(own.chain(others).filter(|(name, ..)| self.voters.contains(name)));
+
+        let is_missing = |id: &str| [APPLICATION_MISSING, APPLICATION_AWAITED].contains(&id);
+        if let Some((member, _, application)) = alarms.iter().find(|(_, id, _)| is_missing(id)) {
+            return Some(format!("the application {application} does not work on {member}"));
+        }
+
+        let can_hold = |member: &MemberState| {
+            let is_unfit =
+                alarms.iter().any(|(name, id, _)| **name == member.name && *id == UNATTENDED);
+            self.voters.contains(&member.name)
+                && member.active
+                && member.has_addresses()
+                && !is_unfit
+        };
+        (cluster.uses_addresses() && !cluster.members.iter().any(can_hold))
+            .then(|| format!("no member at {site} can hold the virtual IP"))
+    }
+
+    /// Returns the virtual addresses of the cluster, if no member of the site has any.
+    pub fn left_addresses(&self, cluster: &ClusterState) -> Option<String> {
+        let mut site = cluster.members.iter().filter(|member| self.voters.contains(&member.name));
+        cluster.stated_addresses().filter(|_| !site.any(MemberState::has_addresses)).cloned()
     }
 
     /// Returns whether all members of the site have their votes.
@@ -97,6 +129,7 @@ fn obstacle(member: &MemberState) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::report::ReportedAlarm;
     use crate::management::member_facts::MemberFacts;
 
     /// The first letter of a name is the site.
@@ -126,6 +159,20 @@ mod tests {
     #[test]
     fn absent_voters_go_first_and_the_leader_last() {
         assert_eq!(plan(|all| all[2].active = false).unwrap(), "a3 a2 a1");
+    }
+
+    #[test]
+    fn a_site_needs_its_required_applications() {
+        let plan = FlipPlan { voters: vec!["b1".to_owned()], learners: vec!["a1".to_owned()] };
+        let lack = |member: &str| {
+            let (id, resource) = (APPLICATION_MISSING.to_owned(), "driver".to_owned());
+            let alarm = ReportedAlarm { id, resource, ..ReportedAlarm::default() };
+            let member_alarms = vec![(member.to_owned(), alarm)];
+            plan.lack(&ClusterState { member_alarms, ..ClusterState::default() }, "b", &[])
+        };
+
+        assert_eq!(lack("b1").unwrap(), "the application driver does not work on b1");
+        assert_eq!(lack("a1"), None);
     }
 
     #[test]

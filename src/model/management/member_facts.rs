@@ -1,6 +1,6 @@
 //! The statements of a member about itself, beside its settings (PROTOCOL G5).
 
-use super::view::MemberState;
+use super::view::{ClusterState, MemberState};
 
 /// The last statements of a member. Earlier versions state only `addresses`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,10 +18,33 @@ pub struct MemberFacts {
     pub taken_addresses: Option<String>,
     /// True if it is a voter with virtual addresses, and fit to lead.
     pub can_hold_addresses: bool,
+    /// True if it has no addresses that it could set, or has led for some time without them.
+    pub misses_addresses: bool,
 }
 
 impl MemberState {
     pub fn site(&self) -> Option<&str> {
         self.facts.as_ref()?.site.as_deref()
+    }
+
+    /// Returns whether the member could serve at the virtual addresses, if it had a vote.
+    pub(crate) fn has_addresses(&self) -> bool {
+        self.facts.as_ref().is_some_and(|facts| {
+            let lists = [&facts.addresses, &facts.given_addresses, &facts.taken_addresses];
+            lists.iter().any(|list| list.is_some()) && !facts.misses_addresses
+        })
+    }
+}
+
+impl ClusterState {
+    /// Returns the virtual addresses that a present member has.
+    pub(crate) fn stated_addresses(&self) -> Option<&String> {
+        let mut all = self.members.iter().filter_map(|member| member.facts.as_ref());
+        all.find_map(|facts| facts.given_addresses.as_ref().or(facts.addresses.as_ref()))
+    }
+
+    /// Returns whether clients expect the leader at a virtual address.
+    pub(crate) fn uses_addresses(&self) -> bool {
+        self.stated_addresses().is_some() || self.left_addresses.is_some()
     }
 }

@@ -350,12 +350,14 @@ pub enum ClusterRequest {
     TestFence,
     /// Ends the remote sessions and the cookies of a user, on all members.
     EndLogins { user: String },
-    /// `flip`. The session carries it out as a series of `SetRole`.
-    Flip { site: String },
+    /// `flip`. The session carries it out as a series of `SetRole`, and `RememberSite`.
+    Flip { site: String, is_forced: bool },
     /// Starts a repair of an application that has failed. The default is all members.
     RetryApplication { name: String, member: Option<String> },
     /// Ends the alarms of an application that no repair can end. The default is this member.
     ForgetApplication { name: String, member: Option<String> },
+    /// The last step of a flip.
+    RememberSite { site: String, left_addresses: Option<String> },
 }
 
 impl ClusterRequest {
@@ -385,7 +387,7 @@ impl ClusterRequest {
             Self::Rollback { .. } => "rollback-to-revision",
             Self::SetLayout { .. } => "set-layout",
             Self::Forget { .. } => "forget-member",
-            Self::Flip { .. } => "flip",
+            Self::Flip { .. } | Self::RememberSite { .. } => "flip",
             Self::RetryApplication { .. } => "retry-application",
             Self::ForgetApplication { .. } => "forget-application",
             Self::SetRole { .. } => "set-role",

@@ -184,6 +184,10 @@ pub struct ClusterState {
     pub voted_for: Option<String>,
     pub policy: crate::base::policy::Policy,
     pub is_read_only: bool,
+    /// The site of the last flip (PROTOCOL G7).
+    pub voting_site: Option<String>,
+    /// The virtual addresses that this site could not hold at that time.
+    pub left_addresses: Option<String>,
     pub first_index: u64,
     pub last_index: u64,
     pub last_term: u64,

@@ -5,6 +5,7 @@ use crate::limits::{ALARM_LOOK_MS, FLIP_STEP_S};
 use crate::policy::startup::Save;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
+use quorate_cluster::level::CONVERGENCE;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::flip::FlipPlan;
 use quorate_model::management::request::ClusterRequest;
@@ -15,6 +16,8 @@ use std::time::Duration;
 pub(super) struct SiteFlip<'a> {
     pub(super) session: &'a ClientSession,
     pub(super) access: Authorized,
+    /// True if the site need not be able to serve clients.
+    pub(super) is_forced: bool,
 }
 
 impl SiteFlip<'_> {
@@ -29,7 +32,17 @@ impl SiteFlip<'_> {
         let plan = FlipPlan::new(&cluster, site)
             .map_err(|why| failure(format!("no vote was moved, because {why}")))?;
 
-        self.follow_plan(&plan).await.map_err(|error| {
+        let service = &self.session.service;
+        let alarms = service.alarms.dated(&cluster, &service.applications.shown());
+        if let Some(lack) = plan.lack(&cluster, site, &alarms).filter(|_| !self.is_forced) {
+            let message =
+                format!("no vote was moved, because {lack}: repair that, or flip with force");
+            return Err(failure(message).into());
+        }
+
+        let left_addresses = plan.left_addresses(&cluster);
+        let last_step = ClusterRequest::RememberSite { site: site.to_owned(), left_addresses };
+        self.follow_plan(&plan, last_step).await.map_err(|error| {
             let message =
                 format!("the flip is not complete: {}. Repeat it, or flip back", error.message);
             failure(message).tagged("quorate:outcome-unknown")
@@ -37,9 +50,13 @@ impl SiteFlip<'_> {
         Ok(Accepted::default())
     }
 
-    async fn follow_plan(&self, plan: &FlipPlan) -> Result<(), RequestError> {
+    async fn follow_plan(
+        &self,
+        plan: &FlipPlan,
+        last_step: ClusterRequest,
+    ) -> Result<(), RequestError> {
         for member in &plan.voters {
-            self.set_role(ClusterRequest::SetRole { member: member.clone(), stays_learner: false })
+            self.submit(ClusterRequest::SetRole { member: member.clone(), stays_learner: false })
                 .await?;
         }
         self.await_cluster(
@@ -53,14 +70,19 @@ impl SiteFlip<'_> {
             if !plan.has_voters(&self.session.service.cluster()) {
                 return Err(failure("somebody else is changing the roles".to_owned()));
             }
-            self.set_role(ClusterRequest::SetRole { member: member.clone(), stays_learner: true })
+            self.submit(ClusterRequest::SetRole { member: member.clone(), stays_learner: true })
                 .await?;
         }
         self.await_cluster(|cluster| plan.is_done(cluster), "the site does not lead alone yet")
-            .await
+            .await?;
+
+        if self.session.service.cluster().feature_level >= CONVERGENCE.0 {
+            self.submit(last_step).await?;
+        }
+        Ok(())
     }
 
-    async fn set_role(&self, request: ClusterRequest) -> Result<(), RequestError> {
+    async fn submit(&self, request: ClusterRequest) -> Result<(), RequestError> {
         let done = self.session.submit_to_cluster(
             self.access.clone(),
             request,

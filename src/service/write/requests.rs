@@ -209,8 +209,9 @@ impl ClientSession {
         }
 
         match &request {
-            ClusterRequest::Flip { site } => {
-                Box::pin(SiteFlip { session: self, access }.to_site(site)).await
+            ClusterRequest::Flip { site, is_forced } => {
+                let flip = SiteFlip { session: self, access, is_forced: *is_forced };
+                Box::pin(flip.to_site(site)).await
             }
             ClusterRequest::RetryApplication { name, member } => {
                 let unapplied =

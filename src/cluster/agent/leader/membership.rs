@@ -20,7 +20,7 @@ use crate::raft::{MembershipChange, RoleChange};
 use crate::replication::apply::first_rules;
 use crate::replication::entry::{Body, Seat, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
-use crate::replication::state::{LockTarget, Member, RegisteredParticipant};
+use crate::replication::state::{LockTarget, Member, RegisteredParticipant, State};
 use crate::replication::web_logins::WebLoginChange;
 use crate::rules::Rule;
 use quorate_model::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
@@ -84,8 +84,16 @@ impl LeaderRole {
             Control::Invite(_, invitee) if !self.has_place(around, request.txid, &invitee) => {
                 return;
             }
-            Control::Invite(token, it) if it.is_seed => Body::Token { request, token },
+            Control::Invite(token, it) if around.head.has_vote_for(&it) => {
+                Body::Token { request, token }
+            }
             Control::Invite(token, _) => Body::LearnerToken { request, token },
+            Control::Site { site, left_addresses } if around.head.knows(&site, &left_addresses) => {
+                return self.unchanged(around, request.txid);
+            }
+            Control::Site { site, left_addresses } => {
+                Body::Site { request, site: site.into(), left_addresses }
+            }
             Control::Policy(policy) => {
                 if around.head.state().is_some_and(|head| head.policy == policy) {
                     return self.unchanged(around, request.txid);
@@ -193,7 +201,8 @@ impl LeaderRole {
     /// the origin asks again (PROTOCOL G2).
     fn has_place(&mut self, around: &mut Surroundings, txid: TxId, invitee: &Invitee) -> bool {
         let members = around.head.state().map_or(&[][..], |head| &head.members);
-        match self.silence.place_of(around.now.monotonic, members, invitee) {
+        let node = Invitee { is_seed: around.head.has_vote_for(invitee), ..invitee.clone() };
+        match self.silence.place_of(around.now.monotonic, members, &node) {
             Place::Free => match check_free_slot(around) {
                 Ok(()) => return true,
                 Err(error) => self.abort(around, txid, vec![error]),
@@ -456,6 +465,20 @@ impl Head {
             (Switch::ReadOnly(is_on), _) => Ok(head.is_read_only != is_on),
             (Switch::Leads(leads), _) => Ok(head.role_of(txid.incarnation).is_witness == leads),
         }
+    }
+
+    /// Returns whether a node that the secret admits becomes a voter (PROTOCOL G2, G7).
+    fn has_vote_for(&self, node: &Invitee) -> bool {
+        let has_place = |head: &State| {
+            head.voting_site.as_ref().is_some_and(|site| site.has_vote_for(node, &head.members))
+        };
+        node.is_seed || self.state().is_some_and(has_place)
+    }
+
+    /// Returns whether the state has this result of a flip already.
+    fn knows(&self, site: &str, left_addresses: &Option<String>) -> bool {
+        let known = self.state().and_then(|head| head.voting_site.as_ref());
+        known.is_some_and(|it| it.name == site && it.left_addresses == *left_addresses)
     }
 
     fn has_room_for(&self, change: &WebLoginChange, at: WallTime) -> bool {

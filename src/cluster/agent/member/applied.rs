@@ -206,6 +206,7 @@ fn author(body: &Body) -> (String, Option<quorate_model::base::ids::SessionId>) 
         | Body::Candidate { .. }
         | Body::HostKeys { .. }
         | Body::Logins { .. }
+        | Body::Site { .. }
         | Body::Partial { .. }
         | Body::Policy { .. }
         | Body::Level { .. }

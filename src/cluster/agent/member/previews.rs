@@ -124,6 +124,7 @@ fn may_apply_late(body: &Body) -> bool {
         | Body::Token { .. }
         | Body::LearnerToken { .. }
         | Body::Policy { .. }
+        | Body::Site { .. }
         | Body::Seat { .. } => true,
 
         // These decide on logins and provisional changes, which need no leader.

@@ -39,6 +39,8 @@ pub(in crate::agent) struct AddressState {
     yielded_at: Option<Timestamp>,
     /// The time since which each report has had the addresses.
     held_since: Option<Timestamp>,
+    /// The time of the last report that had the addresses.
+    held_at: Timestamp,
     expiry: AddressExpiry,
 }
 
@@ -73,6 +75,16 @@ impl AddressState {
         report.configured.clone().filter(|list| !list.is_empty())
     }
 
+    /// Returns whether this member has no addresses that it could set, or has led without them for
+    /// longer than any failover takes.
+    pub(super) fn are_missed(&self, context: &Context) -> bool {
+        let claim = self.claim(true);
+        let unheld_ms = context.now.monotonic.ms_since(self.held_at.max(context.head.since()));
+        let is_overdue = context.node.is_leader() && unheld_ms >= UNGATED_MS + ADDRESS_MISSED_MS;
+
+        !claim.can_hold || claim.configured.is_empty() || is_overdue
+    }
+
     /// Returns the addresses that this member would hold as the leader, if they are known.
     pub(super) fn configured(&self, is_attended: bool) -> Option<String> {
         let list = if is_attended { self.report.as_ref()?.configured.as_deref()? } else { "" };
@@ -95,6 +107,9 @@ impl Peers {
         let is_held = report.as_ref().is_some_and(|report| report.held.is_some());
         let held_since = self.address.held_since.unwrap_or(context.now.monotonic);
         self.address.held_since = is_held.then_some(held_since);
+        if is_held {
+            self.address.held_at = context.now.monotonic;
+        }
         self.address.report = report;
 
         let permit_ms = address_permit_ms(context, self, pair);

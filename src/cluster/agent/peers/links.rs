@@ -231,6 +231,7 @@ impl Peers {
             is_caught_up: is_ready && known.site.is_some(),
             given_addresses: self.address.given(),
             can_hold_addresses: is_fit && known.addresses.is_some(),
+            misses_addresses: self.address.are_missed(context),
             ..known
         }));
         all

@@ -11,7 +11,9 @@ use crate::agent::origin::Order;
 use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::surroundings::Surroundings;
-use crate::level::{LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS};
+use crate::level::{
+    CONVERGENCE, LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS,
+};
 use crate::replication::entry::{Author, LayoutChange, Switch, Task};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
@@ -101,6 +103,9 @@ impl SessionRole {
             ClusterRequest::SwitchModels { on_loss } => switch_request(around, on_loss)?,
             ClusterRequest::SetRole { member, stays_learner } => {
                 Control::Role { member: known_member(around, &member)?, stays_learner }
+            }
+            ClusterRequest::RememberSite { site, left_addresses } => {
+                Control::Site { site, left_addresses }
             }
             ClusterRequest::Flip { .. } => {
                 return Err(fault::operation_failed("a flip reaches the agent in steps"));
@@ -225,6 +230,7 @@ impl SessionRole {
             ClusterRequest::SetRole { .. } | ClusterRequest::Flip { .. } => {
                 (ROLES, "choice of roles")
             }
+            ClusterRequest::RememberSite { .. } => (CONVERGENCE, "voting site"),
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
             ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
             ClusterRequest::TestFence => (PAIRS, "pair"),
@@ -356,6 +362,7 @@ impl SessionRole {
             | Control::Policy(_)
             | Control::HostKeys(_)
             | Control::Logins(_)
+            | Control::Site { .. }
             | Control::FinishUpgrade
             | Control::SwitchModels(_)
             | Control::Remove(_)

@@ -195,6 +195,8 @@ fn planted_bugs_of_seeds_are_detected() {
         ("all-seeds-empty", 1012, "S31"),
         ("call-stops-founding", 1012, "S31"),
         ("token-gives-role", 1012, "S32"),
+        ("votes-stay-at-site", 1012, "S32"),
+        ("busy-leader-is-shown", 1012, "S52"),
         ("voters-stay", 1012, "S32"),
         ("settings-again", 1012, "V13"),
     ] {

@@ -8,8 +8,15 @@ use crate::base::policy::Policy;
 use crate::management::view::{ClusterState, MemberState, NodePhase};
 
 pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
-    let of_cluster =
-        [leader, full_disks, last_majority, members_without_data, fully_synchronous, upgrade];
+    let of_cluster = [
+        leader,
+        unheld_address,
+        full_disks,
+        last_majority,
+        members_without_data,
+        fully_synchronous,
+        upgrade,
+    ];
     let mut all: Vec<NodeAlarm> = of_cluster.iter().filter_map(|check| check(state)).collect();
     all.extend(super::models::differ(state));
     all.extend(super::models::blocked(state));
@@ -164,6 +171,26 @@ fn no_majority(state: &ClusterState, connected: usize, needed: usize) -> NodeAla
          If a change of the configuration has separated the members: man quorate-separated{takeover}"
     );
     Critical.alarm("no-majority", &state.node_name, cause, remedy)
+}
+
+/// Reports a leader without the virtual addresses. Without a leader, other alarms have the cause.
+fn unheld_address(state: &ClusterState) -> Option<NodeAlarm> {
+    let leader = state.members.iter().find(|member| state.leader.as_ref() == Some(&member.name))?;
+    if !leader.facts.as_ref()?.misses_addresses || !state.uses_addresses() {
+        return None;
+    }
+
+    let name = &leader.name;
+    let cause = format!("Nobody holds the virtual IP, because the leader {name} cannot.");
+    let mut remedy = format!(
+        "On {name}, the service quorate-attend must run with the address, and the agent needs \
+         attended = true. The status there may show another reason.\n\
+         If the votes have moved to a site that is not prepared, flip back."
+    );
+    if state.stated_addresses().is_none() {
+        remedy += " If you no longer need the address, flip to this site again with force.";
+    }
+    Some(Major.alarm("address-unheld", CLUSTER, cause, remedy))
 }
 
 /// Reports full disks. Changes need space on the disk of the leader, and on the disks of a

@@ -2,7 +2,7 @@
 
 use super::AlarmSeverity::{Critical, Major, Minor};
 use super::members::{is_this_node, names};
-use super::{CLUSTER, NodeAlarm};
+use super::{CLUSTER, NodeAlarm, UNATTENDED};
 use crate::attend::AttendTrouble;
 use crate::base::advice::shell_operand;
 use crate::base::limits::{SLOW_DISK_MS, SLOW_THREAD_MS};
@@ -297,7 +297,7 @@ fn unattended(state: &ClusterState) -> Option<NodeAlarm> {
         ),
     };
     let cause = format!("This node leads only if no other member can, because {reason}.");
-    Some(Major.alarm("unattended", &state.node_name, cause, remedy))
+    Some(Major.alarm(UNATTENDED, &state.node_name, cause, remedy))
 }
 
 /// Reports the delays because of which a node avoids leading (PROTOCOL L10).

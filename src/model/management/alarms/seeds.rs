@@ -46,7 +46,16 @@ fn too_few_voters(state: &ClusterState) -> Option<NodeAlarm> {
         "The cluster has fewer voters ({voters}) than seeds ({seeds}), so it may not survive the \
          failures that it was planned for."
     );
-    let remedy = "Start the missing seeds. If one runs and does not join, its log says why.\n\
-                  If a seed has the role learner, give it the role voter.";
+    let remedy = match &state.voting_site {
+        Some(site) => format!("Start the missing members at {site}, and flip to that site again."),
+        None if state.members.iter().any(|member| member.site().is_some()) => {
+            "Start the missing members of the site that is to vote, and flip to that site.\n\
+             If the votes belong at several sites, start the seeds, and give them the role voter."
+                .to_owned()
+        }
+        None => "Start the missing seeds. If one runs and does not join, its log says why.\n\
+                 If a seed has the role learner, give it the role voter."
+            .to_owned(),
+    };
     Some(Major.alarm("too-few-voters", CLUSTER, cause, remedy))
 }

@@ -11,6 +11,7 @@ use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use crate::management::access::Enforcement;
+use crate::management::member_facts::MemberFacts;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
 use crate::management::view::Repairs;
 use crate::management::view::{
@@ -86,6 +87,11 @@ fn of_members() -> Vec<Situation> {
     let unknown = MemberState { last_contact_ms: None, ..silent("n3") };
     let follower = ClusterState { leader: Some("n2".to_owned()), ..with(member("n2"), unknown) };
     let newer = |it: &mut MemberState| it.newest_feature_level = 9;
+    let unprepared = |it: &mut ClusterState| {
+        let given_addresses = Some("192.0.2.1/24".to_owned());
+        it.members[0].facts = Some(MemberFacts { misses_addresses: true, ..Default::default() });
+        it.members[1].facts = Some(MemberFacts { given_addresses, ..Default::default() });
+    };
     let broken = |it: &mut ClusterState| {
         it.members[1].broken_links = vec!["n3".to_owned()];
         it.members[2].broken_links = vec!["n2".to_owned()];
@@ -122,6 +128,7 @@ fn of_members() -> Vec<Situation> {
         ),
         ("other models", changed(|it| it.members[1].offer = offer(None))),
         ("models that lose data", changed(|it| it.members[1].offer = offer(Some("SECRET")))),
+        ("an unprepared site", changed(unprepared)),
         ("a new version", changed(|it| it.members.iter_mut().for_each(newer))),
     ]
 }

@@ -47,7 +47,7 @@ pub trait ClusterInput: OperationInput {
             "switch-models" => self.switch_models()?,
             "take-snapshot" => self.without_parameters(ClusterRequest::TakeSnapshot)?,
             "factory-reset" => self.without_parameters(ClusterRequest::FactoryReset)?,
-            "flip" => ClusterRequest::Flip { site: required(self.only_member(name, "to")?, "to")? },
+            "flip" => self.flip()?,
             "set-role" => self.set_role()?,
             "set-read-only" => self.set_read_only()?,
             "set-host-keys" => self.set_host_keys()?,
@@ -118,6 +118,20 @@ pub trait ClusterInput: OperationInput {
             Ok(())
         })?;
         Ok(member)
+    }
+
+    fn flip(&mut self) -> Result<ClusterRequest, Self::Fault> {
+        let mut site = None;
+        let mut is_forced = false;
+        self.parameters("flip", NAMESPACE, &mut |input, name| {
+            match name {
+                "to" => site = Some(input.chars(name, 1..=NODE_NAME_BYTES_MAX)?),
+                "force" => is_forced = input.one_of(name, &[("true", true), ("false", false)])?,
+                _ => return Err(unknown_element(name).into()),
+            }
+            Ok(())
+        })?;
+        Ok(ClusterRequest::Flip { site: required(site, "to")?, is_forced })
     }
 
     fn set_policy(&mut self) -> Result<ClusterRequest, Self::Fault> {

@@ -88,6 +88,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf_if("lineage", identifier(cluster.lineage));
     top.leaf("policy", cluster.policy.name());
     top.leaf_if("read-only", cluster.is_read_only.then_some(truth(true)));
+    top.leaf_if("voting-site", cluster.voting_site.as_deref().and_then(stated));
     top.leaf_if("member-name", stated(&cluster.node_name));
     top.leaf_if("incarnation", number(cluster.incarnation));
     top.leaf_if("publisher-id", number(cluster.publisher_id().into()));

@@ -101,6 +101,8 @@ fn leader() -> ClusterState {
         voted_for: Some("n1".to_owned()),
         policy: Policy::Majority,
         is_read_only: false,
+        voting_site: None,
+        left_addresses: None,
         before_unconfirmed: None,
         first_index: 11,
         last_index: 20,

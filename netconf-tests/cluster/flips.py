@@ -30,6 +30,7 @@ EDIT = (
     '<config xmlns="urn:ietf:params:xml:ns:netconf:base:1.0"><mark xmlns="urn:m">%d</mark></config>'
 )
 SITES = ["east", "west"]
+LEARNER_TIMEOUT_S = 10
 
 # ncclient looks for requests to send at this interval.
 ncclient.transport.session.TICK = 0.005
@@ -46,7 +47,7 @@ def free_ports(count):
 class Member:
     def __init__(self, number, ports):
         self.name = f"n{number}"
-        self.port = ports[6 + number]
+        self.port = ports[-1 - number]
         Path(f"{self.name}.toml").write_text(f"""
             data-dir = "{self.name}"
             yang-dirs = ["yang", "{STANDARD}"]
@@ -57,10 +58,11 @@ class Member:
             log.level = "error"
             [cluster]
             node-name = "{self.name}"
-            site = "{SITES[number // 3]}"
+            site = "{SITES[number // 3 % 2]}"
             listen = "127.0.0.1:{ports[number]}"
             seeds = {[f"127.0.0.1:{port}" for port in ports[:3]]}
             secret-file = "secret"
+            learner-timeout-s = {LEARNER_TIMEOUT_S}
         """)
         self.start()
 
@@ -137,16 +139,24 @@ def check(members):
         assert set(map(int, stored)) == {mark for mark, _ in writes}
 
 
-with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
-    os.chdir(folder)
-    os.umask(0o077)
-    Path("yang").mkdir()
-    Path("yang/m.yang").write_text(MODEL)
-    Path("secret").write_bytes(base64.b64encode(os.urandom(32)))
-    subprocess.run(["ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", "ann"], check=True)
+@contextlib.contextmanager
+def six_members():
+    """Starts three seeds at east and three learners at west. The ports suffice for one more."""
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
+        os.chdir(folder)
+        os.umask(0o077)
+        Path("yang").mkdir()
+        Path("yang/m.yang").write_text(MODEL)
+        Path("secret").write_bytes(base64.b64encode(os.urandom(32)))
+        subprocess.run(["ssh-keygen", "-q", "-N", "", "-t", "ed25519", "-f", "ann"], check=True)
 
-    all_ports = free_ports(12)
-    cluster = [Member(number, all_ports) for number in range(6)]
-    for node in cluster:
-        cleanup.callback(node.kill)
-    check(cluster)
+        ports = free_ports(14)
+        members = [Member(number, ports) for number in range(6)]
+        for member in members:
+            cleanup.callback(member.kill)
+        yield members, ports
+
+
+if __name__ == "__main__":
+    with six_members() as (cluster, _):
+        check(cluster)

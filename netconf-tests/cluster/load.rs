@@ -4,6 +4,7 @@
 //! `QUORATE_TEST_SECONDS` sets the duration of the long test, up to 300. A failed test prints its seed, and
 //! `QUORATE_SEED` repeats the random choices.
 
+use crate::support::agent::program;
 use crate::support::cluster::Cluster;
 use crate::support::reply::Reply;
 use crate::support::routes::{ids, read_routes, routes};
@@ -11,11 +12,14 @@ use crate::support::session::{Session, edit_config};
 use crate::support::{RandomNumbers, eventually};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The maximum time without an ok for writers on the other members after the leader has crashed.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(5);
+/// The time without any ok after which each member must name a cause.
+const STUCK: Duration = Duration::from_secs(30);
 /// The writers go on until more than this number of entries are acknowledged.
 const ENTRIES_MIN: usize = 100;
 /// The maximum number of entries of one writer.
@@ -129,6 +133,27 @@ fn write(socket: &Path, first: u32, ledger: &mut Ledger, stop: &AtomicBool, oks:
     }
 }
 
+/// Checks that no member looks healthy after `STUCK` without an ok.
+fn watch_status(sockets: &[PathBuf], stop: &AtomicBool, oks: &AtomicUsize) {
+    let mut last = (0, Instant::now());
+    while !stop.load(Ordering::Relaxed) {
+        std::thread::sleep(Duration::from_millis(20));
+        let is_stuck = last.1.elapsed() >= STUCK;
+        let healthy = sockets.iter().filter(|_| is_stuck).find(|socket| {
+            let mut status = Command::new(program());
+            status.args(["cluster", "status", "--socket"]).arg(socket);
+            status.output().unwrap().status.success()
+        });
+
+        let count = oks.load(Ordering::Relaxed);
+        if count == last.0 {
+            assert_eq!(healthy, None, "no write succeeds, but this member reports no problem");
+        } else {
+            last = (count, Instant::now());
+        }
+    }
+}
+
 /// Runs one writer on each member, and calls `trouble` in the meantime.
 pub(super) fn under_load(cluster: &mut Cluster, trouble: impl FnOnce(&mut Cluster)) -> Vec<Ledger> {
     let sockets: Vec<PathBuf> = cluster.nodes.iter().map(|node| node.agent.socket()).collect();
@@ -140,6 +165,8 @@ pub(super) fn under_load(cluster: &mut Cluster, trouble: impl FnOnce(&mut Cluste
             let stop = &stop;
             scope.spawn(move || write(socket, first, ledger, stop, oks));
         }
+        scope.spawn(|| watch_status(&sockets, &stop, oks));
+
         // The writers must also end if `trouble` panics.
         let stopped = StopAtEnd(&stop);
         trouble(cluster);

@@ -50,6 +50,22 @@ fn a_copy_to_running_ends_the_changes_unless_it_fails() {
 }
 
 #[test]
+fn a_copy_to_running_removes_nodes_whose_when_has_become_false() {
+    let agent = Agent::start_with(settings());
+    check(
+        [&agent, &agent],
+        "one stage box{mode=on extra=x} => ok
+         one commit => ok
+         one stage box{mode=off extra=y} => ok
+         one copy-config{target{running} source{candidate}} => unknown-element
+         one discard-changes => ok
+         one stage box{mode=off} => ok
+         one copy-config{target{running} source{candidate}} => ok
+         root read /a:box => box{mode=off}",
+    );
+}
+
+#[test]
 fn sessions_see_and_commit_only_their_own_changes() {
     let cluster = Cluster::start_like(2, &settings());
     check(

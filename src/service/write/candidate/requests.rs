@@ -2,12 +2,14 @@
 
 use super::following::Extent;
 use super::{PrivateCandidate, SizedCandidate, unedited};
+use crate::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::names_file;
 use crate::service::access::Authorized;
 use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::pass_on;
+use quorate_model::base::steps::Steps;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::access::{PRIVATE_CANDIDATE_MODULE, concealed};
 use quorate_model::management::app_tag::AppTag;
@@ -15,7 +17,8 @@ use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestEr
 use quorate_model::management::request::{
     ConfigSource, Datastore, Request, Resolution, TestOption, Transaction, TransactionKind,
 };
-use quorate_model::yang::tree::Tree;
+use quorate_model::yang::tree::{KeyPath, Tree};
+use quorate_model::yang::validate::preview;
 use std::sync::Arc;
 
 const CONFLICT_ADVICE: &str =
@@ -80,6 +83,11 @@ impl PrivateCandidate<'_> {
         }
         let source = ConfigSource::Datastore(CANDIDATE);
         let is_copied = *request == (Request::CopyConfig { source, target: Datastore::Running });
+        let content = if is_copied && self.has_changes() {
+            self.as_copied(access.clone()).await
+        } else {
+            content
+        };
         if session.needs_transfer(request, Some(&content)) {
             let Some(rest) = session.transfer(&access, admitted, Some(&content)).await? else {
                 return Ok(Accepted::default());
@@ -118,6 +126,22 @@ impl PrivateCandidate<'_> {
             }
         }
         Ok(Accepted::default())
+    }
+
+    /// Returns the content without the nodes of running whose `when` the edits have made false. If the
+    /// steps are used up, the copy names them in an error.
+    async fn as_copied(&self, access: Authorized) -> Tree {
+        let (schema, candidate) = (Arc::clone(self.session.schema()), self.candidate.clone());
+        let settle = move || {
+            let stays = |path: &KeyPath| Ok(candidate.stated().has(path));
+            let is_decided =
+                |node| access.rights().is_none_or(|rights| rights.reads_whens_of(node));
+            let steps = Steps::only(SHELL_PREVIEW_STEPS_MAX);
+            let tree =
+                preview(&schema, [candidate.base(), candidate.tree()], &stays, &is_decided, &steps);
+            tree.unwrap_or_else(|_| candidate.tree().clone())
+        };
+        self.session.work(settle).await
     }
 
     fn lock(&mut self) -> Result<(), RequestError> {

@@ -1,6 +1,6 @@
 """Random sequences of steps. A step is the number of a session, an operation and its arguments."""
 
-from model import NODES, PERSIST_ID
+from reference import NODES, PERSIST_ID
 
 STEPS = 40
 

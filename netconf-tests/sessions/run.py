@@ -3,7 +3,7 @@
 import time
 
 from agents import Connection, config, wait_until
-from model import PERSIST_ID, Device, Refusal
+from reference import PERSIST_ID, Ambiguous, Device, Refusal
 
 SHORT_TIMEOUT_S = 1
 # The steps between a commit with a short timeout and the wait for its end.
@@ -113,6 +113,8 @@ class Run:
             expected = None
         except Refusal as refusal:
             expected = refusal.tags
+        except Ambiguous:
+            return
 
         sent = time.monotonic()
         check_reply(real.error_of(request(name, *arguments)), expected)

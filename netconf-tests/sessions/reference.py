@@ -6,8 +6,9 @@ Refusal. A comment with "Standards" names the row of src/docs/standards.md that 
 
 from dataclasses import dataclass, field
 
-# The last two are list entries with one value.
-NODES = ("a", "b", "c", "w", "e1", "e2")
+# List entries with one value.
+ENTRIES = ("e1", "e2")
+NODES = ("a", "b", "c", "w", *ENTRIES)
 PERSIST_ID = "token"
 
 
@@ -17,6 +18,10 @@ class Refusal(Exception):
     def __init__(self, tags):
         super().__init__(tags)
         self.tags = set(tags)
+
+
+class Ambiguous(Exception):
+    """The agent keeps too little to give the exact result, so the step is left out."""
 
 
 def refuse(tags):
@@ -187,6 +192,13 @@ class Device:
         before = candidate.shown(session, self.running)
         after = changed(before, writes)
         changes = differences(before, after)
+
+        # Confirmed commit: "An entry that B replaces or creates again".
+        is_tried = not session.private and (candidate.trial or candidate.undone)
+        if is_tried and any(
+            writes.get(it) and candidate.writes.get(it, "") is None for it in ENTRIES
+        ):
+            raise Ambiguous
 
         faults, is_retracted = self.in_use(session, "candidate"), False
         # Standards: "a `when` that becomes false in a candidate".

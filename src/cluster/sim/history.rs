@@ -59,6 +59,8 @@ pub(super) struct History {
     initial: State,
     entries: Vec<Done>,
     values: BTreeMap<String, Vec<LogPosition>>,
+    /// The values of confirmed commits. After a rollback, only their sessions may commit them again (Q4).
+    tried: BTreeMap<String, SessionKey>,
     outcomes: BTreeSet<TxId>,
     over: BTreeSet<SessionKey>,
     confirmed: ConfirmedCommits,
@@ -108,6 +110,7 @@ impl History {
             initial,
             entries: Vec::new(),
             values: BTreeMap::new(),
+            tried: BTreeMap::new(),
             outcomes: BTreeSet::new(),
             over: BTreeSet::new(),
             confirmed: ConfirmedCommits::default(),
@@ -408,7 +411,15 @@ impl History {
         }
         let old = self.model.values(&before.running.shared);
         for (spot, value) in self.model.values(&after.running.shared) {
-            if old.get(&spot) != Some(&value) {
+            if old.get(&spot) == Some(&value) {
+                continue;
+            }
+
+            let author = self.tried.remove(&value);
+            if let Some(pending) = &after.confirmed {
+                self.tried.insert(value.clone(), pending.owner);
+            }
+            if author.is_none() || author != decision.request.session() {
                 let Position { index, term } = position;
                 self.values.entry(value).or_default().push(LogPosition { index, term });
             }

@@ -125,8 +125,10 @@ fn joined(
     let mut all = Vec::new();
     for (mut misfits, (name, _)) in misfits_by_view.into_iter().zip(views) {
         for misfit in misfits.iter_mut().filter(|_| !name.is_empty()) {
-            misfit.reason = format!("{} (in the view of member {name})", misfit.reason).into();
-            growth::take(misfit.reason.len())?;
+            for reason in [&mut misfit.reason, &mut misfit.logged_reason] {
+                *reason = format!("{reason} (in the view of member {name})").into();
+                growth::take(reason.len())?;
+            }
         }
 
         if all.is_empty() {

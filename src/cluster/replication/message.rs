@@ -364,11 +364,8 @@ pub enum Control {
     SwitchModels(OnLoss),
     /// From the feature level `WEB_LOGINS` on.
     Logins(WebLoginChange),
-    /// From the feature level `CONVERGENCE` on.
-    Site {
-        site: String,
-        left_addresses: Option<String>,
-    },
+    /// The site of a flip, and the addresses that it leaves. From the feature level `CONVERGENCE` on.
+    Site(String, Option<String>),
 }
 
 impl Control {

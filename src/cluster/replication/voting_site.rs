@@ -1,8 +1,8 @@
 //! The site that has the votes after a flip (PROTOCOL G7).
 
+use super::limits::VACANCIES_MAX;
 use super::message::Invitee;
 use super::state::Member;
-use quorate_model::base::limits::MEMBERS_MAX;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -33,7 +33,7 @@ impl VotingSite {
         if member.role.stays_learner {
             return;
         }
-        if self.vacancies.len() >= MEMBERS_MAX {
+        if self.vacancies.len() >= VACANCIES_MAX {
             self.vacancies.remove(0);
         }
         self.vacancies.push((member.name.as_str().into(), member.address.as_str().into()));

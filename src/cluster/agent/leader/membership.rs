@@ -88,10 +88,10 @@ impl LeaderRole {
                 Body::Token { request, token }
             }
             Control::Invite(token, _) => Body::LearnerToken { request, token },
-            Control::Site { site, left_addresses } if around.head.knows(&site, &left_addresses) => {
+            Control::Site(site, left_addresses) if around.head.knows(&site, &left_addresses) => {
                 return self.unchanged(around, request.txid);
             }
-            Control::Site { site, left_addresses } => {
+            Control::Site(site, left_addresses) => {
                 Body::Site { request, site: site.into(), left_addresses }
             }
             Control::Policy(policy) => {

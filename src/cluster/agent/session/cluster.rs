@@ -105,7 +105,7 @@ impl SessionRole {
                 Control::Role { member: known_member(around, &member)?, stays_learner }
             }
             ClusterRequest::RememberSite { site, left_addresses } => {
-                Control::Site { site, left_addresses }
+                Control::Site(site, left_addresses)
             }
             ClusterRequest::Flip { .. } => {
                 return Err(fault::operation_failed("a flip reaches the agent in steps"));
@@ -362,7 +362,7 @@ impl SessionRole {
             | Control::Policy(_)
             | Control::HostKeys(_)
             | Control::Logins(_)
-            | Control::Site { .. }
+            | Control::Site(..)
             | Control::FinishUpgrade
             | Control::SwitchModels(_)
             | Control::Remove(_)

@@ -10,7 +10,7 @@ async function main() {
   await operator.signIn();
   await operator.sees("The left fan has stopped.");
 
-  const roles = await operator.page.getByRole("table", { name: "Members" }).locator("tbody tr > :nth-child(2)").allTextContents();
+  const roles = await operator.page.getByRole("group", { name: "Members" }).locator("tbody tr > :nth-child(2)").allTextContents();
   const alarms = await operator.page.locator(".alarm strong").allTextContents();
   console.log(JSON.stringify([roles, alarms.map((title) => title.split(":")[0])]));
 }

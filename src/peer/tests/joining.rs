@@ -298,6 +298,7 @@ async fn a_node_that_founds_a_cluster_gets_a_certificate_from_it() {
     second.connected().await;
     first.stop.request();
     first.serving.await.unwrap();
+    drop(first.disk);
     let disk = RealDisk::open(first.directory.path()).unwrap();
     let kept = super::super::read_credentials(&disk)
         .unwrap()

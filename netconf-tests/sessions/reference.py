@@ -1,4 +1,4 @@
-"""What RFC 6241 (7.5, 7.6, 8.3, 8.4, 8.7) says about a sequence of operations.
+"""The rules of RFC 6241 (7.5, 7.6, 8.3, 8.4, 8.7) for a sequence of operations.
 
 A configuration maps the names in NODES to values. An operation either takes effect, or raises
 Refusal. A comment with "Standards" names the row of src/docs/standards.md that a rule comes from.
@@ -72,7 +72,7 @@ class Pending:
     is_short: bool = False
     # The members that have not restarted since the last of these commits.
     witnesses: set = field(default_factory=set)
-    # What the private candidate of each session has contributed.
+    # The changes that the private candidate of each session has contributed.
     contributions: dict = field(default_factory=dict)
 
 

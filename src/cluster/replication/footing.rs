@@ -1,4 +1,4 @@
-//! What a rollback does to a shared candidate that was edited on top of the undone commit (PROTOCOL Q4).
+//! The effect of a rollback on a shared candidate that was edited on top of the undone commit (PROTOCOL Q4).
 //!
 //! The session that made the commit goes on with all that the candidate has shown. The commit may have
 //! cut the device off, so it leaves the candidate for all other sessions.

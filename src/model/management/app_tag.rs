@@ -6,7 +6,7 @@
 
 use super::error::RequestError;
 
-/// What an error tells a client about its request.
+/// The meaning of an error for the request of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
     /// It has changed nothing, and can succeed later or on another member.

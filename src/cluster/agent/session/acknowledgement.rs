@@ -11,14 +11,15 @@ use crate::agent::surroundings::Surroundings;
 use crate::limits::ACK_TIMEOUT_MS;
 use crate::logging;
 use crate::replication::message::PeerMessage;
+use crate::replication::state::LockTarget;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::policy::Policy;
 use quorate_model::management::error::RequestError;
 
 impl SessionRole {
-    /// Finishes a committed request of this node. If it is about data, a lock or logins, the answer waits
-    /// until the members that the policy names have applied it (PROTOCOL N3).
+    /// Finishes a committed request of this node. If it is about data, a lock, the candidate of the cluster
+    /// or logins, the answer waits until the members that the policy names have applied it (PROTOCOL N3).
     pub(in crate::agent) fn committed(
         &mut self,
         around: &mut Surroundings,
@@ -32,8 +33,15 @@ impl SessionRole {
         let Some(pending) = self.pending.get_mut(&txid) else { return };
         // The owner of a lock may read on any member, and must not see data from before the lock.
         let is_lock = pending.asked.content.locks();
-        let is_shared =
-            matches!(pending.asked.content, RequestContent::Shared(_)) && !pending.asked.test_only;
+        let is_shared = match pending.asked.content {
+            RequestContent::Shared(_) => !pending.asked.test_only,
+            // The end of its lock discards the candidate.
+            RequestContent::Unlock(target) => target == LockTarget::Candidate,
+            RequestContent::SessionEnd(_) => {
+                pending.reply.is_some() && around.parameters.shares_candidate_in(&around.state)
+            }
+            _ => false,
+        };
         let about_logins =
             pending.asked.content.changes_logins() && around.rules.hold(Rule::SignOutEverywhere);
         if !waits

@@ -74,6 +74,32 @@ fn the_end_of_a_session_waits_for_its_open_request() {
     assert_eq!(cluster.answer(follower, ended), Some(Answer::Ok));
 }
 
+#[test]
+fn the_end_of_a_lock_on_the_candidate_of_the_cluster_waits_for_the_other_members() {
+    for ends_session in [false, true] {
+        let mut cluster = Cluster::new(3);
+        for node in cluster.nodes.values_mut() {
+            node.agent.around.parameters.shares_candidate = true;
+        }
+        let (leader, behind) = (cluster.leader(), cluster.follower());
+        let (at, _reader) = (cluster.open(leader), cluster.open(behind));
+        cluster.ok(at, Request::Lock { target: Datastore::Candidate });
+        cluster.ok(at, cluster.set(Datastore::Candidate, "a", Some("x")));
+
+        cluster.cut = vec![[leader, behind]];
+        let reply = match ends_session {
+            true => cluster.send(leader, SessionEvent::Ended(at.1)),
+            false => cluster.begin(at, Request::Unlock { target: Datastore::Candidate }),
+        };
+        assert_eq!(cluster.answer(leader, reply), None);
+
+        cluster.cut.clear();
+        cluster.wait(500);
+        assert_eq!(cluster.answer(leader, reply), Some(Answer::Ok));
+        assert!(cluster.nodes[&behind].agent.around.state.candidate.is_none());
+    }
+}
+
 /// After such a large change, the leader keeps no earlier revision. A member that has not applied
 /// the change yet commits a candidate that was made on an earlier revision.
 #[test]

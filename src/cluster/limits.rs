@@ -114,6 +114,8 @@ pub(crate) const VOTE_SILENCE_MS: u64 = 10 * KEEPALIVE_MS;
 /// Milliseconds that a learner waits for its promotion, if another learner can soon be promoted
 /// together with it.
 pub(crate) const SECOND_LEARNER_WAIT_MS: u64 = 2_000;
+/// Milliseconds between two attempts to close a request whose outcome is unknown.
+pub(crate) const CLOSING_PAUSE_MS: u64 = 3_000;
 /// Milliseconds that a request waits for a leader.
 pub(crate) const NO_LEADER_WAIT_MS: u64 = 5_000;
 /// Milliseconds after which a request without an outcome is sent again.

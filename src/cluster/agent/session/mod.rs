@@ -1,5 +1,6 @@
 //! The requests of this member's clients, from their arrival to their answer.
 
+mod abandoned;
 mod acknowledgement;
 mod audit;
 pub(in crate::agent) mod candidate;
@@ -15,6 +16,7 @@ mod sending;
 pub(in crate::agent) mod sessions;
 mod undone;
 
+use self::abandoned::AbandonedRequest;
 use crate::agent::access::RequestSource;
 use crate::agent::asked::RequestContent;
 use crate::agent::session::candidate::NodeCandidate;
@@ -45,6 +47,8 @@ pub(super) struct SessionRole {
     /// Pending requests that change nothing. They wait until this node has applied the data with
     /// which the leader has compared them.
     unchanged: Vec<TxId>,
+    /// The last request whose client was told that the outcome is unknown, until the log closes it.
+    abandoned: Option<AbandonedRequest>,
     undone: UndoneCommits,
     /// The secrets of join tokens that this node is creating.
     token_secrets: BTreeMap<Digest, [u8; 16]>,
@@ -77,6 +81,7 @@ impl SessionRole {
             candidate: running.map(|(revision, tree)| NodeCandidate::new(revision, tree)),
             pending: BTreeMap::new(),
             unchanged: Vec::new(),
+            abandoned: None,
             undone: UndoneCommits::default(),
             token_secrets: BTreeMap::new(),
             leaving: None,

@@ -192,6 +192,9 @@ impl SessionRole {
                         ),
                         _ => fault::outcome_unknown(txid),
                     };
+                    if pending.term != Term(0) {
+                        self.abandon(around, txid);
+                    }
                     self.fail(around, txid, vec![error]);
                 }
                 PendingStage::Open if now.ms_since(pending.given) >= pending.resend_ms => {
@@ -209,6 +212,8 @@ impl SessionRole {
                 PendingStage::Open | PendingStage::Unchanged(_) | PendingStage::Applied(..) => {}
             }
         }
+
+        self.close_abandoned(around);
     }
 
     /// Returns when `look_after_pending` has something to do.
@@ -226,7 +231,8 @@ impl SessionRole {
             PendingStage::Applied(_, until) => Some(until.plus_ms(ACK_REPORT_MS)),
             PendingStage::Unchanged(_) => None,
         };
-        self.pending.values().filter_map(due).min()
+        let closing = self.abandoned.as_ref().map(|it| it.due);
+        self.pending.values().filter_map(due).chain(closing).min()
     }
 }
 

@@ -1,12 +1,13 @@
 //! Outcomes of transactions, and named changes, which take effect only once (PROTOCOL O4).
 
 use super::*;
-use crate::limits::{ACK_TIMEOUT_MS, RESEND_MS};
+use crate::limits::{ACK_TIMEOUT_MS, CLOSING_PAUSE_MS, NO_LEADER_WAIT_MS, RESEND_MS};
 use crate::replication::limits::{
     HISTORY_MAX, NAME_BYTES, NAMES_BYTES_MAX, NAMES_KEPT_S, NAMES_SPARE_S,
 };
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::RequestDigest;
+use quorate_model::management::error::ErrorInfo;
 
 #[test]
 fn the_outcome_of_a_commit_is_found_on_every_node() {
@@ -66,6 +67,30 @@ fn an_unknown_transaction_is_open_or_had_no_effect() {
         let output = Answer::Output(vec![("outcome", expected.to_owned())]);
         assert_eq!(cluster.answer(1, reply), Some(output));
     }
+}
+
+#[test]
+fn an_unknown_outcome_becomes_known_without_another_change() {
+    let mut cluster = Cluster::new(3);
+    let (leader, origin) = (cluster.leader(), cluster.follower());
+    let at = cluster.open(origin);
+    cluster.cut = vec![[origin, leader], [origin, 6 - leader - origin]];
+    let reply = cluster.begin(at, cluster.set(Datastore::Running, "a", Some("x")));
+    cluster.wait(2 * NO_LEADER_WAIT_MS);
+    let Some(Answer::Errors(errors)) = cluster.answer(origin, reply) else { panic!("no error") };
+    let ErrorInfo::Quorate { text, .. } = &errors[0].info[0] else { panic!("{errors:?}") };
+
+    cluster.cut.clear();
+    cluster.wait(2 * CLOSING_PAUSE_MS);
+
+    for id in 1..=3 {
+        let asking = cluster.open(id);
+        let transaction = TransactionName::Id(text.clone());
+        let reply = cluster.cluster(asking, ClusterRequest::Outcome { transaction });
+        let output = Answer::Output(vec![("outcome", "never-or-forgotten".to_owned())]);
+        assert_eq!(cluster.answer(id, reply), Some(output));
+    }
+    cluster.check_running("");
 }
 
 #[test]

@@ -1,0 +1,50 @@
+//! Closes the requests that this node has given up, so that their outcome becomes known (PROTOCOL O1).
+
+use crate::agent::asked::RequestContent;
+use crate::agent::context::Phase;
+use crate::agent::origin::Order;
+use crate::agent::session::SessionRole;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::CLOSING_PAUSE_MS;
+use crate::replication::entry::Task;
+use quorate_model::base::ids::{SessionId, SessionKey, TxId};
+use quorate_model::base::time::Timestamp;
+
+/// A request that a leader may still have, although its origin sends it no more.
+pub(super) struct AbandonedRequest {
+    txid: TxId,
+    /// The time of the next look at it.
+    pub(super) due: Timestamp,
+}
+
+impl SessionRole {
+    pub(super) fn abandon(&mut self, around: &Surroundings, txid: TxId) {
+        let due = around.now.monotonic.plus_ms(CLOSING_PAUSE_MS);
+        self.abandoned = Some(AbandonedRequest { txid, due });
+    }
+
+    /// Raises the floor of this node above the abandoned requests, unless a later one has done that.
+    pub(super) fn close_abandoned(&mut self, around: &mut Surroundings) {
+        let now = around.now.monotonic;
+        let Some(AbandonedRequest { txid, .. }) = self.abandoned.take_if(|it| now >= it.due) else {
+            return;
+        };
+        if around.state.member(txid.incarnation).is_none_or(|own| txid.seq < own.floor) {
+            return;
+        }
+
+        self.abandon(around, txid);
+        if around.phase != Phase::Ready
+            || around.node.leader().is_none()
+            || !self.pending.is_empty()
+        {
+            return;
+        }
+
+        // No session has the id 0, so this entry has no other effect. Every release can apply it.
+        let nobody =
+            SessionKey { incarnation: txid.incarnation, boot: txid.boot, id: SessionId(0) };
+        let content = RequestContent::SessionEnd(nobody);
+        self.order(around, Order::of_agent(around.now, Task::SessionEnd, content));
+    }
+}

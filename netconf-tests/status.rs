@@ -109,3 +109,23 @@ fn the_page_shows_the_same_roles_and_alarms() {
     shown.alarms.dedup_by(|one, other| one == other && one == "member-silent");
     assert_eq!(shown, expected);
 }
+
+mod long {
+    use crate::support::agent::{Agent, program};
+    use rustix::process::Signal;
+    use std::process::Command;
+
+    #[test]
+    #[ignore = "takes long: `tools/check --long` runs it"]
+    fn an_agent_that_does_not_answer_is_not_serving() {
+        let agent = Agent::start();
+        agent.signal(Signal::STOP);
+
+        let mut status = Command::new(program());
+        let output = status.args(["cluster", "status", "--socket"]).arg(agent.socket()).output();
+        let output = output.unwrap();
+
+        assert_eq!(output.status.code(), Some(5), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("it is stuck"), "{output:?}");
+    }
+}

@@ -97,6 +97,8 @@ fn a_starting_member_is_unready_and_blocks_nobody_while_another_one_validates() 
 
     let mut stand_in = voter(&cluster.nodes[0].agent, 60_000);
     await_alarm(starting, "application-awaited", "minor routes: This node is not ready*\n*");
+    let (_, status) = cluster.nodes[2].status_text();
+    assert!(status.contains("waiting for an application"), "{status}");
     assert_eq!(monitor::get(starting, "/readyz").0, 503);
     assert!(!monitor::health(starting, &[]).0);
     eventually("no member blocks", || {

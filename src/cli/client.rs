@@ -123,11 +123,7 @@ impl NetconfClient {
             }
             let read = match self.stream.read(&mut buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    bail!(
-                        "the agent has not answered in time: its disk may not respond, see its log"
-                    )
-                }
+                Err(error) if error.kind() == ErrorKind::WouldBlock => bail!(AgentStuck),
                 read => read.context("connection to the agent lost")?,
             };
             ensure!(read > 0, "the agent closed the session, see its log for the reason");
@@ -140,6 +136,13 @@ impl NetconfClient {
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct AgentRefusal(String);
+
+/// The agent runs, but does not answer.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the agent has not answered in time: it is stuck or overloaded, or its disk does not respond, see its log"
+)]
+pub(super) struct AgentStuck;
 
 fn parse(message: &[u8]) -> anyhow::Result<XmlElement> {
     XmlElement::parse(message).context("cannot parse the reply of the agent")

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 const FAILED: &str = "participant-failed";
 
 /// The alarms whose resources are names that mean something else on each member.
-const OF_OWN_RESOURCES: [&str; 15] = [
+const OF_OWN_RESOURCES: [&str; 16] = [
+    "application-awaited",
     "application-missing",
     "application-late",
     "application-absent",

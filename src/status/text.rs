@@ -7,16 +7,19 @@ use super::state::{ClusterStatus, MemberRole, MemberStatus};
 use quorate_model::base::table::Table;
 use quorate_model::management::alarms::clocks::offset_text;
 use quorate_model::management::alarms::{
-    FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration,
+    APPLICATION_AWAITED, FENCE_LIED, POLICY_NEEDS_MEMBER, SECOND_CLUSTER, duration,
 };
 use std::collections::BTreeMap;
+
+/// The exit status if clients of this node are not served.
+pub(crate) const NOT_SERVING: u8 = 5;
 
 /// Returns the exit status. The values 1 to 3 are used for failures of the command itself.
 pub(crate) fn exit_status(state: &ClusterStatus) -> u8 {
     match advice(state).iter().map(|line| line.severity).max() {
         None | Some(Severity::Hint) => 0,
         Some(Severity::Degraded) => 4,
-        Some(Severity::NotServing) => 5,
+        Some(Severity::NotServing) => NOT_SERVING,
     }
 }
 
@@ -101,8 +104,13 @@ fn heading(state: &ClusterStatus) -> String {
 }
 
 pub(crate) fn this_node(state: &ClusterStatus) -> String {
-    let mut parts: Vec<String> =
-        state.member_name.iter().chain(&state.role).chain(Some(&state.phase)).cloned().collect();
+    let mut parts: Vec<String> = state.member_name.iter().chain(&state.role).cloned().collect();
+    let is_awaiting = state.alarms.iter().any(|alarm| alarm.id == APPLICATION_AWAITED);
+    parts.push(match &*state.phase {
+        "ready" if is_awaiting => "waiting for an application".to_owned(),
+        phase => phase.to_owned(),
+    });
+
     if let Some(join) = &state.join {
         let mib = |bytes: u64| format!("{}.{}", bytes >> 20, ((bytes % (1 << 20)) * 10) >> 20);
         parts.push(format!("{} of {} MiB received", mib(join.received), mib(join.size)));

@@ -17,11 +17,11 @@ mod upgrade;
 
 pub(super) use self::planned_stop::check_planned_stop;
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
-use super::client::NetconfClient;
+use super::client::{AgentStuck, NetconfClient};
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::status::element::XmlElement;
 use crate::status::state::ClusterStatus;
-use crate::status::text::why_not_serving;
+use crate::status::text::{NOT_SERVING, why_not_serving};
 use anyhow::Context;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
@@ -278,6 +278,18 @@ impl From<String> for CommandOutput {
 
 impl ClusterArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let is_status = matches!(self.command, ClusterCommand::Status { .. });
+        match self.run_in_session() {
+            // For the status, this is a result: the node serves no clients.
+            Err(error) if is_status && error.is::<AgentStuck>() => {
+                super::report(&error);
+                Ok(ExitCode::from(NOT_SERVING))
+            }
+            result => result,
+        }
+    }
+
+    fn run_in_session(self) -> anyhow::Result<ExitCode> {
         let mut client = NetconfClient::connect(&self.socket)?;
         let CommandOutput { result, note, status } =
             carry_out(&mut client, &self.socket, self.command)?;

@@ -78,7 +78,7 @@ fn files(directory: &Path) -> BTreeMap<String, Vec<u8>> {
         .unwrap()
         .map(|file| file.unwrap().file_name().into_string().unwrap());
     names
-        .filter(|name| name != "lock" && name != "tried-models")
+        .filter(|name| name != "lock")
         .map(|name| (name.clone(), fs::read(directory.join(name)).unwrap()))
         .collect()
 }

@@ -25,6 +25,7 @@ fn check(file: &str, selection: &str) {
         .current_dir(root().join("netconf-tests/kit"))
         .env("PATH", format!("{programs}:{clients}:{path}:{}", daemons().display()))
         .env("PYTHONDONTWRITEBYTECODE", "1")
+        .env("XDG_CACHE_HOME", scratch.path().join("cache"))
         .env("QUORATE_STANDARD_DIR", root().join("yang/standard"))
         .output()
         .unwrap();

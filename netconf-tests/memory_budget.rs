@@ -277,9 +277,11 @@ fn a_candidate_cannot_take_all_memory() {
 fn a_budget_that_the_models_exceed_is_raised_with_a_warning() {
     let mut agent =
         Agent::stopped(Settings { file: "memory-mib = 32\n".to_owned(), ..Settings::default() });
-    // The time to compile siblings grows faster than their number.
-    let leafs = String::from_iter((0..100).map(|it| format!("leaf l{it} {{ type string; }}")));
-    let containers = String::from_iter((0..200).map(|it| format!("container c{it} {{ {leafs} }}")));
+    // Equal leafs would share their memory. The time to compile siblings grows faster than their number.
+    let leaf = |it| format!("leaf l{it} {{ type string {{ length {it}; }} }}");
+    let leafs = |group: u32| String::from_iter((0..100).map(|it| leaf(100 * group + it)));
+    let containers =
+        String::from_iter((0..200).map(|it| format!("container c{it} {{ {} }}", leafs(it))));
     let module = format!("module large {{ namespace urn:large; prefix l; {containers} }}");
     let models = tempfile::tempdir().unwrap();
     std::fs::write(models.path().join("large.yang"), module).unwrap();

@@ -3,6 +3,7 @@
 
 mod anydata;
 mod checking;
+mod compiled;
 mod confd;
 mod migration;
 mod mounts;
@@ -108,26 +109,6 @@ fn get_schema_returns_the_original_text() {
         let written = std::fs::read_to_string(file).expect("a module");
         assert_eq!(schema_text(&mut session, name).trim(), written.trim());
     }
-}
-
-/// The first start compiles the modules in a child process to test them. Later starts do this only
-/// after a change.
-#[test]
-fn modules_are_tested_only_once() {
-    let mut agent = agent(&[FORMS]);
-    agent.crash();
-    let record = agent.path("data").join("tried-models");
-    let first = std::fs::read(&record).expect("a record");
-    let written = |agent: &Agent| {
-        let record = agent.path("data").join("tried-models");
-        std::fs::metadata(record).expect("a record").modified().expect("a time")
-    };
-    let before = written(&agent);
-    agent.crash();
-    assert_eq!(written(&agent), before, "the modules were tested again");
-    agent.settings().modules = Some(vec![FORMS.to_owned(), "quorate-test-forms-a".to_owned()]);
-    agent.crash();
-    assert_ne!(std::fs::read(&record).expect("a record"), first);
 }
 
 /// A container without `presence` always exists, so its `must` applies from the first change on.

@@ -360,6 +360,13 @@ pub(crate) const MOCK_PIECE_BYTES: usize = 1 << 20;
 /// The files below the folder of a mock that it looks at, and the replies in one file.
 #[cfg(feature = "kit")]
 pub(crate) const MOCK_FILES_MAX: usize = 20_000;
+/// Folders whose compiled models stay in the user's cache.
+#[cfg(feature = "kit")]
+pub(crate) const MOCK_CACHED_FOLDERS_MAX: usize = 16;
+/// Bytes of a file with compiled models.
+pub(crate) const COMPILED_MODELS_BYTES_MAX: u64 = 512 << 20;
+/// The agent saves that file only if the disk has this many times the space that it and the log need.
+pub(crate) const COMPILED_MODELS_ROOM_FACTOR: u64 = 2;
 
 /// The longest time for which `await-reply` waits until a client takes its reply.
 pub(crate) const REPLY_WAIT_S: u64 = 30;

@@ -78,6 +78,33 @@ def test_bad_files_are_named_and_the_rest_goes_on(models, capfd):
         assert place in warnings
 
 
+def test_a_folder_is_compiled_once_until_it_changes(models, capfd, monkeypatch, tmp_path_factory):
+    cache = tmp_path_factory.mktemp("cache")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(cache))
+    (models / "bad.yang").write_text("module bad { namespace b; prefix b;\nleaf l { type no; } }")
+    module = "module extra { namespace e; prefix e; leaf %s { type string; } }"
+
+    def start(leaf):
+        (models / "extra.yang").write_text(module % leaf)
+        with Mock(models, "--count=2") as mock:
+            for device in mock.members:
+                device.edit(f"/extra:{leaf}", "a")
+                assert "read the compiled models" in Path(device.directory, "agent.log").read_text()
+
+        assert "bad.yang:2" in capfd.readouterr().err
+        (file,) = cache.glob("quorate/mock/*")
+        return file, file.stat().st_mtime_ns
+
+    first = start("one")
+    assert start("one") == first
+
+    file, _ = second = start("two")
+    assert second != first
+
+    file.write_bytes(file.read_bytes()[:-1000])
+    start("two")
+
+
 def test_a_cluster_keeps_its_data_when_its_leader_is_killed(quorate_cluster):
     quorate_cluster.members[1].edit(SHELF, {})
     killed = quorate_cluster.kill_leader()

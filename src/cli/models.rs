@@ -1,7 +1,10 @@
 //! `quorate models`: commands for the authors of YANG modules.
 
 use super::run::ModelArguments;
-use crate::daemon::configuration::{Overrides, Settings};
+use crate::daemon::configuration::value::LogLevel;
+use crate::daemon::configuration::{DEFAULT_FILE, Overrides, Settings};
+use crate::daemon::logging;
+use crate::daemon::startup::compiled;
 use crate::daemon::startup::review::{FindingKind, review};
 use clap::{Args, Subcommand};
 use quorate_protocols::shell::words::printable;
@@ -28,6 +31,7 @@ Examples:
 #[derive(Debug, Subcommand)]
 pub(super) enum ModelsCommand {
     Check(ModelCheckArguments),
+    Compile(ModelCompileArguments),
     #[cfg(feature = "kit")]
     Compare(super::compare::CompareArguments),
     #[cfg(feature = "kit")]
@@ -46,10 +50,50 @@ pub(super) struct ModelCheckArguments {
     data: Option<PathBuf>,
 }
 
+const COMPILE_HELP: &str = "\
+It writes the file compiled-models into the first directory with modules. An agent uses that file if it
+is built from the same source, and has the same modules, also the standard ones, and the same settings
+for them. Its processor and the place of the directories may differ.
+Otherwise it compiles the models, and logs why.
+
+Example:
+  quorate models compile --root image";
+
+/// Compile the models for a firmware image, so that not even the first start compiles them.
+#[derive(Debug, Args)]
+#[command(after_long_help = COMPILE_HELP)]
+pub(super) struct ModelCompileArguments {
+    #[command(flatten)]
+    models: ModelArguments,
+
+    /// The directory that will be / on the device. The settings and the modules are looked for below it.
+    #[arg(long, value_name = "DIR")]
+    root: Option<PathBuf>,
+}
+
+impl ModelCompileArguments {
+    fn run(self) -> anyhow::Result<ExitCode> {
+        let mut overrides = self.models.overrides(Overrides::default());
+        if let Some(root) = self.root.as_ref().filter(|_| overrides.file.is_none()) {
+            // The settings of the build machine must not apply.
+            let file = root.join(DEFAULT_FILE.trim_start_matches('/'));
+            overrides.file = Some(if file.exists() { file } else { "/dev/null".into() });
+        }
+
+        let settings = Settings::load(overrides)?;
+        logging::start(settings.log)?.set_level(LogLevel::Warn)?;
+
+        let path = compiled::prepare(settings, self.root.as_deref())?;
+        writeln!(io::stdout(), "Wrote {}.", path.display())?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
 impl ModelsCommand {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         match self {
             Self::Check(arguments) => arguments.run(),
+            Self::Compile(arguments) => arguments.run(),
             #[cfg(feature = "kit")]
             Self::Compare(arguments) => arguments.run(),
             #[cfg(feature = "kit")]

@@ -41,7 +41,7 @@ use quorate_cluster::agent::input::Input;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::agent::member::overload::Measured;
 use quorate_cluster::storage::{Disk, Log, LogError, WrittenLongRecord};
-use quorate_model::base::ids::Incarnation;
+use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::base::limits::AGENT_STACK_BYTES;
 use quorate_model::base::time::{Now, Timestamp};
 use quorate_model::management::metrics::Durations;
@@ -97,6 +97,8 @@ pub(crate) struct Parts {
     pub(super) agent: RecordedAgent,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) log: Log,
+    /// The last entry in `log`.
+    pub(crate) last_index: LogIndex,
     pub(crate) schema: Arc<Schema>,
     pub(crate) participants: ParticipantThreads,
     pub(crate) events: EventStream,
@@ -121,6 +123,8 @@ struct Engine {
     disk: Arc<dyn Disk>,
     log: Log,
     schema: Arc<Schema>,
+    /// The last entry that can need earlier models, until these are released.
+    earlier_models_until: Option<LogIndex>,
     participants: ParticipantThreads,
     evaluations: EvaluationThreads,
     events: EventStream,
@@ -224,6 +228,7 @@ pub(crate) fn start(parts: Parts) -> std::io::Result<RunningEngine> {
         disk: parts.disk,
         log,
         schema: parts.schema,
+        earlier_models_until: Some(parts.last_index),
         participants: parts.participants,
         evaluations: EvaluationThreads::new(),
         events: parts.events,
@@ -470,7 +475,21 @@ impl Engine {
         }
         self.release_messages();
         self.request_spare_segment();
+        self.release_earlier_models();
         self.look_after_snapshots()
+    }
+
+    /// Frees the schemas from before a switch, once the data have the numbers of the served one.
+    fn release_earlier_models(&mut self) {
+        let Self { agent, earlier_models_until, .. } = self;
+        if earlier_models_until
+            .take_if(|last| agent.applied() >= *last && agent.has_own_models())
+            .is_none()
+        {
+            return;
+        }
+
+        former::release(self.schema.take_earlier_models());
     }
 }
 

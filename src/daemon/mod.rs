@@ -28,7 +28,7 @@ use self::logging::LogControl;
 use self::node::{RunningNode, StartupStage};
 use self::program::Program;
 use self::readiness::{SignalMeaning, Signals, StartSignals, Supervisor};
-use crate::daemon::startup::trial;
+use crate::daemon::startup::compiled::Compiler;
 use crate::runtime::descriptors;
 use quorate_cluster::agent::UNFOUNDED;
 use quorate_cluster::agent::event::SessionEvent;
@@ -56,24 +56,12 @@ fn run(program: Program) -> anyhow::Result<ExitCode> {
     exit_code(serve_with_restarts(program, &log, signals))
 }
 
-/// Runs the agent as the program `quorate`, which first compiles the models in a child process.
+/// Runs the agent as the program `quorate`, which compiles the models in a child process.
 ///
 /// # Errors
 /// As `run`.
 pub(crate) fn run_program(settings: &Settings) -> anyhow::Result<ExitCode> {
-    let log = logging::start_with_audit(settings.log, &settings.audit)?;
-    let signals = StartSignals::catch()?;
-    trial::try_models(settings, trial::Remember::Yes)?;
-    exit_code(serve_with_restarts(Program::new(settings.clone()), &log, signals))
-}
-
-/// Runs the agent with models that its parent process has tried.
-///
-/// # Errors
-/// As `run`.
-#[cfg(feature = "kit")]
-pub(crate) fn run_with_tried_models(settings: Settings) -> anyhow::Result<ExitCode> {
-    run(Program::new(settings))
+    run(Program::new(settings.clone(), Compiler::ChildProcess))
 }
 
 fn exit_code(served: anyhow::Result<()>) -> anyhow::Result<ExitCode> {

@@ -6,11 +6,12 @@ use super::engine::EngineError;
 use super::linked::Application;
 use super::linked::server::LinkedSocket;
 use super::node::RunningNode;
+use super::startup::compiled::Compiler;
 use super::startup::served::NodeModels;
 use super::startup::start::Registered;
 use crate::limits::RESUME_WAIT_S;
-use crate::runtime::clock;
 use crate::runtime::disk::{OpenError, RealDisk};
+use crate::runtime::{allocator, clock};
 use quorate_model::base::growth::NoMemory;
 use std::time::Duration;
 
@@ -24,13 +25,22 @@ pub(crate) struct Program {
     pub(super) socket: LinkedSocket,
     /// The models of the last start, if the next one follows without an operator.
     models: Option<NodeModels>,
+    compiler: Compiler,
     has_linked_code: bool,
 }
 
 impl Program {
-    pub(crate) fn new(settings: Settings) -> Self {
+    pub(crate) fn new(settings: Settings, compiler: Compiler) -> Self {
         let (participants, applications, socket) = Default::default();
-        Self { settings, participants, applications, socket, models: None, has_linked_code: false }
+        Self {
+            settings,
+            participants,
+            applications,
+            socket,
+            models: None,
+            compiler,
+            has_linked_code: false,
+        }
     }
 
     /// Starts the node, and opens its local socket.
@@ -42,7 +52,9 @@ impl Program {
         // This comes first, because it also deletes the host key.
         super::recovery::factory_reset::complete(&self.settings)?;
         super::migration::encryption::convert_directory(&self.settings)?;
-        let models = NodeModels::choose(&self.settings, self.models.take())?;
+        let (settings, compiler, before) = (&self.settings, self.compiler, self.models.take());
+        let (mut models, cache) =
+            allocator::on_passing_thread(|| NodeModels::choose(settings, compiler, before))??;
         let node = match RunningNode::start(self, &models) {
             Err(error) if error.is::<NoMemory>() && self.settings.model_switch.is_none() => {
                 tracing::warn!("too little memory to convert the configuration to the new models");
@@ -52,7 +64,13 @@ impl Program {
             }
             started => started?,
         };
+
+        cache.carry_out(&self.settings);
+        // The engine decides how long they are needed.
+        models.earlier = None;
         self.models = Some(models);
+        allocator::give_back();
+
         match self.applications.drain(..).try_for_each(|linked| self.socket.connector.start(linked))
         {
             Ok(()) => Ok(node),

@@ -74,7 +74,8 @@ mod tests {
         let disk = SimulatedDisk::new();
         let models = || disk.list().unwrap().iter().any(|file| file.starts_with("models-"));
         disk.limit(Some(100));
-        former::save_and_load(&disk, &schema(), None).unwrap();
+        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+        former::save_and_load(&shared, &schema(), None).unwrap();
         assert!(!models());
         disk.limit(None);
         let spare = SpareSegments::start(Arc::new(disk.clone()), schema()).unwrap();

@@ -241,7 +241,8 @@ fn write_without_revisions(
     schema: &Schema,
     pieces: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
-    let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
+    let earlier = schema.earlier_models();
+    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
     for piece in pieces {
         if piece.is_empty() {
             let mut state = decoder.finish().map_err(|error| error.to_string())?;
@@ -264,7 +265,8 @@ fn write_pieces(
     pieces: impl Iterator<Item = Vec<u8>>,
 ) -> Result<State, String> {
     let text = |error: &dyn std::fmt::Display| error.to_string();
-    let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
+    let earlier = schema.earlier_models();
+    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
     let mut writer = SnapshotWriter::begin(disk, meta).map_err(|error| text(&error))?;
     for piece in pieces {
         if piece.is_empty() {

@@ -53,6 +53,17 @@ pub(crate) fn give_back() {
     };
 }
 
+/// Runs work whose memory `give_back` must reach later. mimalloc keeps a part of each thread's memory
+/// until that thread allocates again or ends, and the main thread does neither.
+pub(crate) fn on_passing_thread<T: Send>(work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
+    // libyang recurses, and has this much on the main thread.
+    let builder = std::thread::Builder::new().stack_size(8 << 20);
+    std::thread::scope(|scope| {
+        let thread = builder.spawn_scoped(scope, work)?;
+        Ok(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
+}
+
 /// Returns whether new blocks come from the C library.
 #[inline]
 fn is_frugal() -> bool {

@@ -1,16 +1,45 @@
-//! The build script. It finds the text for `--version`, and warns if russh lacks its patch.
+//! The build script. It finds the text for `--version` and the digest for compiled models, and warns if russh lacks its patch.
+#![expect(
+    deprecated,
+    reason = "unlike its successor, SipHasher is the same in all versions of Rust"
+)]
 
+use std::hash::{Hasher, SipHasher};
 use std::path::Path;
 use std::process::Command;
+
+/// The sources on which compiled models depend. Builds for all processors and with all features have
+/// the same ones, so they can use each other's files.
+const COMPILER_SOURCES: [&str; 4] = ["src/cli/mock", "src/daemon/startup", "src/model", "yang"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let source = std::env::var("CARGO_MANIFEST_DIR")?;
     check_patch(&source);
 
+    let mut hasher = SipHasher::new();
+    for path in COMPILER_SOURCES {
+        println!("cargo::rerun-if-changed={path}");
+        hash_sources(Path::new(path), &mut hasher)?;
+    }
+    println!("cargo::rustc-env=QUORATE_COMPILER={:016x}", hasher.finish());
+
     let version = std::env::var("CARGO_PKG_VERSION")?;
     match archived_commit().or_else(checked_out_commit) {
         Some(commit) => println!("cargo::rustc-env=QUORATE_VERSION={version} ({commit})"),
         None => println!("cargo::rustc-env=QUORATE_VERSION={version}"),
+    }
+    Ok(())
+}
+
+fn hash_sources(path: &Path, hasher: &mut SipHasher) -> std::io::Result<()> {
+    if path.is_dir() {
+        let entries = path.read_dir()?.map(|entry| Ok(entry?.path()));
+        let paths: std::io::Result<std::collections::BTreeSet<_>> = entries.collect();
+        return paths?.iter().try_for_each(|path| hash_sources(path, hasher));
+    }
+
+    if path.extension().is_some_and(|it| it == "rs" || it == "toml" || it == "yang") {
+        hasher.write(&std::fs::read(path)?);
     }
     Ok(())
 }

@@ -16,6 +16,21 @@ fn switch(cluster: &Cluster) {
 }
 
 #[test]
+fn the_earlier_models_are_released_after_each_switch() {
+    let mut cluster =
+        start(|_, agent| agent.settings().file = "model-switch = 'manual'\n".to_owned());
+    for leafs in [NEW.to_owned(), format!("leaf z {{ type string; }} {NEW}")] {
+        roll_out(&mut cluster, &leafs);
+        switch(&cluster);
+
+        for node in &cluster.nodes {
+            node.agent.await_log("released the memory of the earlier models");
+        }
+        assert_eq!(read_ids(&mut cluster.session(1)), [8_000_000].into());
+    }
+}
+
+#[test]
 fn replicated_state_stays_as_far_as_the_new_models_have_its_nodes() {
     let leases = |leaf| {
         format!(

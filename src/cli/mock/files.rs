@@ -18,7 +18,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-/// A schema with more nodes is compiled again when it is needed, because each agent has it too.
+/// A schema with more nodes is read again when it is needed, because each agent has it too.
 const KEPT_NODES_MAX: usize = 50_000;
 
 /// The inode, the size and the time of the last change of each file.
@@ -100,12 +100,7 @@ impl<'a> WatchedFiles<'a> {
             return Ok(Rc::clone(schema));
         }
 
-        // The models may have changed, and the data have the numbers of their nodes.
-        let schema = Rc::new(self.models.compile_again()?);
-        for path in std::mem::take(&mut self.contents).into_keys() {
-            self.read_file(&schema, &path);
-        }
-        self.merge_contents();
+        let schema = Rc::new(self.models.schema()?);
         Ok(Rc::clone(self.schema.insert(schema)))
     }
 

@@ -71,7 +71,7 @@ pub(super) fn prepare(
         }
         merge(&mut settings, json!({ "cluster": cluster }));
 
-        fs::create_dir(&directory)?;
+        fs::create_dir_all(&directory)?;
         fs::write(directory.join(SETTINGS_FILE), toml::to_string(&settings)?)?;
         let (ssh_port, password) = (first + at, password.clone());
         devices.push(DeviceFacts {

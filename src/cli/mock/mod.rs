@@ -1,5 +1,6 @@
 //! `quorate mock`: runs agents for a folder of models, and is their application for the files in it.
 
+mod cache;
 mod device;
 mod files;
 mod layout;
@@ -41,6 +42,7 @@ unless a saved <hello> or YANG library in the folder selects some. These files a
   NAME.xml       the output of the rpc or action NAME; also NAME.json
   quorate.toml   further settings, such as modules and features
 The files with data are read again when they change. Nothing is written into the folder.
+The compiled models are kept in ~/.cache/quorate/mock, so the next start is quick.
 
 Examples:
   quorate mock models
@@ -84,7 +86,7 @@ pub(super) fn run_agent(settings: PathBuf) -> anyhow::Result<ExitCode> {
     // So no agent is left, even after `kill -9` of the mock.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let overrides = Overrides { file: Some(settings), ..Overrides::default() };
-    daemon::run_with_tried_models(Settings::load(overrides)?)
+    daemon::run_program(&Settings::load(overrides)?)
 }
 
 fn warn(text: &str) {
@@ -99,24 +101,16 @@ impl MockArguments {
         drop(descriptors::raise_limit());
         let processes = Processes::new()?;
         let report = StartReport::new(processes.directory());
-        let mut models = MockModels::select(&self.folder, processes.directory(), &report)?;
+        let mut models = MockModels::select(&self.folder, processes.directory())?;
 
-        // The first agent compiles large models beside the mock, in the hope that they need no repair.
-        let held = models.hold_agents()?;
-        let mut facts = layout::prepare(&self, &models.settings, processes.directory())?;
-        if let Some(first) = facts.first_mut().filter(|_| models.is_large()) {
-            first.process = processes.start(&first.directory)?;
-        }
+        let prepare = |settings: &Settings| layout::prepare(&self, settings, processes.directory());
+        let (schema, facts) = match models.take_from_cache(&report)? {
+            Some(schema) => (schema, prepare(&models.settings)?),
+            None => models.compile(&processes, &report, &prepare)?,
+        };
 
-        let schema = models.repair(&report)?;
-        if models.is_changed {
-            processes.discard_agents();
-            facts.iter().try_for_each(|device| std::fs::remove_dir_all(&device.directory))?;
-            facts = layout::prepare(&self, &models.settings, processes.directory())?;
-        }
         let files = WatchedFiles::read(&self.folder, &models, schema, &report)?;
         processes.end_preparation();
-        drop(held);
 
         report.progress("waiting for the agents");
         let mut mock = Mock { arguments: &self, processes, files, devices: Vec::new() };
@@ -140,9 +134,7 @@ impl Mock<'_> {
         loop {
             let starting = self.devices.iter().filter(|device| !device.is_ready()).count();
             if let Some(mut facts) = waiting.pop_if(|_| starting < STARTING_MAX) {
-                if facts.process == 0 {
-                    facts.process = self.processes.start(&facts.directory)?;
-                }
+                facts.process = self.processes.start(&facts.directory)?;
                 self.devices.push(MockDevice::new(facts, voters));
                 continue;
             }

@@ -1,18 +1,25 @@
 //! Selects and repairs the models of a mock, and hands them to its agents.
 
+use super::cache::PreparedModels;
+use super::layout::DeviceFacts;
+use super::processes::Processes;
 use super::report::StartReport;
 use crate::cli::file::read_text;
 use crate::daemon::configuration::Settings;
-use crate::daemon::startup::folder::{add_companions, check_for_crash, options, settings_of};
+use crate::daemon::configuration::value::ModuleChoice;
+use crate::daemon::startup::compiled;
+use crate::daemon::startup::folder::{add_companions, check_for_crash, settings_of};
 use crate::daemon::startup::mock_note::{MockNote, ModuleSelection, NOTE_FILE};
+use crate::daemon::startup::recipe::ModelRecipe;
 use anyhow::bail;
-use quorate_model::yang::libyang::library::read_library;
+use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile};
+use quorate_model::yang::libyang::library::{ListedModule, read_library};
 use quorate_model::yang::libyang::repair::{RepairedModels, repair};
-use quorate_model::yang::libyang::{CompileOptions, compile};
+use quorate_model::yang::libyang::{CompileOptions, ReadingLog};
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tolerances::MockTolerances;
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 /// More modules are not tried in a child process first. That would take as long as the compilation,
@@ -23,80 +30,151 @@ const TRIED_MODULES_MAX: usize = 60;
 pub(super) struct MockModels {
     /// Their first directory has the repaired modules.
     pub(super) settings: Settings,
-    options: CompileOptions,
+    folder: PathBuf,
+    recipe: ModelRecipe,
+    library: Option<SavedLibrary>,
+    /// The key of `PreparedModels::own`.
+    key: CompilationKey,
     repaired_dir: PathBuf,
-    has_own_selection: bool,
-    /// True if the repair has changed a module or the selection.
-    pub(super) is_changed: bool,
+    prepared: PreparedModels,
+}
+
+/// A saved `<hello>` or YANG library that selects the modules.
+#[derive(Debug)]
+struct SavedLibrary {
+    path: PathBuf,
+    listed: Vec<ListedModule>,
+    /// True for a `<hello>` that refers to a library, and so omits the modules of YANG 1.1.
+    lacks_1_1: bool,
 }
 
 impl MockModels {
-    /// Selects the modules. The repaired ones will be below `directory`.
-    pub(super) fn select(
-        folder: &Path,
-        directory: &Path,
-        report: &StartReport,
-    ) -> anyhow::Result<Self> {
+    /// Reads the settings of a folder. The repaired modules will be below `directory`.
+    pub(super) fn select(folder: &Path, directory: &Path) -> anyhow::Result<Self> {
         let mut settings = settings_of(folder)?;
-        let mut selected = options(&settings)?;
-        if selected.modules.len() <= TRIED_MODULES_MAX {
-            check_for_crash(&settings)?;
-        }
-
         let takes_all = settings.yang_library.is_none()
             && settings.modules.iter().all(|module| module.name == "*")
             && settings.features.iter().all(|feature| feature.module == "*");
-        let is_narrowed = takes_all && follow_saved_library(folder, &mut selected, report);
-        selected.mock = Some(MockTolerances::default());
+        let library = takes_all.then(|| SavedLibrary::find(folder)).flatten();
+
+        let recipe = ModelRecipe::of(&settings)?;
+        let key = recipe.key(&format!("mock {library:?}"))?;
 
         let repaired_dir = directory.join("repaired");
         fs::create_dir(&repaired_dir)?;
         settings.yang_dirs.insert(0, repaired_dir.clone());
-        Ok(Self {
-            settings,
-            options: selected,
-            repaired_dir,
-            has_own_selection: is_narrowed,
-            is_changed: false,
-        })
+        let (folder, prepared) = (folder.to_owned(), PreparedModels::default());
+        Ok(Self { settings, folder, recipe, library, key, repaired_dir, prepared })
     }
 
-    pub(super) fn is_large(&self) -> bool {
-        self.options.modules.len() > TRIED_MODULES_MAX
+    /// Takes the models from an earlier mock of the folder, unless they have changed.
+    pub(super) fn take_from_cache(
+        &mut self,
+        report: &StartReport,
+    ) -> anyhow::Result<Option<Schema>> {
+        let Some(prepared) = PreparedModels::read(&self.folder) else { return Ok(None) };
+        let file = CompiledFile::open(&prepared.own, &self.key);
+        let Ok(schema) = file.and_then(|file| file.check_modules()?.schema()) else {
+            return Ok(None);
+        };
+
+        let companion = |name: &String| ModuleChoice { name: name.clone(), revision: None };
+        self.settings.modules.extend(prepared.companions.iter().map(companion));
+        self.prepared = prepared;
+
+        self.report_faults(report);
+        self.write_repaired()?;
+        fs::write(self.repaired_dir.join(compiled::FILE), &self.prepared.of_agents)?;
+        self.keep_only_schema();
+        Ok(Some(schema))
     }
 
-    /// Lets agents compile the selected modules, but keeps them from serving until the result is dropped.
-    pub(super) fn hold_agents(&self) -> anyhow::Result<File> {
-        self.tell_agents(MockTolerances::default())?;
+    /// Compiles and repairs the models, also for the agents. `prepare` writes the settings of these.
+    pub(super) fn compile(
+        &mut self,
+        processes: &Processes,
+        report: &StartReport,
+        prepare: &dyn Fn(&Settings) -> anyhow::Result<Vec<DeviceFacts>>,
+    ) -> anyhow::Result<(Schema, Vec<DeviceFacts>)> {
+        let readings = ReadingLog::default();
+        let selected = self.selected(&readings)?;
+        let agents_file = self.repaired_dir.join(compiled::FILE);
+        let start_compiler = |models: &Self| {
+            models.tell_agents(MockTolerances::default())?;
+            let facts = prepare(&models.settings)?;
+            let first = facts.first().map(|it| &*it.directory).unwrap_or(processes.directory());
+            processes.start_compiler(first, &agents_file).map(|()| facts)
+        };
 
-        let lock = File::open(&self.repaired_dir)?;
-        lock.lock()?;
-        Ok(lock)
+        // It runs beside the repair, in the hope that none is needed.
+        let mut facts = start_compiler(self)?;
+        let (mut schema, is_changed) = self.repair(selected, report)?;
+        self.report_faults(report);
+        if is_changed {
+            processes.discard();
+            self.write_repaired()?;
+            facts = start_compiler(self)?;
+        }
+
+        self.prepared.own = CompiledFile::write(&mut schema, &self.key, &readings)?.into();
+        report.progress("compiling the models for the agents");
+        processes.await_compiler();
+        self.prepared.of_agents = fs::read(&agents_file)?.into();
+
+        // The compiler leaves nothing if it fails.
+        if !self.prepared.of_agents.is_empty() {
+            // Without a cache, the next start only takes longer.
+            self.prepared.save(&self.folder).unwrap_or_default();
+        }
+        self.keep_only_schema();
+        Ok((schema, facts))
     }
 
-    /// Compiles the models, and writes the repaired ones.
-    pub(super) fn repair(&mut self, report: &StartReport) -> anyhow::Result<Schema> {
-        let settings = &mut self.settings;
-        let mut selected = self.options.clone();
+    fn selected(&mut self, readings: &ReadingLog) -> anyhow::Result<CompileOptions> {
+        let mut selected = self.recipe.options(Some(readings))?;
+        if selected.modules.len() <= TRIED_MODULES_MAX {
+            check_for_crash(&selected)?;
+        }
+        selected.mock = Some(MockTolerances::default());
+
+        if let Some(SavedLibrary { path, listed, lacks_1_1 }) = &self.library {
+            let count = selected.modules.len();
+            selected.narrow_to(listed, *lacks_1_1);
+
+            let unlisted = count - selected.modules.len();
+            let note =
+                format!("{} selects the modules: {unlisted} others are not served", path.display());
+            self.add_faults("notes", (unlisted > 0).then_some(note));
+            self.prepared.selection = Some(selection_of(selected.clone()));
+        }
+        Ok(selected)
+    }
+
+    /// Returns the schema, and whether the repair has changed a module or the selection.
+    fn repair(
+        &mut self,
+        mut selected: CompileOptions,
+        report: &StartReport,
+    ) -> anyhow::Result<(Schema, bool)> {
         let progress = |step: &str| report.progress(step);
         let mut repaired = repair(selected.clone(), &progress)?;
-        let named = settings.modules.len();
-        if add_companions(settings, &repaired.schema) {
+        let named = self.settings.modules.len();
+        if add_companions(&mut self.settings, &repaired.schema) {
             drop(repaired);
-            selected
-                .modules
-                .extend(settings.modules.iter().skip(named).map(|it| (it.name.clone(), None)));
+            let added = self.settings.modules.iter().skip(named);
+            self.prepared.companions = added.map(|it| it.name.clone()).collect();
+            selected.modules.extend(self.prepared.companions.iter().map(|it| (it.clone(), None)));
             repaired = repair(selected, &progress)?;
         }
 
-        let RepairedModels { schema, mut options, files, left_out, repairs } = repaired;
+        let RepairedModels { schema, options, files, left_out, repairs } = repaired;
         let is_of_agent = |name: &String| options.sources.iter().any(|(own, _)| own == name);
         if let Some(error) = left_out.values().next()
             && options.modules.iter().all(|(name, _)| is_of_agent(name))
         {
             bail!("{error}");
         }
-        report.list(
+        self.add_faults(
             "modules are left out",
             left_out.iter().map(|(name, error)| format!("the module {name} is left out: {error}")),
         );
@@ -105,64 +183,75 @@ impl MockModels {
         let mut seen = BTreeSet::new();
         let (first, further): (Vec<_>, Vec<_>) =
             repairs.iter().partition(|error| seen.insert(&error.file));
-        report.list(
+        self.add_faults(
             "statements are changed or ignored",
             first.iter().chain(&further).map(|error| format!("tolerated: {error}")),
         );
 
-        self.is_changed =
-            settings.modules.len() > named || !files.is_empty() || !left_out.is_empty();
-        self.has_own_selection |= !left_out.is_empty();
-
-        for (name, text) in files {
-            fs::write(self.repaired_dir.join(name), text)?;
+        let is_changed =
+            !self.prepared.companions.is_empty() || !files.is_empty() || !left_out.is_empty();
+        if self.library.is_some() || !left_out.is_empty() {
+            self.prepared.selection = Some(selection_of(options));
         }
-        options.dirs.insert(0, self.repaired_dir.clone());
-        self.options = options;
-        Ok(schema)
+        self.prepared.files = files;
+        Ok((schema, is_changed))
+    }
+
+    fn add_faults(&mut self, kind: &str, faults: impl IntoIterator<Item = String>) {
+        self.prepared.faults.push((kind.to_owned(), Vec::from_iter(faults)));
+    }
+
+    fn report_faults(&self, report: &StartReport) {
+        self.prepared.faults.iter().for_each(|(kind, faults)| report.list(kind, faults.clone()));
+    }
+
+    fn write_repaired(&self) -> std::io::Result<()> {
+        let mut files = self.prepared.files.iter();
+        files.try_for_each(|(name, text)| fs::write(self.repaired_dir.join(name), text))
+    }
+
+    /// Frees what only the start needs.
+    fn keep_only_schema(&mut self) {
+        let PreparedModels { own, selection, .. } = std::mem::take(&mut self.prepared);
+        self.prepared = PreparedModels { own, selection, ..PreparedModels::default() };
     }
 
     pub(super) fn tell_agents(&self, tolerances: MockTolerances) -> anyhow::Result<()> {
-        let CompileOptions { modules, features, revisions, .. } = self.options.clone();
-        let selection =
-            self.has_own_selection.then_some(ModuleSelection { modules, features, revisions });
-        let note = serde_json::to_vec(&MockNote { tolerances, selection })?;
-
-        // An agent may be reading the earlier note.
-        let draft = self.repaired_dir.join(".draft");
-        fs::write(&draft, note)?;
-        Ok(fs::rename(draft, self.repaired_dir.join(NOTE_FILE))?)
+        let note = MockNote { tolerances, selection: self.prepared.selection.clone() };
+        Ok(fs::write(self.repaired_dir.join(NOTE_FILE), serde_json::to_vec(&note)?)?)
     }
 
-    pub(super) fn compile_again(&self) -> anyhow::Result<Schema> {
-        Ok(compile(&self.options)?)
+    /// Returns the schema of the start again.
+    pub(super) fn schema(&self) -> anyhow::Result<Schema> {
+        Ok(CompiledFile::open(&self.prepared.own, &self.key)?.schema()?)
     }
 }
 
-/// Lets a saved `<hello>` or YANG library select the modules. Returns whether there is exactly one.
-fn follow_saved_library(folder: &Path, options: &mut CompileOptions, report: &StartReport) -> bool {
-    let mut found = Vec::new();
-    for path in super::files::data_files(folder) {
-        found.extend(read_library(&path).ok().map(|listed| (path, listed)));
-    }
-    found.dedup_by(|(_, one), (_, other)| one == other);
+fn selection_of(options: CompileOptions) -> ModuleSelection {
+    let CompileOptions { modules, features, revisions, .. } = options;
+    ModuleSelection { modules, features, revisions }
+}
 
-    let [(path, listed)] = &*found else {
-        if !found.is_empty() {
+impl SavedLibrary {
+    /// Returns the library in a folder, if there is exactly one.
+    fn find(folder: &Path) -> Option<Self> {
+        let mut found = Vec::new();
+        for path in super::files::data_files(folder) {
+            found.extend(read_library(&path).ok().map(|listed| (path, listed)));
+        }
+        found.dedup_by(|(_, one), (_, other)| one == other);
+
+        if found.len() > 1 {
             super::warn(
                 "several files list the modules of a device, so all modules are served. To choose one, set yang-library in quorate.toml",
             );
+            return None;
         }
-        return false;
-    };
 
-    let text = read_text(path).unwrap_or_default();
-    let has_library = text.contains("module-set>") || text.contains("conformance-type");
-    let count = options.modules.len();
-    options.narrow_to(listed, !has_library && text.contains("capability:yang-library:"));
-
-    let unlisted = count - options.modules.len();
-    let note = format!("{} selects the modules: {unlisted} others are not served", path.display());
-    report.list("notes", (unlisted > 0).then_some(note));
-    true
+        let (path, listed) = found.pop()?;
+        let text = read_text(&path).unwrap_or_default();
+        let has_library = text.contains("module-set>") || text.contains("conformance-type");
+        let lacks_1_1 = !has_library && text.contains("capability:yang-library:");
+        Some(Self { path, listed, lacks_1_1 })
+    }
 }

@@ -1,7 +1,10 @@
 //! The processes of the agents and their temporary directory, which end with the mock.
 
 use super::layout::LOG_FILE;
+use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::startup::folder::SETTINGS_FILE;
+use crate::daemon::startup::recipe::ModelRecipe;
+use crate::daemon::startup::trial::{self, ChildTask};
 use crate::runtime::{lock, random};
 use anyhow::Context;
 use std::fs::{self, DirBuilder, File};
@@ -45,8 +48,8 @@ impl Processes {
         self.is_preparing.store(false, Ordering::Relaxed);
     }
 
-    /// Kills the agents. Others can be started afterwards.
-    pub(super) fn discard_agents(&self) {
+    /// Kills the processes. Others can be started afterwards.
+    pub(super) fn discard(&self) {
         let mut guard = lock(&self.agents);
         end(guard.as_mut().map(std::mem::take).unwrap_or_default());
     }
@@ -61,6 +64,30 @@ impl Processes {
         command.arg("mock-agent").arg(directory.join(SETTINGS_FILE));
         command.stdin(Stdio::null()).stdout(Stdio::null());
         command.stderr(File::create(directory.join(LOG_FILE))?);
+        self.spawn(command)
+    }
+
+    /// Starts a process that compiles the models of the agent in `directory` into `output`.
+    pub(super) fn start_compiler(&self, directory: &Path, output: &Path) -> anyhow::Result<()> {
+        let file = Some(directory.join(SETTINGS_FILE));
+        let settings = Settings::load(Overrides { file, ..Overrides::default() })?;
+        let task = self.directory.join("compiler-task");
+        fs::write(&task, serde_json::to_vec(&ChildTask::Compile(ModelRecipe::of(&settings)?))?)?;
+
+        // If it fails, the agents compile, and report the error.
+        let mut command = trial::child();
+        command.stdin(File::open(task)?).stdout(File::create(output)?).stderr(Stdio::null());
+        self.spawn(command).map(drop)
+    }
+
+    /// Waits until the only process has ended.
+    pub(super) fn await_compiler(&self) {
+        while self.take_ended().is_none() && !self.is_stopped() {
+            std::thread::park_timeout(super::START_PAUSE);
+        }
+    }
+
+    fn spawn(&self, mut command: Command) -> anyhow::Result<u32> {
         // Ctrl-C reaches only the mock. So no agent takes the time to save what is then removed.
         command.process_group(0);
 

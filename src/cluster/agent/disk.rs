@@ -13,6 +13,12 @@ impl Agent {
         !self.around.is_diverged
     }
 
+    /// Returns whether the applied data are valid under the models of this node, and need no others.
+    pub fn has_own_models(&self) -> bool {
+        let state = &self.around.state;
+        state.former.is_none() && state.schema_id == self.around.schema.schema_id
+    }
+
     /// Sets the free space on the disk. Entries that have not been written need a part of it.
     pub(crate) fn set_room(&mut self, room: Room) {
         let room = room.without(self.around.node.unwritten_bytes());

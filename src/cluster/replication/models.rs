@@ -47,7 +47,7 @@ pub(super) fn change_models(
     // If this node does not have these modules, it reads the data with its own ones.
     let next = match own.schema_id == schema_id {
         true => None,
-        false => own.earlier_models().iter().find(|it| it.schema_id == schema_id).cloned(),
+        false => own.earlier_models().into_iter().find(|it| it.schema_id == schema_id),
     };
     let former = std::mem::replace(&mut state.former, next.clone());
     let (from, to) = (former.as_deref().unwrap_or(own), next.as_deref().unwrap_or(own));

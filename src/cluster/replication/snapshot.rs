@@ -277,7 +277,8 @@ pub fn schema_id_of(beginning: &[u8]) -> Option<Digest> {
 /// Decodes a complete snapshot.
 #[cfg(test)]
 pub(crate) fn decode(bytes: &[u8], schema: &Schema) -> Result<State, SnapshotError> {
-    let mut decoder = SnapshotDecoder::new(schema);
+    let earlier = schema.earlier_models();
+    let mut decoder = SnapshotDecoder::new(schema, &earlier);
     decoder.push(bytes)?;
     decoder.finish()
 }
@@ -286,6 +287,7 @@ pub(crate) fn decode(bytes: &[u8], schema: &Schema) -> Result<State, SnapshotErr
 /// tree or one difference is in memory.
 pub struct SnapshotDecoder<'a> {
     schema: &'a Schema,
+    earlier: &'a [Arc<Schema>],
     /// The earlier YANG modules that the snapshot was written under, if it was not written under
     /// `schema`.
     former: Option<Arc<Schema>>,
@@ -334,13 +336,14 @@ enum Expected {
 }
 
 impl<'a> SnapshotDecoder<'a> {
-    /// Creates a decoder. The trees get the numbers of `schema`, or those of its earlier modules if
-    /// the snapshot was written under them.
-    pub fn new(schema: &'a Schema) -> Self {
+    /// Creates a decoder. The trees get the numbers of `schema`, or those of the `earlier` modules
+    /// under which the snapshot was written.
+    pub fn new(schema: &'a Schema, earlier: &'a [Arc<Schema>]) -> Self {
         let (expected, part) = (Expected::Start, Part::Nothing);
         let (holders, local, device, event_time) = Default::default();
         Self {
             schema,
+            earlier,
             former: None,
             buffer: Vec::new(),
             expected,
@@ -534,8 +537,8 @@ impl<'a> SnapshotDecoder<'a> {
         if !rest.is_empty() {
             self.voting_site = postcard::from_bytes(rest).map_err(error)?;
         }
-        let mut earlier = self.schema.earlier_models().iter();
-        if let Some(former) = earlier.find(|former| former.schema_id == head.schema_id) {
+        if let Some(former) = self.earlier.iter().find(|former| former.schema_id == head.schema_id)
+        {
             self.former = Some(Arc::clone(former));
             self.schema = former;
         }

@@ -100,7 +100,9 @@ impl World {
 
     /// Decodes the state from a snapshot, as a node does.
     pub(super) fn state_of(&self, n: usize, bytes: &[u8]) -> Result<State, SnapshotError> {
-        let mut decoder = SnapshotDecoder::new(self.schema_of(n)).with_shelving(shelving_of(n));
+        let earlier = self.schema_of(n).earlier_models();
+        let mut decoder =
+            SnapshotDecoder::new(self.schema_of(n), &earlier).with_shelving(shelving_of(n));
         decoder.push(bytes)?;
         decoder.finish()
     }

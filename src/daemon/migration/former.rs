@@ -5,15 +5,23 @@
 //! has replaced the model files. Therefore each start saves the texts of its models beside the
 //! data, and a later start with other models reads the data with them.
 
-use quorate_cluster::storage::{Disk, DiskError, Reserve, replace_file};
-use quorate_model::base::ids::Digest;
-use quorate_model::yang::libyang::ModelTexts;
+use crate::runtime::allocator;
+use quorate_cluster::replication::entry::{Body, Entry};
+use quorate_cluster::replication::snapshot::schema_id_of;
+use quorate_cluster::storage::{
+    Disk, DiskError, MemberIdentity, Reserve, SnapshotReader, replace_file, verify,
+};
+use quorate_model::base::ids::{Digest, LogIndex};
+use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile};
+use quorate_model::yang::libyang::{ModelTexts, ReadingLog, TextChecksum};
 use quorate_model::yang::schema::Schema;
-use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 const PREFIX: &str = "models-";
-const READ_BYTES: usize = 8 << 10;
+const READ_BYTES: usize = 64 << 10;
+/// Seconds for which `release` waits until nobody has the models.
+const RELEASE_WAIT_S: u32 = 60;
 
 /// Returns the name of the file with the texts of these models.
 pub(in crate::daemon) fn file_of(schema_id: Digest) -> String {
@@ -28,14 +36,52 @@ pub(in crate::daemon) fn is_file(name: &str) -> bool {
 /// Saves the texts of these models before any data are written under them, and loads the earlier
 /// models that are needed to read the data. `compiled` need not be loaded. On a full disk it uses the reserve.
 pub(in crate::daemon) fn save_and_load(
-    disk: &dyn Disk,
+    disk: &Arc<dyn Disk>,
     schema: &Schema,
     compiled: Option<Arc<Schema>>,
 ) -> anyhow::Result<()> {
     let known = [schema.schema_id].into_iter().chain(compiled.as_ref().map(|it| it.schema_id));
-    let loaded = load_except(disk, &Vec::from_iter(known))?;
-    schema.set_earlier_models(loaded.into_iter().chain(compiled).collect());
-    save_texts_with(disk, schema, replace_file_with_reserve)
+    let known = Vec::from_iter(known);
+
+    // The files of earlier models are still there at the first start after a switch.
+    let is_other = |file: &String| is_file(file) && known.iter().all(|it| *file != file_of(*it));
+    let is_needed = disk.list()?.iter().any(is_other) && !has_only(disk, &known).unwrap_or(false);
+
+    allocator::on_passing_thread(|| {
+        let loaded = if is_needed { load_except(&**disk, &known)? } else { Vec::new() };
+        schema.set_earlier_models(loaded.into_iter().chain(compiled).collect());
+        save_texts_with(&**disk, schema, replace_file_with_reserve)
+    })?
+}
+
+/// Returns whether the snapshot and the log after it have only these models. Fails for an earlier format.
+fn has_only(disk: &Arc<dyn Disk>, known: &[Digest]) -> anyhow::Result<bool> {
+    MemberIdentity::read(&**disk)?;
+    let log = verify(&**disk)?.raft;
+    for entry in &log.entries {
+        if let Ok(Entry { body: Body::Schema { schema_id, .. }, .. }) =
+            Entry::decode_shared(&entry.data)
+            && !known.contains(&schema_id)
+        {
+            return Ok(false);
+        }
+    }
+    Ok(of_snapshot(disk, log.base().index)?.is_some_and(|it| known.contains(&it)))
+}
+
+/// Returns the models under which a snapshot was written.
+pub(in crate::daemon) fn of_snapshot(
+    disk: &Arc<dyn Disk>,
+    index: LogIndex,
+) -> anyhow::Result<Option<Digest>> {
+    let (mut reader, mut beginning) = (SnapshotReader::open(Arc::clone(disk), index)?, Vec::new());
+    while let Some(piece) = reader.read()? {
+        beginning.extend(piece);
+        if let Some(schema_id) = schema_id_of(&beginning) {
+            return Ok(Some(schema_id));
+        }
+    }
+    Ok(None)
 }
 
 /// Saves the texts, unless they exist already and are not damaged. On a full disk it saves nothing;
@@ -67,14 +113,12 @@ fn save_texts_with(
     write: impl Fn(&dyn Disk, &str, &[u8]) -> Result<(), DiskError>,
 ) -> anyhow::Result<()> {
     let file = file_of(schema.schema_id);
-    let models = ModelTexts::of(schema);
-    let mut expected = Checksum::default();
-    models.write_json(&mut expected)?;
-    if disk.list()?.contains(&file) && expected.is_of(disk, &file)? {
+    let expected = schema.texts_checksum();
+    if disk.list()?.contains(&file) && has_checksum(disk, &file, expected)? {
         return Ok(());
     }
     let mut texts = Vec::with_capacity(expected.length);
-    models.write_json(&mut texts)?;
+    ModelTexts::of(schema).write_json(&mut texts)?;
     match write(disk, &file, &texts) {
         Err(error) if error.is_no_space() => {
             tracing::error!(
@@ -87,37 +131,16 @@ fn save_texts_with(
     }
 }
 
-/// The length and the checksum of a text. The texts of models can take megabytes, and the allocator
-/// would keep the memory for a whole copy.
-#[derive(Default)]
-struct Checksum {
-    length: usize,
-    crc: crc32fast::Hasher,
-}
-
-impl Checksum {
-    fn is_of(&self, disk: &dyn Disk, file: &str) -> anyhow::Result<bool> {
-        if usize::try_from(disk.size(file)?)? != self.length {
-            return Ok(false);
-        }
-        let mut crc = crc32fast::Hasher::new();
-        for at in (0..self.length).step_by(READ_BYTES) {
-            crc.update(&disk.read(file, at.try_into()?, READ_BYTES.min(self.length - at))?);
-        }
-        Ok(crc.finalize() == self.crc.clone().finalize())
-    }
-}
-
-impl Write for Checksum {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.length += bytes.len();
-        self.crc.update(bytes);
-        Ok(bytes.len())
+fn has_checksum(disk: &dyn Disk, file: &str, expected: TextChecksum) -> anyhow::Result<bool> {
+    if usize::try_from(disk.size(file)?)? != expected.length {
+        return Ok(false);
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+    let mut found = TextChecksum::default();
+    for at in (0..expected.length).step_by(READ_BYTES) {
+        found.add(&disk.read(file, at.try_into()?, READ_BYTES.min(expected.length - at))?);
     }
+    Ok(found == expected)
 }
 
 /// Loads the saved models, except the models `own` of this node.
@@ -131,12 +154,46 @@ fn load_except(disk: &dyn Disk, known: &[Digest]) -> anyhow::Result<Vec<Arc<Sche
         if !is_file(&file) || known.iter().any(|it| file == file_of(*it)) {
             continue;
         }
-        match read(disk, &file).and_then(|texts| Ok(texts.compile()?)) {
+        match read(disk, &file).and_then(compile) {
             Ok(schema) => earlier.push(Arc::new(schema)),
             Err(error) => tracing::error!(file, "could not read earlier models: {error:#}"),
         }
     }
     Ok(earlier)
+}
+
+/// Compiles saved texts. The result passes through the form of a file, because a new schema lies
+/// scattered among the remains of its compilation, and neither memory could go back to the kernel.
+pub(in crate::daemon) fn compile(texts: ModelTexts) -> anyhow::Result<Schema> {
+    let (program, settings) = Default::default();
+    let key = CompilationKey { program, settings, dirs: Vec::new() };
+
+    let bytes = CompiledFile::write(&mut texts.compile()?, &key, &ReadingLog::default())?;
+    drop(texts);
+    Ok(CompiledFile::open(&bytes, &key)?.schema()?)
+}
+
+/// Frees earlier models on a thread of its own, because that can take a second.
+pub(in crate::daemon) fn release(earlier: Vec<Arc<Schema>>) {
+    if earlier.is_empty() {
+        return;
+    }
+
+    let free = move || {
+        let watched = Vec::from_iter(earlier.iter().map(Arc::downgrade));
+        allocator::on_passing_thread(|| drop(earlier)).unwrap_or_default();
+
+        // The start, and the threads of the node before it, may have them for a moment longer.
+        for _ in 0..RELEASE_WAIT_S {
+            std::thread::park_timeout(Duration::from_secs(1));
+            if watched.iter().all(|schema| schema.strong_count() == 0) {
+                allocator::give_back();
+                return tracing::info!("released the memory of the earlier models");
+            }
+        }
+    };
+    // Without a thread, they are freed here.
+    drop(std::thread::Builder::new().spawn(free));
 }
 
 /// Reads the texts in a file.

@@ -14,6 +14,7 @@ const OWN_FILES: &[&str] = &[
     "called-by",
     "capabilities",
     "committed",
+    "compiled-models",
     "discarded-",
     "diverged-",
     "encryption",

@@ -6,12 +6,10 @@ use crate::daemon::configuration::Settings;
 use crate::daemon::engine::EngineError;
 use crate::daemon::migration::directory;
 use crate::daemon::migration::former;
+use crate::daemon::startup::compiled::Compiler;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
 use crate::daemon::startup::replay::recovered_state;
-use crate::daemon::startup::start::datastores;
-use crate::daemon::startup::trial;
-use crate::daemon::startup::trial::Remember;
 use crate::peer::authority::MemberKey;
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
@@ -112,8 +110,7 @@ pub(crate) struct RestoredNode {
 /// If the source cannot be read, or the directory belongs to a node. After any other error, no node
 /// starts with the directory.
 pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<RestoredNode> {
-    trial::try_models(settings, Remember::No)?;
-    let schema = models::load(settings, datastores(settings)?)?;
+    let schema = models::load(settings, Compiler::ChildProcess)?.schema;
     let from: Arc<dyn Disk> = Arc::new(settings.storage_keys.unlock(ReadOnlyDisk::open(source)?)?);
     schema.set_earlier_models(former::load(&*from, schema.schema_id)?);
     let (former, state, log) = read_source(&from, &schema)?;

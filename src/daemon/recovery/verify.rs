@@ -6,12 +6,11 @@ use super::rejoin;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::migration::directory;
 use crate::daemon::migration::former;
+use crate::daemon::startup::compiled::Compiler;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
 use crate::daemon::startup::replay::last_state;
-use crate::daemon::startup::start::{datastores, is_alone, without_credentials};
-use crate::daemon::startup::trial;
-use crate::daemon::startup::trial::Remember;
+use crate::daemon::startup::start::{is_alone, without_credentials};
 use crate::peer::read_credentials;
 use crate::runtime::disk::OpenError;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
@@ -136,8 +135,7 @@ pub(crate) fn verify(
     save: Option<PathBuf>,
 ) -> anyhow::Result<VerificationReport> {
     let settings = Settings::load(overrides)?;
-    trial::try_models(&settings, Remember::No)?;
-    let schema = models::load(&settings, datastores(&settings)?)?;
+    let schema = models::load(&settings, Compiler::ChildProcess)?.schema;
     let mut report = VerificationReport {
         directory: directory.display().to_string(),
         is_backup: directory.is_file(),

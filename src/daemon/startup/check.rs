@@ -1,7 +1,7 @@
 //! `quorate run --check`: finds out whether a start would succeed. It takes no lock and writes nothing,
 //! so an agent can run or start meanwhile.
 
-use super::trial::{self, Remember};
+use super::compiled::Compiler;
 use super::{listeners, models, start};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::LogLevel;
@@ -29,8 +29,7 @@ const ATTEMPTS: usize = 5;
 /// The models do not compile, so nothing else can be checked.
 pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>> {
     logging::start(settings.log)?.set_level(LogLevel::Warn)?;
-    trial::try_models(settings, Remember::No)?;
-    let schema = models::load(settings, start::datastores(settings)?)?;
+    let schema = models::load(settings, Compiler::ChildProcess)?.schema;
     memory::set_budget(settings.memory_mib)?;
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());

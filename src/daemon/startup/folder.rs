@@ -1,7 +1,7 @@
 //! The models that a folder, a module or a file of settings stands for, in the commands of the kit.
 
-use super::trial::{self, Remember};
-use super::{models, start};
+use super::recipe::ModelRecipe;
+use super::{models, trial};
 use crate::daemon::configuration::value::{FeatureChoice, ModuleChoice};
 use crate::daemon::configuration::{Overrides, Settings};
 use anyhow::{Context, ensure};
@@ -36,7 +36,7 @@ impl FolderModels {
     pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
         let mut settings = settings_of(path)?;
         let mut faults: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        if let Err(error) = trial::try_models(&settings, Remember::No) {
+        if let Err(error) = trial::try_models(&options(&settings)?) {
             // libyang must not crash in this process.
             let first: CompileError = error.downcast()?;
             for (module, error) in unusable_modules(options(&settings)?) {
@@ -58,9 +58,8 @@ impl FolderModels {
 }
 
 /// Fails if the models crash libyang.
-pub(crate) fn check_for_crash(settings: &Settings) -> anyhow::Result<()> {
-    trial::try_models(settings, Remember::No)
-        .or_else(|error| error.downcast::<CompileError>().map(drop))
+pub(crate) fn check_for_crash(options: &CompileOptions) -> anyhow::Result<()> {
+    trial::try_models(options).or_else(|error| error.downcast::<CompileError>().map(drop))
 }
 
 /// Returns the options for one side of a comparison. A module finds its imports beside it.
@@ -111,7 +110,8 @@ pub(crate) fn settings_of(path: &Path) -> anyhow::Result<Settings> {
     if settings.yang_library.is_none() {
         if settings.modules.iter().all(|it| it.name.starts_with('!')) {
             settings.modules.push(choice("*"));
-            options(&settings)
+            ModelRecipe::of(&settings)
+                .and_then(|recipe| recipe.check_patterns())
                 .with_context(|| format!("cannot take the YANG files of {}", path.display()))?;
         }
         if settings.features.is_empty() {
@@ -149,5 +149,5 @@ fn choice(name: &str) -> ModuleChoice {
 }
 
 pub(crate) fn options(settings: &Settings) -> anyhow::Result<CompileOptions> {
-    models::options(settings, start::datastores(settings)?)
+    ModelRecipe::of(settings)?.options(None)
 }

@@ -2,12 +2,9 @@
 //! repaired modules, so that it also holds for an agent that a test starts again.
 
 use quorate_model::yang::libyang::CompileOptions;
-use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tolerances::MockTolerances;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::BufReader;
 use std::path::PathBuf;
 
 pub(crate) const NOTE_FILE: &str = ".quorate-mock.json";
@@ -20,7 +17,7 @@ pub(crate) struct MockNote {
 }
 
 /// See `CompileOptions`.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ModuleSelection {
     pub(crate) modules: Vec<(String, Option<String>)>,
     pub(crate) features: Vec<(String, String)>,
@@ -39,17 +36,5 @@ pub(super) fn apply(yang_dirs: &[PathBuf], options: &mut CompileOptions) -> serd
         options.features = selection.features;
         options.revisions = selection.revisions;
     }
-    Ok(())
-}
-
-/// Waits until the mock has unlocked the directory, and takes the final tolerances. With large models, the
-/// mock starts an agent before it has read the data.
-pub(super) fn await_tolerances(yang_dirs: &[PathBuf], schema: &mut Schema) -> anyhow::Result<()> {
-    let Some(dir) = yang_dirs.first().filter(|_| schema.mock.is_some()) else { return Ok(()) };
-
-    File::open(dir)?.lock_shared()?;
-
-    let note: MockNote = serde_json::from_reader(BufReader::new(File::open(dir.join(NOTE_FILE))?))?;
-    schema.mock = Some(note.tolerances);
     Ok(())
 }

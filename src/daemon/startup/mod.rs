@@ -1,6 +1,7 @@
 //! The way from the settings to a running node, and the check whether it would succeed.
 
 pub(crate) mod check;
+pub(crate) mod compiled;
 pub(super) mod empty_slot;
 #[cfg(feature = "kit")]
 pub(crate) mod folder;
@@ -13,6 +14,7 @@ pub(crate) mod mock_note;
 pub(super) mod models;
 mod own_applications;
 mod push_models;
+pub(crate) mod recipe;
 pub(super) mod replay;
 pub(crate) mod review;
 pub(super) mod seeds;

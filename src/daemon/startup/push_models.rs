@@ -2,7 +2,6 @@
 //! members with and without them have the same `schema-id`.
 
 use super::server_models;
-use crate::daemon::configuration::Settings;
 use quorate_model::management::server::YangPush;
 use quorate_model::yang::libyang::{CompileError, CompileOptions, ModelTexts, compile};
 use quorate_model::yang::schema::{
@@ -62,10 +61,10 @@ pub(super) fn has(module: &str) -> bool {
 /// Compiles the models with the subscriptions that the settings ask for.
 pub(super) fn compile_with_push(
     options: &CompileOptions,
-    settings: &Settings,
+    yang_push: YangPush,
+    has_http: bool,
 ) -> Result<Schema, CompileError> {
-    let has_http = settings.http.is_some();
-    match settings.yang_push {
+    match yang_push {
         YangPush::Dynamic => compile_dynamic(options, has_http),
         YangPush::Configured => compile(&with_configured(options, has_http)),
         YangPush::Enveloped => {
@@ -117,17 +116,21 @@ fn compile_dynamic(options: &CompileOptions, has_http: bool) -> Result<Schema, C
 
     let is_named = options.modules.iter().any(|it| it.0 == SUBSCRIPTIONS);
     let has_configuration = is_named || implements(&compile(options)?, SUBSCRIPTIONS);
-    if has_configuration {
-        tracing::warn!(
-            "the agent serves the configuration of {SUBSCRIPTIONS} only with yang-push = \"configured\""
-        );
-    }
 
-    attempt(!has_configuration).or_else(|error| {
-        let plain = compile(options)?;
-        tracing::warn!(%error, "YANG push is off, because its modules do not fit the others");
-        Ok(plain)
-    })
+    let mut warnings = Vec::from_iter(has_configuration.then(|| {
+        format!(
+            "the agent serves the configuration of {SUBSCRIPTIONS} only with yang-push = \"configured\""
+        )
+    }));
+    let mut schema = attempt(!has_configuration).or_else(|error| {
+        warnings
+            .push(format!("YANG push is off, because its modules do not fit the others: {error}"));
+        compile(options)
+    })?;
+
+    // Later starts do not compile, but must warn too.
+    schema.warnings.extend(warnings.iter().map(|text| CompileError::without_location(text)));
+    Ok(schema)
 }
 
 fn extended(options: &CompileOptions, is_wanted: impl Fn(&str) -> bool) -> CompileOptions {
@@ -156,8 +159,9 @@ fn add_module(options: &mut CompileOptions, name: &str, text: &str) {
 fn is_extended(schema: &Schema) -> bool {
     let mut others = schema.modules.iter().filter(|it| it.implemented && !has(&it.name));
     others.any(|it| {
-        it.source.contains(SUBSCRIPTIONS)
-            && [":subscriptions", ":filters"].iter().any(|top| it.source.contains(top))
+        let text = it.source.text();
+        text.contains(SUBSCRIPTIONS)
+            && [":subscriptions", ":filters"].iter().any(|top| text.contains(top))
     })
 }
 

@@ -36,7 +36,8 @@ pub(in crate::daemon) fn recovered_state(
              To keep it, {WAY_OUT}"
         ),
     };
-    let mut decoder = SnapshotDecoder::new(schema).with_shelving(disk.shelving());
+    let earlier = schema.earlier_models();
+    let mut decoder = SnapshotDecoder::new(schema, &earlier).with_shelving(disk.shelving());
     while let Some(piece) = reader.read()? {
         decoder.push(&piece).map_err(misfit)?;
     }

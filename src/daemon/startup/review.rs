@@ -1,7 +1,7 @@
 //! `quorate models check`: examines YANG modules, and whether data fit them. It writes nothing.
 
-use super::trial::{self, Remember};
-use super::{check, models, start};
+use super::recipe::ModelRecipe;
+use super::{check, models, trial};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
 use anyhow::{Context, ensure};
@@ -42,9 +42,9 @@ pub(crate) fn review(
         );
         settings.modules.push(ModuleChoice { name: "*".to_owned(), revision: None });
     }
-    let options = models::options(&settings, start::datastores(&settings)?)?;
+    let options = ModelRecipe::of(&settings)?.options(None)?;
     // This error also names the features that would resolve it.
-    let first = trial::try_models(&settings, Remember::No)
+    let first = trial::try_models(&options)
         .err()
         .map(anyhow::Error::downcast::<CompileError>)
         .transpose()?;

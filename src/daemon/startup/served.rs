@@ -1,8 +1,9 @@
 //! Chooses the models that a node serves (PROTOCOL K1). A member of a cluster serves those that are in force, from the
 //! texts in its data directory, and only offers those in its files.
 
-use super::models;
-use super::start::{datastores, is_alone};
+use super::compiled::{CacheUpdate, Compiler};
+use super::models::{self, LoadedModels};
+use super::start::is_alone;
 use crate::daemon::configuration::Settings;
 use crate::daemon::migration::former::{self, replace_file_with_reserve};
 use crate::daemon::migration::handover::Handover;
@@ -11,8 +12,7 @@ use crate::runtime::memory;
 use quorate_cluster::agent::ModelParameters;
 use quorate_cluster::agent::effects::ModelsNote;
 use quorate_cluster::replication::entry::{Body, Entry};
-use quorate_cluster::replication::snapshot::schema_id_of;
-use quorate_cluster::storage::{Disk, DiskError, MemberIdentity, SnapshotReader, verify};
+use quorate_cluster::storage::{Disk, DiskError, MemberIdentity, verify};
 use quorate_model::base::ids::{Digest, LogIndex};
 use quorate_model::base::models::{ModelOffer, OnLoss, ServedModels};
 use quorate_model::yang::schema::{Module, Schema};
@@ -41,20 +41,27 @@ pub(crate) struct NodeModels {
     /// The models in the files, if they are others.
     pub(crate) offered: Option<Arc<Schema>>,
     /// The models that this process has served before.
-    pub(super) earlier: Option<Arc<Schema>>,
+    pub(in crate::daemon) earlier: Option<Arc<Schema>>,
     unusable: Option<Digest>,
     pub(super) handover: Handover,
 }
 
 impl NodeModels {
-    /// Compiles the models. After a switch, `before` are those of the last start, which saves most of the time.
+    /// Loads the models. After a switch, `before` are those of the last start, which saves most of the time.
     ///
     /// # Errors
     /// If the files cannot be compiled, or the data directory cannot be opened.
-    pub(crate) fn choose(settings: &Settings, before: Option<Self>) -> anyhow::Result<Self> {
+    pub(crate) fn choose(
+        settings: &Settings,
+        compiler: Compiler,
+        before: Option<Self>,
+    ) -> anyhow::Result<(Self, CacheUpdate)> {
         let handover = before.as_ref().map(|before| before.handover.clone()).unwrap_or_default();
         let (earlier, offered) = before.map_or((None, None), |it| (Some(it.served), it.offered));
-        let own = offered.map_or_else(|| models::load(settings, datastores(settings)?), Ok)?;
+        let LoadedModels { schema: own, cache } = match offered {
+            Some(schema) => LoadedModels { schema, cache: CacheUpdate::None },
+            None => models::load(settings, compiler)?,
+        };
 
         // New firmware has a second set of models for a while, which must not shrink the share of running.
         if let Err(error) = memory::set_budget(settings.memory_mib) {
@@ -81,7 +88,7 @@ impl NodeModels {
             }
         }
         chosen.earlier = earlier.filter(|it| it.schema_id != chosen.served.schema_id);
-        Ok(chosen)
+        Ok((chosen, cache))
     }
 
     /// Returns the models in the files.
@@ -162,23 +169,17 @@ fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<Se
     if in_entries.is_some() || index == LogIndex(0) {
         return Ok(Some(in_entries.unwrap_or_default()));
     }
-    let (mut reader, mut beginning) = (SnapshotReader::open(Arc::clone(disk), index)?, Vec::new());
-    while let Some(piece) = reader.read()? {
-        beginning.extend(piece);
-        if let Some(schema_id) = schema_id_of(&beginning) {
-            return Ok(Some(ServedModels::at(schema_id, index)));
-        }
-    }
-    Ok(None)
+    Ok(former::of_snapshot(disk, index)?.map(|schema_id| ServedModels::at(schema_id, index)))
 }
 
 fn compile_stored(disk: &dyn Disk, schema_id: Digest, own: &Schema) -> anyhow::Result<Schema> {
     let mut texts = former::read(disk, &former::file_of(schema_id))?;
     anyhow::ensure!(texts.schema_id == schema_id, "the stored texts are those of other modules");
+    tracing::info!("compiling the YANG modules in force from their saved texts");
     texts.refresh(&OF_PROGRAM, own);
     super::push_models::refresh(&mut texts, own);
     texts.add_secret_paths(own);
-    let schema = texts.compile()?;
+    let schema = former::compile(texts)?;
     // The first change must not wait for this analysis.
     ValidationRules::of(&schema);
     Ok(schema)

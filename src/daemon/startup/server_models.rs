@@ -112,7 +112,7 @@ pub(in crate::daemon) fn are_in(schema: &Schema) -> bool {
     MODULES.iter().all(|(name, features)| {
         schema.module_by_name(name).map(|id| schema.module(id)).is_some_and(|module| {
             module.implemented
-                && SOURCES.iter().any(|(_, text)| **text == *module.source)
+                && SOURCES.iter().any(|(own, text)| own == name && module.source.is(text))
                 && features
                     .iter()
                     .all(|wanted| module.features.iter().any(|found| **found == **wanted))

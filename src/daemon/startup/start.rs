@@ -115,7 +115,7 @@ pub(crate) fn start(
     let disk = settings.storage_keys.open_directory()?;
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
-    former::save_and_load(&*disk, schema, models.earlier.clone())?;
+    former::save_and_load(&disk, schema, models.earlier.clone())?;
     directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
     takeover::complete(&disk, schema)?;
     let settings = &super::host_name::settle(settings, schema, &*disk)?;
@@ -189,7 +189,7 @@ pub(crate) fn start(
     let keeps_reserve = ended.is_some() && Reserve::held_bytes(&*disk)? > 0;
     // Only after the conversion, which may need the space of the old reserve.
     let room = if keeps_reserve { Room::ENOUGH } else { hold_reserve(&*disk, space)? };
-    let base = raft.base();
+    let (base, last_index) = (raft.base(), raft.last().index);
     let logged = raft.entries.iter().map(|entry| entry.data.len()).sum();
     let usage = Usage::measure(&*disk, base.index, logged)?;
     let has_members = !state.members.is_empty();
@@ -197,7 +197,7 @@ pub(crate) fn start(
     let datastores = datastores(settings)?;
     let view = Arc::new(view_of(&state, identity.incarnation, datastores));
     let proof = proof(credentials, settings)?;
-    let writer = event_writer(&disk, schema, &identity, total_bytes, raft.last().index)?;
+    let writer = event_writer(&disk, schema, &identity, total_bytes, last_index)?;
     let parameters = Parameters {
         incarnation: identity.incarnation,
         boot: identity.boot,
@@ -282,6 +282,7 @@ pub(crate) fn start(
         agent,
         disk: Arc::clone(&disk),
         log,
+        last_index,
         schema: Arc::clone(schema),
         participants,
         events: events.clone(),

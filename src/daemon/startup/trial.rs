@@ -1,26 +1,19 @@
-//! Compiles the models in a child process before the agent does.
+//! Compiles the models in a child process.
 //!
-//! libyang is C code, and models that nobody has tested with it can crash it. By compiling them in
-//! a child process first, the program `quorate` can name the module and exit in an orderly way. An
+//! libyang is C code, and models that nobody has tested with it can crash it. So the program `quorate` can
+//! name the module and exit in an orderly way. The memory of the compilation ends with the child, too. An
 //! application that links the library has no program that could run as the child. Its developers
 //! should test their models with `quorate run` or `quorate verify`.
-//!
-//! The data directory keeps a record of the last models that have passed. If libyang would be given
-//! the same texts again, no child is started.
 
-use super::{models, start};
-use crate::daemon::configuration::Settings;
+use super::compiled;
+use super::recipe::ModelRecipe;
 use anyhow::Context;
 use quorate_model::yang::libyang::CompileError;
-use quorate_model::yang::libyang::{
-    CompilationRecord, CompileOptions, compile, compile_and_record, features_off,
-};
-use rustix::process::Signal;
-use std::fs::OpenOptions;
+use quorate_model::yang::libyang::{CompileOptions, compile, features_off, try_compile};
+use rustix::process::{Signal, set_parent_process_death_signal};
+use serde::{Deserialize, Serialize};
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
 /// The hidden subcommand that the child runs.
@@ -30,75 +23,71 @@ pub(crate) const COMMAND: &str = "try-models";
 /// short.
 const FAULTS: [Signal; 5] = [Signal::SEGV, Signal::BUS, Signal::ABORT, Signal::ILL, Signal::FPE];
 
-/// The file in the data directory that says which models were compiled without a crash.
-const PASSED: &str = "tried-models";
-
-/// The choice whether models that were compiled without a crash are recorded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Remember {
-    Yes,
-    No,
+/// The input of the child, in JSON.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum ChildTask {
+    /// Let libyang alone compile these modules.
+    Try(CompileOptions),
+    /// Write the file of compiled models to standard output.
+    Compile(ModelRecipe),
 }
 
-/// Compiles the models in a child process, unless the same models have passed before.
+/// Returns the command for the child.
+pub(crate) fn child() -> Command {
+    // Without /proc, the command fails to start.
+    let mut command = Command::new(std::env::current_exe().unwrap_or_default());
+    command.arg(COMMAND);
+    command
+}
+
+/// Returns the content of the file of compiled models, or `None` if this process must compile them.
+///
+/// # Errors
+/// If libyang crashes or reports an error.
+pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<u8>>> {
+    match run_task(child(), &ChildTask::Compile(recipe.clone())) {
+        Ok(TrialOutcome::Passed(content)) => Ok(Some(content)),
+        Ok(TrialOutcome::Refused) => explain(&child, &recipe.options(None)?).map(|()| None),
+        Ok(TrialOutcome::Crashed(status)) => {
+            try_models(&recipe.options(None)?)?;
+            anyhow::bail!(
+                "the models cannot be served: their compilation has crashed ({status}). Try the \
+                 setting yang-push = \"off\", and report the bug together with the texts of the modules"
+            )
+        }
+        Err(error) => {
+            warn_of_missing_child(&error);
+            Ok(None)
+        }
+    }
+}
+
+/// Lets libyang compile the models in a child process.
 ///
 /// # Errors
 /// If libyang crashes or reports an error. If the child process cannot be used, the check is
 /// skipped, and the compilation in this process reports any error.
-pub(crate) fn try_models(settings: &Settings, remember: Remember) -> anyhow::Result<()> {
-    let options = models::options(settings, start::datastores(settings)?)?;
-    let file = settings.data_dir.join(PASSED);
-    let known = std::fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
-    if known.is_some_and(|compiled: CompilationRecord| compiled.is_of(&options)) {
-        return Ok(());
-    }
-    let program = match std::env::current_exe() {
-        Ok(program) => program,
+pub(crate) fn try_models(options: &CompileOptions) -> anyhow::Result<()> {
+    match compile_in_child(child(), options) {
+        Ok(TrialOutcome::Passed(_)) => Ok(()),
+        Ok(TrialOutcome::Refused) => explain(&child, options),
+        Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&child, options, status)),
         Err(error) => {
-            tracing::warn!(
-                %error,
-                "could not find the executable file of this process, compiling the models without \
-                 trying them in a child process first"
-            );
-            return Ok(());
-        }
-    };
-    let child = || {
-        let mut command = Command::new(&program);
-        command.arg(COMMAND);
-        command
-    };
-    match compile_in_child(child(), &options) {
-        Ok(TrialOutcome::Passed(compiled)) => {
-            if remember == Remember::Yes {
-                save_record(&file, &compiled);
-            }
-            Ok(())
-        }
-        Ok(TrialOutcome::Refused) => explain(&child, &options),
-        Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&child, &options, status)),
-        Err(error) => {
-            tracing::warn!(
-                "could not start the child process that tries new models first, compiling them \
-                 without it: {error:#}"
-            );
+            warn_of_missing_child(&error);
             Ok(())
         }
     }
 }
 
-/// Saves the record. If that fails, the next start only runs the child process again.
-fn save_record(file: &Path, compiled: &[u8]) {
-    let open = || OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(file);
-    if file.parent().is_some_and(Path::is_dir)
-        && let Err(error) = open().and_then(|mut file| file.write_all(compiled))
-    {
-        tracing::debug!(%error, file = %file.display(), "could not save the record of the models");
-    }
+fn warn_of_missing_child(error: &anyhow::Error) {
+    tracing::warn!(
+        "could not start the child process that tries new models first, compiling them \
+         without it: {error:#}"
+    );
 }
 
 enum TrialOutcome {
-    /// The models are valid. Contains the record to save.
+    /// The models are valid. Contains the output of the child.
     Passed(Vec<u8>),
     /// The models have an error.
     Refused,
@@ -106,7 +95,12 @@ enum TrialOutcome {
     Crashed(ExitStatus),
 }
 
-fn compile_in_child(mut child: Command, options: &CompileOptions) -> anyhow::Result<TrialOutcome> {
+fn compile_in_child(child: Command, options: &CompileOptions) -> anyhow::Result<TrialOutcome> {
+    run_task(child, &ChildTask::Try(options.clone()))
+}
+
+fn run_task(mut child: Command, task: &ChildTask) -> anyhow::Result<TrialOutcome> {
+    let task = serde_json::to_vec(task)?;
     let mut child = child
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -114,7 +108,7 @@ fn compile_in_child(mut child: Command, options: &CompileOptions) -> anyhow::Res
         .spawn()
         .context("cannot start a child process")?;
     let mut input = child.stdin.take().context("it has no standard input")?;
-    options.write_json(&mut input).context("cannot write to its standard input")?;
+    input.write_all(&task).context("cannot write to its standard input")?;
     drop(input);
     let output = child.wait_with_output().context("cannot read its output")?;
     Ok(match output.status {
@@ -230,15 +224,22 @@ fn crashing_module(
     )
 }
 
-/// Runs in the child process. Reads `CompileOptions` as JSON from standard input, and compiles the
-/// YANG modules that they name. Then writes the `CompilationRecord` as JSON to standard output.
+/// Runs in the child process, and carries out the `ChildTask` on standard input.
 ///
 /// # Errors
 /// If the models are not valid.
 pub(crate) fn run_child() -> anyhow::Result<()> {
-    let options = CompileOptions::from_json(std::io::read_to_string(std::io::stdin())?.as_bytes())?;
-    let compiled = compile_and_record(&options)?;
-    std::io::stdout().write_all(&serde_json::to_vec(&compiled)?)?;
+    // A compilation can take minutes, and nobody else needs its result.
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+
+    match serde_json::from_str(&std::io::read_to_string(std::io::stdin())?)? {
+        ChildTask::Try(options) => try_compile(&options)?,
+        ChildTask::Compile(recipe) => {
+            let mut output = std::io::stdout();
+            output.write_all(&compiled::content_for(&recipe)?)?;
+            output.flush()?;
+        }
+    }
     Ok(())
 }
 

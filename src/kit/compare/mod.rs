@@ -77,7 +77,8 @@ impl Findings {
             if after.revision < before.revision {
                 breaks(format!("the new revision is older than {}", before.revision));
             }
-            let has_changed = !before.source.split_whitespace().eq(after.source.split_whitespace());
+            let has_changed =
+                !before.source.text().split_whitespace().eq(after.source.text().split_whitespace());
             if has_changed && after.revision == before.revision && !after.revision.is_empty() {
                 breaks(format!(
                     "the text has changed, but the revision is still {}",
@@ -103,7 +104,10 @@ impl Findings {
 
 fn definitions(module: &Module) -> BTreeSet<(String, String)> {
     let texts = module.submodules.iter().map(|it| &it.source).chain([&module.source]);
-    texts.flat_map(|text| top_statements(text)).filter(|it| DEFINITIONS.contains(&&*it.0)).collect()
+    texts
+        .flat_map(|text| top_statements(&text.text()))
+        .filter(|it| DEFINITIONS.contains(&&*it.0))
+        .collect()
 }
 
 fn derived_identities(schema: &Schema) -> BTreeMap<String, BTreeSet<String>> {

@@ -44,7 +44,7 @@ impl Values {
                 }
             }
             Type::Foreign { handle, .. } => {
-                let (lengths, patterns) = schema.libyang.restrictions(*handle);
+                let (lengths, patterns) = schema.foreign_types.restrictions(*handle);
                 Self { patterns, ..plain("string").within(&lengths) }
             }
             Type::Enumeration(names) => plain("enumeration").with_names(names),

@@ -257,8 +257,7 @@ impl Planner<'_> {
             children.iter().filter(belongs).map(|child| (schema.member_name(*child), *child));
         let fields = self.fields(members.collect(), part);
 
-        let description =
-            format!("{}\n\n{}", schema.libyang.description(id), schema.path_names(id));
+        let description = format!("{}\n\n{}", schema.description(id), schema.path_names(id));
         self.plan.records.push(Record { name: name.clone(), description, fields });
         self.records.insert((id, part), name.clone());
         name
@@ -312,10 +311,10 @@ impl Planner<'_> {
     }
 
     fn description(&self, id: NodeId) -> String {
-        let text = self.schema.libyang.description(id);
+        let text = self.schema.description(id);
         match &self.schema.node(id).units {
             Some(units) => format!("{text} Units: {units}."),
-            None => text.into_owned(),
+            None => text.to_owned(),
         }
     }
 

@@ -260,7 +260,7 @@ fn best_path(ours: FootprintRoot<'_>, theirs: FootprintRoot<'_>) -> Vec<KeyStep>
 fn choice_nodes(schema: &Schema, of: NodeId, choice: ChoiceId) -> Vec<NodeId> {
     let parent = schema.node_checked(of).and_then(|of| of.parent);
     let siblings = match parent.and_then(|parent| schema.node_checked(parent)) {
-        Some(parent) => &parent.children,
+        Some(parent) => &*parent.children,
         None => &schema.top,
     };
     let in_choice = |id: &NodeId| cases(schema, *id).iter().any(|case| case.choice == choice);

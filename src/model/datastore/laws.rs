@@ -129,7 +129,7 @@ impl RandomEdits<'_> {
     }
 
     fn children(&mut self, node: &EditNode) -> Vec<EditNode> {
-        let among: Vec<NodeId> = self.schema.node(node.node).children.clone();
+        let among: Vec<NodeId> = self.schema.node(node.node).children.to_vec();
         let (keys, rest): (Vec<NodeId>, Vec<NodeId>) = among.into_iter().partition(
             |id| matches!(&self.schema.node(*id).kind, NodeKind::Leaf(leaf) if leaf.key.is_some()),
         );

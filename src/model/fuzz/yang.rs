@@ -2,9 +2,12 @@
 //! and is well-formed. A text without special constructs does not change.
 
 use super::{Chance, FuzzTarget, run};
+use crate::base::ids::Digest;
+use crate::yang::libyang::compiled_file::{CompilationKey, CompiledFile, set_checksum};
 use crate::yang::libyang::library::parse_library;
 use crate::yang::libyang::rewritten;
 use crate::yang::libyang::yin::yang_of_yin;
+use crate::yang::libyang::{CompileOptions, ReadingLog, compile};
 
 const CORPUS: [&str; 5] = [
     "module c { import tailf-common { prefix t; } container c { t:action a { t:info x; input { } } leaf l { type y:date; } } }",
@@ -79,4 +82,30 @@ fn yin_and_libraries() {
         cpu_ms_max: 1_000,
         check: &check,
     });
+}
+
+/// The checksum is made to fit, or it would stop every damaged input.
+#[test]
+fn compiled_models() {
+    let module = "module m { yang-version 1.1; namespace urn:m; prefix m; identity i;
+        list l { key k; must 'k'; leaf k { type string { pattern 'a*'; } } action a;
+            choice c { leaf one { type leafref { path ../k; } } leaf-list two { type int8; } } }
+        rpc r { output { leaf o { type union { type boolean; type identityref { base i; } } } } } }";
+    let options = CompileOptions {
+        modules: vec![("m".to_owned(), None)],
+        sources: vec![("m".to_owned(), module.into())],
+        ..CompileOptions::default()
+    };
+    let (program, settings) = (Digest::default(), Digest::default());
+    let key = CompilationKey { program, settings, dirs: Vec::new() };
+    let file = CompiledFile::write(&mut compile(&options).unwrap(), &key, &ReadingLog::default());
+
+    let check = |input: &[u8], _: &mut Chance| {
+        let mut bytes = input.to_vec();
+        set_checksum(&mut bytes);
+        let schema = CompiledFile::open(&bytes, &key).and_then(|it| it.check_modules()?.schema());
+        schema.map(|it| it.modules.iter().for_each(|module| drop(module.source.text()))).is_ok()
+    };
+    let (name, corpus) = ("compiled_models", vec![file.unwrap()]);
+    run(&FuzzTarget { name, corpus, tokens: &["\0", "\x7f"], cpu_ms_max: 1_000, check: &check });
 }

@@ -430,7 +430,7 @@ fn schema_text(
         },
         (None, Some(_)) => None,
     };
-    found.map(|one| Arc::clone(one.source)).ok_or_else(|| {
+    found.map(|one| one.source.text()).ok_or_else(|| {
         let message = format!("there is no YANG schema {identifier} in this version and format");
         RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, message)
     })

@@ -86,7 +86,7 @@ pub struct Features {
 }
 
 /// The subscriptions of RFC 8639 that the agent has.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum YangPush {
     #[default]

@@ -33,7 +33,7 @@ impl Rights {
     /// Returns subtrees that contain all the configuration that may be read, and little else.
     pub fn readable_subtrees(&self) -> Vec<KeyPath> {
         let mut found = Vec::new();
-        let mut pending = vec![(KeyPath::default(), &self.schema.top)];
+        let mut pending = vec![(KeyPath::default(), &*self.schema.top)];
 
         while let Some((parent, children)) = pending.pop() {
             for id in children.iter().copied() {

@@ -7,7 +7,7 @@ use crate::base::identity::Identity;
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::{
-    ModuleId, NacmExtension, NodeId, NodeKind, SUBSCRIPTIONS, Schema, SchemaNode,
+    ModuleId, NacmExtension, NodeFacts, NodeId, NodeKind, SUBSCRIPTIONS, Schema,
 };
 use crate::yang::tree::{Container, ContainerRef, Text};
 use crate::yang::xpath::ReadSet;
@@ -171,8 +171,8 @@ impl Rights {
         }
         // Rules with a path are for data, but one that names a notification must not be without effect.
         if let [node] = *rule.path.nodes
-            && let SchemaNode { kind: NodeKind::Notification, module, name, .. } =
-                self.schema.node(node)
+            && let NodeFacts { kind: NodeKind::Notification, module, name, .. } =
+                &**self.schema.node(node)
             && *Access::Read.among(&rule.accesses)
             && rule.module.is_none_or(|named| named == *module)
         {

@@ -9,7 +9,7 @@ use super::schema::{
 use super::tree::key::KeyBuilder;
 use super::tree::{Key, Text};
 use super::types::decimal;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 impl std::fmt::Debug for Schema {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -35,13 +35,27 @@ impl Schema {
     }
 
     /// Returns the other schemas under which stored data may have been written.
-    pub fn earlier_models(&self) -> &[Arc<Schema>] {
-        self.earlier.get().map_or(&[][..], Vec::as_slice)
+    pub fn earlier_models(&self) -> Vec<Arc<Schema>> {
+        self.earlier().clone().unwrap_or_default()
     }
 
-    /// Sets the schemas that `earlier_models` returns. Only the first call has an effect.
+    /// Sets the schemas that `earlier_models` returns, unless there are some.
     pub fn set_earlier_models(&self, earlier: Vec<Arc<Schema>>) {
-        self.earlier.get_or_init(|| earlier);
+        self.earlier().get_or_insert(earlier);
+    }
+
+    /// Removes the earlier models, because no more data of them will be read.
+    pub fn take_earlier_models(&self) -> Vec<Arc<Schema>> {
+        self.earlier().take().unwrap_or_default()
+    }
+
+    fn earlier(&self) -> MutexGuard<'_, Option<Vec<Arc<Schema>>>> {
+        self.earlier.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the description of a node, or an empty text.
+    pub fn description(&self, id: NodeId) -> &str {
+        at::<Box<str>>(&self.descriptions, self.node(id).description, "description")
     }
 
     /// Returns the node with this number, which must be of this schema.
@@ -72,7 +86,7 @@ impl Schema {
 
     /// Returns the rpcs or actions and the notifications below a data node, or at the top level.
     pub fn operations(&self, parent: Option<NodeId>) -> Vec<NodeId> {
-        let calls = parent.map_or(&self.names.rpcs, |parent| &self.node(parent).actions);
+        let calls = parent.map_or(&*self.names.rpcs, |parent| &self.node(parent).actions);
         [calls, self.notifications(parent)].concat()
     }
 
@@ -233,11 +247,9 @@ impl Schema {
     }
 
     fn index_slot(&self, parent: Option<NodeId>) -> &[NodeId] {
-        let slot = match parent {
-            None => Some(0),
-            Some(parent) => usize::try_from(parent.0).ok().and_then(|at| at.checked_add(1)),
-        };
-        slot.and_then(|slot| self.names.by_parent.get(slot)).map_or(&[], Vec::as_slice)
+        let start = parent.map_or(0, |parent| *at(&self.names.starts, parent.0, "node"));
+        let rest = usize::try_from(start).ok().and_then(|start| self.names.by_parent.get(start..));
+        rest.and_then(|rest| rest.get(..self.children(parent).len())).unwrap_or_default()
     }
 
     /// Returns the nodes with this name among `ids`, which must be in the order of names.

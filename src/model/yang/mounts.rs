@@ -26,6 +26,7 @@ pub struct MountChoice {
 }
 
 /// A mounted schema.
+#[derive(Serialize, Deserialize)]
 pub(crate) struct MountedSchema {
     pub(crate) choice: MountChoice,
     pub(crate) implemented: BTreeSet<ModuleId>,
@@ -34,6 +35,7 @@ pub(crate) struct MountedSchema {
 }
 
 /// The mounted schemas of a schema.
+#[derive(Serialize, Deserialize)]
 pub(crate) struct Mounts {
     pub(crate) schemas: Vec<MountedSchema>,
     /// The mounted top-level nodes, each with its position in `schemas`. Their parents are the mount points.

@@ -8,15 +8,16 @@ mod annotations;
 mod identifier;
 mod late_defaults;
 mod long_values;
+mod tags;
 
-use super::prefixes::Declarations;
-use super::schema::{NodeId, NodeKind, Schema, SchemaNode, Type, TypeId};
+pub(crate) use self::tags::Tags;
+use self::tags::{MONITORING, Tag, ValueForm};
+use super::schema::{NodeId, Schema};
 use super::tree::{ChildRef, Container, ContainerRef, Key, LeafListEntries, ListEntries, Tree};
-use crate::xml::Writer;
 use crate::xml::writer::push_text;
-use annotations::{is_annotated, states_origin, write_origin};
+use annotations::is_annotated;
 use long_values::{LongValue, OpenValue};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 pub(crate) use annotations::add_etag;
 pub(super) use annotations::{AnnotatedValue, Annotations};
@@ -193,176 +194,6 @@ pub fn print_all(schema: &Arc<Schema>, tree: &Tree) -> Vec<u8> {
     out
 }
 
-/// The XML tags of every node. They are created once for a schema.
-#[derive(Debug)]
-pub(crate) struct Tags {
-    by_node: Vec<Tag>,
-    has_origins: bool,
-    /// The tags for replies with origins. They are created for the first such reply.
-    with_origins: OnceLock<Box<Tags>>,
-}
-
-#[derive(Debug)]
-struct Tag {
-    /// The start tag, with its namespace if it needs one.
-    start: Markup,
-    end: Markup,
-    value: ValueForm,
-    /// True if the node can have an etag.
-    is_versioned: bool,
-}
-
-/// Bytes that are written often.
-#[derive(Debug)]
-enum Markup {
-    /// A block and the number of its bytes that are used. To copy the whole block takes a few
-    /// instructions, but to copy a variable number of bytes takes a function call.
-    Short([u8; SHORT_LEN_MAX], usize),
-    Long(Box<[u8]>),
-}
-
-/// The size of a block in bytes.
-const SHORT_LEN_MAX: usize = 32;
-
-impl Markup {
-    fn new(bytes: &[u8]) -> Self {
-        let mut block = [0; SHORT_LEN_MAX];
-        match block.get_mut(..bytes.len()) {
-            Some(slot) => {
-                slot.copy_from_slice(bytes);
-                Self::Short(block, bytes.len())
-            }
-            None => Self::Long(bytes.into()),
-        }
-    }
-
-    #[inline]
-    fn push(&self, out: &mut Vec<u8>) {
-        match self {
-            Self::Short(block, len) => {
-                let end = out.len().saturating_add(*len);
-                out.extend_from_slice(block);
-                out.truncate(end);
-            }
-            Self::Long(bytes) => out.extend_from_slice(bytes),
-        }
-    }
-
-    fn as_bytes(&self) -> &[u8] {
-        match self {
-            Self::Short(block, len) => block.get(..*len).unwrap_or(block),
-            Self::Long(bytes) => bytes,
-        }
-    }
-}
-
-/// The conversion of a canonical value to XML text.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ValueForm {
-    /// The value is written as it is, because the type has no characters that need escaping.
-    Plain,
-    /// The value is escaped.
-    Escaped,
-    /// The value is written with prefixes, which are declared on the element.
-    Prefixed,
-    /// The `format` of a schema (RFC 6022). Controllers compare its text with `yang`, so this
-    /// identity is written without a prefix.
-    SchemaFormat,
-}
-
-const MONITORING: &str = "ietf-netconf-monitoring";
-
-impl Tags {
-    /// Creates the tags of all nodes of `schema`.
-    fn new(schema: &Schema, has_origins: bool) -> Self {
-        let tag = |node| tag(schema, node, has_origins && states_origin(node));
-        Self {
-            by_node: schema.nodes.iter().map(tag).collect(),
-            has_origins,
-            with_origins: OnceLock::new(),
-        }
-    }
-
-    fn of(&self, id: NodeId) -> &Tag {
-        match usize::try_from(id.0).ok().and_then(|at| self.by_node.get(at)) {
-            Some(tag) => tag,
-            None => unreachable!("node {} belongs to another schema", id.0),
-        }
-    }
-}
-
-fn tag(schema: &Schema, node: &SchemaNode, has_origin: bool) -> Tag {
-    let mut start = Vec::new();
-    let mut writer = Writer::new(&mut start);
-    writer.start(&node.name);
-    // The output of an operation stands directly in the reply (RFC 7950, 7.14.4).
-    let inherits = |parent: &SchemaNode| {
-        parent.module == node.module
-            && !matches!(parent.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
-    };
-    if !node.parent.is_some_and(|parent| inherits(schema.node(parent))) {
-        writer.default_namespace(&schema.module(node.module).namespace);
-    }
-    let value = match node.type_id() {
-        // The origin of a leaf depends on its value.
-        Some(_) if has_origin => ValueForm::Prefixed,
-        Some(_) if *node.name == *"format" && *schema.module(node.module).name == *MONITORING => {
-            ValueForm::SchemaFormat
-        }
-        Some(type_id) => value_of(schema, type_id),
-        None => ValueForm::Plain,
-    };
-    if has_origin && node.type_id().is_none() {
-        let mut declarations = Declarations::default();
-        write_origin(&mut writer, &mut declarations, "intended");
-        declarations.declare(&mut writer);
-    }
-    writer.content();
-    let end = Markup::new(format!("</{}>", node.name).as_bytes());
-    Tag { start: Markup::new(&start), end, value, is_versioned: schema.is_versioned(node) }
-}
-
-fn value_of(schema: &Schema, type_id: TypeId) -> ValueForm {
-    if schema.needs_prefixes(type_id) {
-        ValueForm::Prefixed
-    } else if is_plain(schema, type_id) {
-        ValueForm::Plain
-    } else {
-        ValueForm::Escaped
-    }
-}
-
-/// Returns whether no value of the type has a character with a special meaning in XML.
-fn is_plain(schema: &Schema, type_id: TypeId) -> bool {
-    match schema.type_facts(type_id) {
-        Type::Boolean
-        | Type::Empty
-        | Type::Int { .. }
-        | Type::Uint { .. }
-        | Type::Decimal64 { .. }
-        | Type::Binary { .. }
-        | Type::Bits(_) => true,
-        Type::Leafref { target_type, .. } => is_plain(schema, *target_type),
-        Type::Union(members) => members.iter().all(|member| is_plain(schema, *member)),
-        Type::String { .. }
-        | Type::Enumeration(_)
-        | Type::Identityref(_)
-        | Type::InstanceIdentifier { .. }
-        | Type::Foreign { .. } => false,
-    }
-}
-
-impl Schema {
-    /// Returns the tags of all nodes.
-    fn tags(&self) -> &Tags {
-        self.tags.get_or_init(|| Tags::new(self, false))
-    }
-
-    fn tags_with_origins(&self) -> &Tags {
-        self.tags().with_origins.get_or_init(|| Box::new(Tags::new(self, true)))
-    }
-}
-
 /// A writer for the nodes of one schema.
 struct NodeWriter<'s> {
     schema: &'s Schema,
@@ -375,6 +206,11 @@ struct NodeWriter<'s> {
 }
 
 impl NodeWriter<'_> {
+    #[inline]
+    fn tag(&self, id: NodeId) -> &Tag {
+        self.tags.of(self.schema, id)
+    }
+
     fn defaults_in(&self, owner: NodeId) -> Option<ContainerRef<'_>> {
         if self.adds_defaults { self.late.of(owner) } else { None }
     }
@@ -405,7 +241,7 @@ impl NodeWriter<'_> {
                     OpenNode::Items { node: id, items: items.to_owned(), after: None }
                 }
                 ChildRef::Leaf(value) if self.is_long(id, value) => {
-                    self.tags.of(id).start.push(out);
+                    self.tag(id).start.push(out);
                     OpenNode::Value(OpenValue {
                         node: id,
                         value: LongValue::Leaf(data.clone()),
@@ -413,7 +249,7 @@ impl NodeWriter<'_> {
                     })
                 }
                 ChildRef::Any(xml) if self.is_long(id, xml) => {
-                    self.tags.of(id).start.push(out);
+                    self.tag(id).start.push(out);
                     OpenNode::Value(OpenValue {
                         node: id,
                         value: LongValue::Any(Arc::clone(xml)),
@@ -444,7 +280,7 @@ impl NodeWriter<'_> {
                 levels.push(OpenNode::Children(OpenChildren { owner, data, from }));
                 levels.extend(below);
             }
-            (None, Some(owner)) => self.tags.of(owner).end.push(out),
+            (None, Some(owner)) => self.tag(owner).end.push(out),
             (None, None) => {}
         }
     }
@@ -477,7 +313,7 @@ impl NodeWriter<'_> {
     ) -> Option<(Key, Option<OpenNode>)> {
         for (key, value) in items {
             if self.is_long(node, value) {
-                self.tags.of(node).start.push(out);
+                self.tag(node).start.push(out);
                 let long = OpenNode::Value(OpenValue {
                     node,
                     value: LongValue::Item(value.clone()),
@@ -507,7 +343,7 @@ impl NodeWriter<'_> {
     /// Writes a container or entry with all its content. The recursion is not deeper than the
     /// schema. Returns `false` if `out` would exceed `limit`. Then the text in `out` is incomplete.
     fn whole(&self, id: NodeId, data: ContainerRef<'_>, out: &mut Vec<u8>, limit: usize) -> bool {
-        let tag = self.tags.of(id);
+        let tag = self.tag(id);
         self.start(id, data, out);
         let written = match (self.defaults_in(id), data.leafs_alone()) {
             (Some(defaults), _) => late_defaults::each_child(data, defaults, |id, child| {
@@ -550,7 +386,7 @@ impl NodeWriter<'_> {
                 });
             }
             ChildRef::Any(xml) => {
-                let tag = self.tags.of(id);
+                let tag = self.tag(id);
                 tag.start.push(out);
                 out.extend_from_slice(xml.as_bytes());
                 tag.end.push(out);
@@ -562,7 +398,7 @@ impl NodeWriter<'_> {
 
     /// Writes a leaf or leaf-list entry.
     fn leaf(&self, id: NodeId, value: &str, out: &mut Vec<u8>) {
-        let tag = self.tags.of(id);
+        let tag = self.tag(id);
         match tag.value {
             // This is the origin of the container or entry itself.
             _ if is_annotated(value) && self.schema.type_of(id).is_none() => return,

@@ -6,9 +6,19 @@
 //! its children, and the keys of a list come first among its children. Siblings in ascending order
 //! are in schema order, which is also the order of output.
 
+mod node;
+mod source_text;
+
+pub(crate) use self::node::NacmExtension;
+pub(super) use self::node::TELEMETRY_ATOMIC;
+pub use self::node::{
+    CaseOf, Elements, Leaf, LeafList, List, NodeFacts, NodeKind, OrderedBy, SchemaNode,
+};
+pub use self::source_text::SourceText;
 use crate::base::ids::Digest;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The name of the module for access control (RFC 8341).
 pub const ACCESS_CONTROL: &str = "ietf-netconf-acm";
@@ -32,28 +42,28 @@ pub const ENVELOPE: &str = "quorate-envelope";
 pub const UDP_NOTIF: &str = "ietf-udp-notif-transport";
 
 /// The number of a schema node. It is valid only with the `Schema` that assigned it.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
 
 /// The number of a module: an index of `Schema::modules`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ModuleId(pub u32);
 
 /// The number of a type: an index of `Schema::types`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TypeId(pub u32);
 
 /// The number of an identity: an index of `Schema::identities`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IdentityId(pub u32);
 
-/// All YANG modules that the agent serves.
+/// All YANG modules that the agent serves. `libyang/compiled_file.rs` restores the fields that serde skips.
+#[derive(Serialize, Deserialize)]
 pub struct Schema {
     /// Implemented and import-only modules by number, sorted by name and then by revision.
     pub modules: Vec<Module>,
     /// All schema nodes by number.
+    #[serde(skip)]
     pub nodes: Vec<SchemaNode>,
     /// Top-level data nodes, in ascending order.
     pub top: Vec<NodeId>,
@@ -71,7 +81,8 @@ pub struct Schema {
     pub warnings: Vec<super::libyang::CompileError>,
     pub mock: Option<super::tolerances::MockTolerances>,
     /// The nodes for which `has_rules_for_new` is true. They are found at the first use.
-    pub(crate) with_rules_for_new: std::sync::OnceLock<BTreeSet<NodeId>>,
+    #[serde(skip)]
+    pub(crate) with_rules_for_new: OnceLock<BTreeSet<NodeId>>,
     /// Identities by number.
     pub identities: Vec<SchemaIdentity>,
     /// Choices by number.
@@ -81,27 +92,42 @@ pub struct Schema {
     pub schema_id: Digest,
     /// The digest of all modules: the `content-id` of the YANG library.
     pub content_id: Digest,
-    /// The modules as compiled by libyang, which checks the values of foreign types (see
-    /// `Type::Foreign`). Tests also use its validation.
-    pub libyang: Arc<super::libyang::CompiledContext>,
+    /// The types whose values libyang checks (see `Type::Foreign`).
+    pub foreign_types: super::libyang::ForeignTypes,
+    /// The distinct descriptions of the nodes.
+    pub(crate) descriptions: Vec<Box<str>>,
+    /// The modules as compiled by libyang. Tests compare with its validation.
+    #[serde(skip)]
+    #[cfg(test)]
+    pub(crate) oracle: Option<super::libyang::CompiledContext>,
+    /// The result of `texts_checksum`, which a file of compiled models has ready.
+    #[serde(skip)]
+    pub(crate) texts_checksum: OnceLock<super::libyang::TextChecksum>,
     /// The index for look-ups by (parent, name, module).
+    #[serde(skip)]
     pub names: NameIndex,
     /// The constraints and the data that each of them reads. They are analysed at the first use.
-    pub(crate) rules: std::sync::OnceLock<super::validate::rules::ValidationRules>,
+    #[serde(skip)]
+    pub(crate) rules: OnceLock<super::validate::rules::ValidationRules>,
     /// The XPath expressions of the modules. They are parsed at the first use.
-    pub(crate) expressions: std::sync::OnceLock<super::xpath::stored::Expressions>,
-    /// The XML tags of every node. They are created when the first tree is printed.
-    pub(crate) tags: std::sync::OnceLock<super::print::Tags>,
+    #[serde(skip)]
+    pub(crate) expressions: OnceLock<super::xpath::stored::Expressions>,
+    /// The XML tags of every node. They are created when the node is first printed.
+    #[serde(skip)]
+    pub(crate) tags: OnceLock<super::print::Tags>,
     /// The other schemas under which stored data may have been written.
-    pub(crate) earlier: std::sync::OnceLock<Vec<Arc<Schema>>>,
+    #[serde(skip)]
+    pub(crate) earlier: Mutex<Option<Vec<Arc<Schema>>>>,
     /// The schema that this node offers to its cluster while it serves this one.
-    pub offered: std::sync::OnceLock<Arc<Schema>>,
+    #[serde(skip)]
+    pub offered: OnceLock<Arc<Schema>>,
 }
 
 /// The `if-feature` conditions of nodes that may be false, by the parent and name of the node.
 pub(crate) type RemovedNodes = BTreeMap<(Option<NodeId>, Box<str>), Vec<String>>;
 
 /// A YANG module with the data that yang-library and netconf-state show.
+#[derive(Serialize, Deserialize)]
 pub struct Module {
     pub name: Box<str>,
     /// The revision, or an empty text if the module has none.
@@ -118,7 +144,7 @@ pub struct Module {
     pub deviated_by: Vec<Box<str>>,
     pub submodules: Vec<Submodule>,
     /// The original text of the module, for `get-schema`.
-    pub source: Arc<str>,
+    pub source: SourceText,
 }
 
 /// Returns whether a module describes a part of the protocol that the agent does not have. It can be
@@ -168,216 +194,19 @@ impl Schema {
 }
 
 /// A submodule of a module.
+#[derive(Serialize, Deserialize)]
 pub struct Submodule {
     pub(crate) name: Box<str>,
     pub(crate) revision: Box<str>,
-    pub source: Arc<str>,
-}
-
-/// A schema node of the data tree, or an operation, action or notification.
-pub struct SchemaNode {
-    pub name: Box<str>,
-    pub module: ModuleId,
-    pub parent: Option<NodeId>,
-    pub kind: NodeKind,
-    /// True if the node has `config true`. This is false for everything below an rpc, action or
-    /// notification.
-    pub config: bool,
-    /// The data nodes among the children, in ascending order. Choices and cases are replaced by
-    /// their nodes. For an rpc or action, these are the children of its input.
-    pub children: Vec<NodeId>,
-    /// The choices between this node and its parent, the outermost first.
-    pub cases: Vec<CaseOf>,
-    /// The rank of (module name, node name) among all nodes. It determines the order in digests and
-    /// does not depend on the numbering.
-    pub(crate) digest_rank: u32,
-    /// True if this node or a node below it has a default value.
-    pub(crate) has_defaults: bool,
-    /// The `must` statements, in order.
-    pub musts: Vec<Must>,
-    /// The `when` expressions that apply to this node, including those of its cases, augments and
-    /// uses.
-    pub whens: Vec<When>,
-    /// The extension `default-deny-all` or `default-deny-write` (RFC 8341).
-    pub(crate) nacm: NacmExtension,
-    /// True if the node itself has the extension `node-local` of the module quorate-extensions.
-    pub(crate) is_node_local: bool,
-    /// True if the node itself has the extension `initially-local` of the module quorate-layout.
-    pub(crate) is_initially_local: bool,
-    /// The statement `units` of a leaf or leaf-list, or that of its type.
-    pub units: Option<Box<str>>,
-    /// True if the node itself has the extension `openconfig-hashed-value`.
-    pub(crate) is_hashed_value: bool,
-    /// True if the node itself has OpenConfig's extension `telemetry-atomic`.
-    pub is_atomic: bool,
-    /// The actions below this data node.
-    pub actions: Vec<NodeId>,
-    /// The notifications below this data node.
-    pub(crate) notifications: Vec<NodeId>,
-}
-
-/// The extension of OpenConfig for data that gNMI sends as a whole.
-pub(super) const TELEMETRY_ATOMIC: &str = "telemetry-atomic";
-
-impl SchemaNode {
-    /// Returns the properties of a list, if the node is one.
-    pub fn list(&self) -> Option<&List> {
-        if let NodeKind::List(list) = &self.kind { Some(list) } else { None }
-    }
-
-    /// Returns whether the node is a key of a list.
-    pub fn is_key(&self) -> bool {
-        matches!(&self.kind, NodeKind::Leaf(leaf) if leaf.key.is_some())
-    }
-
-    /// Returns whether the node is a container without `presence`.
-    pub fn is_non_presence_container(&self) -> bool {
-        matches!(self.kind, NodeKind::Container { presence: false })
-    }
-
-    /// Returns the default values of a leaf or leaf-list. A key has none (RFC 7950, 7.8.2).
-    pub fn defaults(&self) -> &[Box<str>] {
-        match &self.kind {
-            NodeKind::Leaf(leaf) if leaf.key.is_none() => leaf.default.as_slice(),
-            NodeKind::LeafList(leaf_list) => &leaf_list.defaults,
-            NodeKind::Container { .. }
-            | NodeKind::Leaf(_)
-            | NodeKind::List(_)
-            | NodeKind::Anydata { .. }
-            | NodeKind::Anyxml { .. }
-            | NodeKind::Rpc { .. }
-            | NodeKind::Action { .. }
-            | NodeKind::Notification => &[],
-        }
-    }
-
-    /// Returns the type of a leaf or leaf-list.
-    pub fn type_id(&self) -> Option<TypeId> {
-        match &self.kind {
-            NodeKind::Leaf(leaf) => Some(leaf.type_id),
-            NodeKind::LeafList(leaf_list) => Some(leaf_list.type_id),
-            NodeKind::Container { .. }
-            | NodeKind::List(_)
-            | NodeKind::Anydata { .. }
-            | NodeKind::Anyxml { .. }
-            | NodeKind::Rpc { .. }
-            | NodeKind::Action { .. }
-            | NodeKind::Notification => None,
-        }
-    }
-
-    /// Returns the properties that lists and leaf-lists have in common, if the node is one of them.
-    pub fn elements(&self) -> Option<Elements> {
-        match &self.kind {
-            NodeKind::List(List { order, min_elements, max_elements, .. })
-            | NodeKind::LeafList(LeafList { order, min_elements, max_elements, .. }) => {
-                Some(Elements { order: *order, min: *min_elements, max: *max_elements })
-            }
-            NodeKind::Container { .. }
-            | NodeKind::Leaf(_)
-            | NodeKind::Anydata { .. }
-            | NodeKind::Anyxml { .. }
-            | NodeKind::Rpc { .. }
-            | NodeKind::Action { .. }
-            | NodeKind::Notification => None,
-        }
-    }
-}
-
-/// The kind of a schema node, with the properties of this kind.
-pub enum NodeKind {
-    Container {
-        presence: bool,
-    },
-    Leaf(Leaf),
-    LeafList(LeafList),
-    List(List),
-    Anydata {
-        mandatory: bool,
-    },
-    Anyxml {
-        mandatory: bool,
-    },
-    /// `children` has the nodes of the input.
-    Rpc {
-        output: Vec<NodeId>,
-    },
-    /// `children` has the nodes of the input.
-    Action {
-        output: Vec<NodeId>,
-    },
-    Notification,
-}
-
-/// The properties of a leaf.
-pub struct Leaf {
-    pub(crate) type_id: TypeId,
-    /// The canonical default value of the leaf or of its type.
-    pub(crate) default: Option<Box<str>>,
-    pub mandatory: bool,
-    /// The position among the keys of the parent list, if the leaf is a key.
-    pub(crate) key: Option<u16>,
-}
-
-/// The properties of a leaf-list.
-pub struct LeafList {
-    pub(crate) type_id: TypeId,
-    /// The canonical default values.
-    pub(crate) defaults: Vec<Box<str>>,
-    pub(crate) order: OrderedBy,
-    pub(crate) min_elements: u32,
-    /// `None` means `unbounded`.
-    pub(crate) max_elements: Option<u32>,
-}
-
-/// The properties of a list.
-pub struct List {
-    /// The key leafs in the order of the `key` statement. A keyless list (`config false`) has none.
-    pub keys: Vec<NodeId>,
-    pub(crate) order: OrderedBy,
-    pub(crate) min_elements: u32,
-    /// `None` means `unbounded`.
-    pub(crate) max_elements: Option<u32>,
-    /// The leafs of each `unique` statement.
-    pub uniques: Vec<Vec<NodeId>>,
-}
-
-/// The properties that lists and leaf-lists have in common.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Elements {
-    pub order: OrderedBy,
-    pub min: u32,
-    /// `None` means `unbounded`.
-    pub max: Option<u32>,
-}
-
-/// The `ordered-by` statement (RFC 7950, 7.7.7).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OrderedBy {
-    System,
-    User,
-}
-
-/// The access control extension on a node itself (RFC 8341). The stricter one is greater.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum NacmExtension {
-    None,
-    DefaultDenyWrite,
-    DefaultDenyAll,
-}
-
-/// The place of a node in a choice. `case` is an index of `Choice::cases`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CaseOf {
-    pub choice: ChoiceId,
-    pub case: u16,
+    pub source: SourceText,
 }
 
 /// The number of a choice: an index of `Schema::choices`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ChoiceId(pub u32);
 
 /// The properties of a choice.
+#[derive(Serialize, Deserialize)]
 pub struct Choice {
     pub name: Box<str>,
     pub(crate) parent: Option<NodeId>,
@@ -398,6 +227,7 @@ pub struct Choice {
 pub type PrefixMap = Box<[(Box<str>, ModuleId)]>;
 
 /// A `must` statement.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Must {
     pub expression: Box<str>,
     /// The module of names without a prefix (RFC 7950, 6.4.1).
@@ -410,7 +240,7 @@ pub struct Must {
 }
 
 /// A `when` expression.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct When {
     pub expression: Box<str>,
     /// The module of names without a prefix.
@@ -422,6 +252,7 @@ pub struct When {
 }
 
 /// An identity.
+#[derive(Serialize, Deserialize)]
 pub struct SchemaIdentity {
     pub name: Box<str>,
     pub module: ModuleId,
@@ -430,7 +261,7 @@ pub struct SchemaIdentity {
 }
 
 /// A compiled type.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Type {
     Boolean,
     Empty,
@@ -497,7 +328,7 @@ pub enum Type {
 }
 
 /// The meaning that a typedef gives a string.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum StringForm {
     /// ConfD would encrypt or hash it.
     Secret,
@@ -513,7 +344,7 @@ pub enum StringForm {
 }
 
 /// The special properties of the values of a foreign type.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ForeignText {
     /// The text contains no prefixes.
     Plain,
@@ -531,27 +362,30 @@ pub enum ForeignText {
 }
 
 /// A pattern of a string type.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Pattern {
     /// The XSD expression from the module.
     pub source: Box<str>,
     pub invert: bool,
     pub(crate) error: Restriction,
+    #[serde(skip)]
     pub(super) matcher: Arc<super::matcher::PatternMatcher>,
 }
 
 /// The `error-message` and `error-app-tag` of a restriction (RFC 7950, 8.3.1).
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Restriction {
     pub(crate) message: Option<Box<str>>,
     pub(crate) app_tag: Option<Box<str>>,
 }
 
 /// An index for look-ups by name. The ids are in ascending order of (name, module).
+#[derive(Default)]
 pub struct NameIndex {
-    /// Data nodes by their parent. Element 0 has the top-level nodes, and element n+1 the children
-    /// of node n.
-    pub(crate) by_parent: Vec<Vec<NodeId>>,
+    /// The top-level data nodes, and then the children of each node.
+    pub(crate) by_parent: Vec<NodeId>,
+    /// The position in `by_parent` at which the children of each node begin.
+    pub(crate) starts: Vec<u32>,
     pub rpcs: Vec<NodeId>,
     pub(crate) notifications: Vec<NodeId>,
     /// The implemented modules in ascending order of their namespaces.

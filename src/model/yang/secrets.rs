@@ -8,6 +8,7 @@ use super::hashes::{is_hash, respelled};
 use super::path_text::parse_schema_path;
 use super::schema::{NodeId, NodeKind, Schema, StringForm, Type, TypeId};
 use super::tree::{ChildRef, ContainerRef, Tree};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// The module of `HASHED_VALUE`.
@@ -32,7 +33,7 @@ const SECRET_ENDINGS: [&str; 12] = [
 ];
 
 /// The secrets of a schema, apart from the passwords of the type `crypt-hash`.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct SecretNodes {
     /// The setting `secret-paths`.
     pub(super) paths: BTreeSet<String>,

@@ -19,7 +19,7 @@ pub fn capabilities(schema: &Schema) -> CapabilityResponse {
 
 fn model_data(module: &Module) -> ModelData {
     let [organization, version] =
-        header_arguments(&module.source, ["organization", "openconfig-version"]);
+        header_arguments(&module.source.text(), ["organization", "openconfig-version"]);
 
     // In the source, the organization often takes several lines.
     let organization = organization.unwrap_or_default();

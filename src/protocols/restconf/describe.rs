@@ -85,7 +85,7 @@ fn node_facts(schema: &Schema, id: NodeId) -> Value {
         "name": node.name,
         "module": schema.module_of(id).name,
         "kind": keyword(node),
-        "description": schema.libyang.description(id),
+        "description": schema.description(id),
         "config": node.config,
         "mandatory": matches!(&node.kind, NodeKind::Leaf(leaf) if leaf.mandatory),
         "presence": matches!(node.kind, NodeKind::Container { presence: true }),

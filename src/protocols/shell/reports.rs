@@ -119,7 +119,7 @@ fn table(entries: &[NamedData<'_>], leafs: &[&str]) -> Vec<String> {
 
 /// Returns the description of a node, and then one line for it and for each node below it.
 pub fn schema_lines(schema: &Arc<Schema>, node: Option<NodeId>) -> Lines {
-    let description = node.map(|id| schema.libyang.description(id)).unwrap_or_default();
+    let description = node.map(|id| schema.description(id)).unwrap_or_default();
     let description: Vec<String> =
         description.lines().map(|line| format!("# {line}").trim_end().to_owned()).collect();
     let first = node.map_or_else(|| schema.top.clone(), |id| vec![id]);
@@ -151,7 +151,7 @@ pub fn schema_lines(schema: &Arc<Schema>, node: Option<NodeId>) -> Lines {
 
 /// Returns the first sentence of the description of a node, and its default.
 pub(super) fn summary(schema: &Schema, id: NodeId) -> String {
-    let description = schema.libyang.description(id);
+    let description = schema.description(id);
     let mut words = Vec::new();
     for word in description.split_whitespace() {
         words.push(word);

@@ -113,7 +113,7 @@ pub(crate) const MODULES: &[Module] = &[
     // Only for measurements.
     shell("measure", &["base", "yang"]),
     // Only for tests.
-    shell("fuzz", &["yang", "datastore", "management", "document", "netconf"]),
+    shell("fuzz", &["base", "yang", "datastore", "management", "document", "netconf"]),
     shell(
         "runtime",
         &["base", "admission", "management", "notification", "storage", "agent", "policy"],

@@ -99,7 +99,8 @@ impl CandidateRecord {
 
 /// Decodes a state.
 pub(crate) fn state_of(bytes: &[u8], schema: &Schema) -> Result<State, ReplayError> {
-    let mut decoder = SnapshotDecoder::new(schema);
+    let earlier = schema.earlier_models();
+    let mut decoder = SnapshotDecoder::new(schema, &earlier);
     decoder.push(bytes)?;
     Ok(decoder.finish()?)
 }

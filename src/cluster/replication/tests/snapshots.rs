@@ -107,7 +107,7 @@ fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revision
     let schema = schema();
     let mut shelving = crate::shelf::Shelving::simulated(usize::MAX);
     std::sync::Arc::get_mut(&mut shelving).unwrap().has_room_for = |_| false;
-    let mut decoder = snapshot::SnapshotDecoder::new(&schema).with_shelving(Some(shelving));
+    let mut decoder = snapshot::SnapshotDecoder::new(&schema, &[]).with_shelving(Some(shelving));
     decoder.push(&bytes(&log.state)).unwrap();
     let kept = decoder.finish().unwrap().kept;
 

@@ -26,7 +26,7 @@ impl Payload<'_, '_> {
                 .map_err(|error| self.fault(error.kind, error.message));
         };
         let siblings = match self.top.node {
-            Some(parent) => &schema.node(parent).children,
+            Some(parent) => &*schema.node(parent).children,
             None => &schema.top,
         };
         for at in [self.top.last, self.top.last.saturating_add(1)] {

@@ -8,9 +8,8 @@ use crate::management::request::Datastore;
 use crate::management::server::Server;
 use crate::management::view::{Counters, LockState, SessionState, Transport, View};
 use crate::yang::path_text;
-use crate::yang::schema::{Lookup, NodeId, Schema};
+use crate::yang::schema::{Lookup, NodeId, Schema, SourceText};
 use crate::yang::tree::{Container, Tree};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The module of `netconf-state` and `get-schema`.
@@ -50,7 +49,7 @@ pub(crate) struct OneSchema<'s> {
     /// Empty if the module has no revision.
     pub(crate) revision: &'s str,
     namespace: &'s str,
-    pub(crate) source: &'s Arc<str>,
+    pub(crate) source: &'s SourceText,
 }
 
 /// Returns every module and submodule. Imported ones are included, because clients fetch every

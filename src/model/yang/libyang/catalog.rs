@@ -4,8 +4,10 @@
 //! are used only for what these lack, so a folder of drafts does not replace the modules beside it.
 
 use super::outline::{module_name, newest_revision};
+use super::readings::{ModuleInput, ReadingLog};
 use super::yin::yang_of_yin;
 use super::{CompileError, CompileOptions, confd};
+use crate::base::ids::Digest;
 use crate::base::limits::{MODULE_BYTES_MAX, MODULE_FILES_MAX};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +21,7 @@ pub(super) struct Catalog {
     fallbacks: Vec<(String, &'static str)>,
     pub(super) dirs: Vec<PathBuf>,
     revisions: BTreeMap<String, String>,
+    readings: Option<ReadingLog>,
     direct: OnceCell<ModuleFiles>,
     all: OnceCell<ModuleFiles>,
     /// The files with another name than their module. They are looked for only if a module is missing.
@@ -52,6 +55,7 @@ impl Catalog {
             fallbacks: options.fallbacks.clone(),
             dirs: options.dirs.clone(),
             revisions: options.revisions.clone(),
+            readings: options.readings.clone(),
             direct,
             all,
             misnamed,
@@ -92,7 +96,7 @@ impl Catalog {
             for (stem, path) in
                 self.files(true).iter().flat_map(|(stem, all)| all.iter().map(move |it| (stem, it)))
             {
-                let module = read(path).ok().and_then(|text| module_name(&text));
+                let module = self.read(path).ok().and_then(|text| module_name(&text));
                 if let Some(module) = module.filter(|module| module != stem) {
                     found.entry(module).or_default().push(path.clone());
                 }
@@ -101,7 +105,7 @@ impl Catalog {
         });
 
         let texts = by_content.get(name)?.iter().filter_map(|path| {
-            Some(CandidateText::new(path.display().to_string(), read(path).ok()?.into()))
+            Some(CandidateText::new(path.display().to_string(), self.read(path).ok()?.into()))
         });
         texts
             .filter(|it| revision.is_none_or(|wanted| it.revision == wanted))
@@ -126,7 +130,10 @@ impl Catalog {
             .map(|(name, text)| CandidateText::new(name.clone(), Arc::clone(text)));
         let files = self.files(is_deep).get(name).into_iter().flatten();
         in_memory.chain(files.filter_map(|path| {
-            Some(CandidateText::new(path.display().to_string(), self.noted(read(path))?.into()))
+            Some(CandidateText::new(
+                path.display().to_string(),
+                self.noted(self.read(path))?.into(),
+            ))
         }))
     }
 
@@ -136,10 +143,33 @@ impl Catalog {
         known.get_or_init(|| {
             let mut files = ModuleFiles::new();
             for dir in &self.dirs {
-                self.noted(list(dir, is_deep, &mut files));
+                let mut own = ModuleFiles::new();
+                let listed = self.noted(list(dir, is_deep, &mut own));
+                if let Some(readings) = &self.readings {
+                    let digest = listed.map(|()| names_digest(dir, &own));
+                    readings.note(ModuleInput::Listing { is_deep }, dir, digest);
+                }
+
+                for (name, paths) in own {
+                    files.entry(name).or_default().extend(paths);
+                }
             }
             files
         })
+    }
+
+    fn read(&self, path: &Path) -> Result<String, CompileError> {
+        let bytes = read_bytes(path);
+        if let Some(readings) = &self.readings {
+            readings.note_file(path, bytes.as_deref().ok());
+        }
+
+        let text = decoded(path, &bytes?)?;
+        if path.extension().is_some_and(|it| it == "yang") {
+            return Ok(text);
+        }
+        yang_of_yin(&text)
+            .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
     }
 
     fn noted<T>(&self, result: Result<T, CompileError>) -> Option<T> {
@@ -197,8 +227,34 @@ fn list(top: &Path, is_deep: bool, files: &mut ModuleFiles) -> Result<(), Compil
     Ok(())
 }
 
+/// Returns the digest that a catalog would note for an input now, or `None` if it cannot be read.
+pub(super) fn current_digest(input: ModuleInput, path: &Path) -> Option<Digest> {
+    match input {
+        ModuleInput::File => read_bytes(path).as_deref().ok().map(Digest::of),
+        ModuleInput::Listing { is_deep } => {
+            let mut files = ModuleFiles::new();
+            list(path, is_deep, &mut files).ok().map(|()| names_digest(path, &files))
+        }
+    }
+}
+
+fn names_digest(dir: &Path, files: &ModuleFiles) -> Digest {
+    let mut names = Vec::new();
+    for path in files.values().flatten() {
+        names.extend_from_slice(
+            path.strip_prefix(dir).unwrap_or(path).as_os_str().as_encoded_bytes(),
+        );
+        names.push(0);
+    }
+    Digest::of(&names)
+}
+
 /// Returns the content of a file as a text.
 pub(super) fn read_text(path: &Path) -> Result<String, CompileError> {
+    decoded(path, &read_bytes(path)?)
+}
+
+fn read_bytes(path: &Path) -> Result<Vec<u8>, CompileError> {
     let mut bytes = Vec::new();
     let mut file =
         std::fs::File::open(path).map_err(|error| failed(path, &error))?.take(MODULE_BYTES_MAX + 1);
@@ -206,14 +262,9 @@ pub(super) fn read_text(path: &Path) -> Result<String, CompileError> {
     if file.limit() == 0 {
         return Err(failed(path, &format!("it has more than {MODULE_BYTES_MAX} bytes")));
     }
-    Ok(crate::base::text::decode(&bytes).map_err(|error| failed(path, &error))?.into_owned())
+    Ok(bytes)
 }
 
-fn read(path: &Path) -> Result<String, CompileError> {
-    let text = read_text(path)?;
-    if path.extension().is_some_and(|it| it == "yang") {
-        return Ok(text);
-    }
-    yang_of_yin(&text)
-        .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
+fn decoded(path: &Path, bytes: &[u8]) -> Result<String, CompileError> {
+    Ok(crate::base::text::decode(bytes).map_err(|error| failed(path, &error))?.into_owned())
 }

@@ -2,14 +2,14 @@
 
 use super::compile_nodes::SchemaConverter;
 use super::compile_types::Types;
-use super::compiled_context::Description;
-use super::compiled_context::{CompiledContext, ForeignType};
 use super::confd::{self, UniqueSelector};
 use super::context::Context;
 use super::derived::{
     content_id, mark_nodes_with_defaults, name_index, schema_id, set_defaults, set_digest_ranks,
+    share_facts,
 };
 use super::expansion::Expansion;
+use super::foreign_types::ForeignTypes;
 use super::modules::modules_to_implement;
 use super::sources::Sources;
 use super::statements::StatementIndex;
@@ -18,13 +18,13 @@ use super::{CompileError, CompileOptions};
 use crate::yang::mounts::Mounts;
 use crate::yang::schema::is_lacking;
 use crate::yang::schema::{
-    ACCESS_CONTROL, Choice, Module, ModuleId, NodeId, RemovedNodes, Schema, SchemaIdentity,
-    SchemaNode, Submodule, Type, TypeId,
+    ACCESS_CONTROL, Choice, Module, ModuleId, NameIndex, NodeId, RemovedNodes, Schema,
+    SchemaIdentity, SchemaNode, SourceText, Submodule, Type, TypeId,
 };
 use crate::yang::secrets::{HASHED_VALUE, SecretNodes};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Mutex, OnceLock};
 use yang2::ffi;
 
 /// Returns the schema of all modules that `options` name, and of those that they import.
@@ -37,10 +37,13 @@ pub(super) fn schema(
     options: &CompileOptions,
 ) -> Result<Schema, CompileError> {
     let draft = Draft::of(&context, sources, options)?;
+    #[cfg(not(test))]
+    drop(context);
+
     let mut schema = Schema {
         schema_id: schema_id(&draft),
         content_id: content_id(&draft),
-        names: name_index(&draft),
+        names: NameIndex::default(),
         modules: draft.modules,
         nodes: draft.nodes,
         top: draft.top,
@@ -51,21 +54,21 @@ pub(super) fn schema(
         mounts: draft.mounts,
         warnings: Vec::from_iter(confd::warning(sources)),
         mock: options.mock.clone(),
-        with_rules_for_new: std::sync::OnceLock::new(),
+        with_rules_for_new: OnceLock::new(),
         identities: draft.identities,
         choices: draft.choices,
-        libyang: Arc::new(CompiledContext::new(
-            context,
-            draft.foreign_types,
-            draft.descriptions,
-            draft.help,
-        )),
-        rules: std::sync::OnceLock::new(),
-        expressions: std::sync::OnceLock::new(),
-        tags: std::sync::OnceLock::new(),
-        earlier: std::sync::OnceLock::new(),
-        offered: std::sync::OnceLock::new(),
+        foreign_types: draft.foreign_types,
+        descriptions: draft.descriptions,
+        #[cfg(test)]
+        oracle: Some(super::CompiledContext(context)),
+        texts_checksum: OnceLock::new(),
+        rules: OnceLock::new(),
+        expressions: OnceLock::new(),
+        tags: OnceLock::new(),
+        earlier: Mutex::default(),
+        offered: OnceLock::new(),
     };
+    schema.names = name_index(&schema, draft.rpcs, draft.notifications);
     for module in schema.modules.iter().filter(|it| it.implemented && is_lacking(&it.name)) {
         schema.content_id.0 = Sha256::new()
             .chain_update(schema.content_id.0)
@@ -91,10 +94,11 @@ pub(super) fn schema(
             continue;
         };
         if let Some(node) = usize::try_from(id.0).ok().and_then(|at| schema.nodes.get_mut(at)) {
-            node.musts.push(must);
+            node.facts_mut().musts = node.musts.iter().cloned().chain([must]).collect();
         }
     }
     schema.mounts.check(&schema).map_err(|reason| CompileError::without_location(&reason))?;
+    share_facts(&mut schema);
     Ok(schema)
 }
 
@@ -129,13 +133,12 @@ pub(super) struct Draft {
     types: Vec<Type>,
     type_names: BTreeMap<TypeId, Box<str>>,
     removed: RemovedNodes,
-    foreign_types: Vec<ForeignType>,
-    descriptions: Vec<Description>,
+    foreign_types: ForeignTypes,
+    descriptions: Vec<Box<str>>,
     pub(super) identities: Vec<SchemaIdentity>,
     choices: Vec<Choice>,
     unapplied: Vec<smol_str::SmolStr>,
     pub(super) mounts: Mounts,
-    help: BTreeMap<NodeId, smol_str::SmolStr>,
     selectors: Vec<(Option<NodeId>, UniqueSelector)>,
     /// The modules that each module imports.
     pub(super) imports: Vec<Vec<ModuleId>>,
@@ -175,8 +178,7 @@ impl Draft {
             expansion,
             mounts: Mounts::new(options, &modules, &imports),
             nodes: Vec::new(),
-            descriptions: Vec::new(),
-            help: BTreeMap::new(),
+            descriptions: BTreeMap::new(),
             choices: Vec::new(),
             by_address: BTreeMap::new(),
         };
@@ -190,10 +192,11 @@ impl Draft {
             .map(|((at, name), why)| ((at.and_then(id), name), why))
             .collect();
         let type_names = std::mem::take(&mut converter.types.names);
-        let SchemaConverter {
-            types, nodes, descriptions, choices, mounts, help, selectors, ..
-        } = converter;
+        let SchemaConverter { types, nodes, descriptions, choices, mounts, selectors, .. } =
+            converter;
         let (types, identities, foreign_types) = types.finish();
+        let mut descriptions = Vec::from_iter(descriptions);
+        descriptions.sort_unstable_by_key(|(_, number)| *number);
         Ok(Self {
             modules,
             nodes,
@@ -204,13 +207,12 @@ impl Draft {
             type_names,
             removed,
             foreign_types,
-            descriptions,
+            descriptions: descriptions.into_iter().map(|(text, _)| text).collect(),
             identities,
             choices,
             unapplied: converter.expansion.unapplied,
             imports,
             mounts,
-            help,
             selectors,
             configuration,
         })
@@ -291,9 +293,8 @@ fn reached_modules<'c>(context: &'c Context, options: &CompileOptions) -> Vec<Mo
 /// modules.
 fn module(context: &Context, view: ModuleView<'_>, sources: &Sources) -> Module {
     let source_of = |name: &str, revision: &str| {
-        sources
-            .text(name, revision)
-            .unwrap_or_else(|| context.print_module(view, name).unwrap_or_default().into())
+        let printed = || context.print_module(view, name).unwrap_or_default().into();
+        SourceText::new(sources.text(name, revision).unwrap_or_else(printed))
     };
     let mut features = view.enabled_features();
     features.sort();

@@ -3,7 +3,6 @@
 use super::CompileError;
 use super::compile::{number, too_large};
 use super::compile_types::Types;
-use super::compiled_context::Description;
 use super::confd::UniqueSelector;
 use super::expansion::Expansion;
 use super::view::{ConditionView, ModuleView, NodeView, StatementKind};
@@ -11,12 +10,12 @@ use crate::base::limits::DEPTH_MAX;
 use crate::yang::mounts::{self, Mounts};
 use crate::yang::schema::{
     ACCESS_CONTROL, CaseOf, Choice, ChoiceId, Leaf, LeafList, List, ModuleId, Must, NacmExtension,
-    NodeId, NodeKind, OrderedBy, SchemaNode, When,
+    NodeFacts, NodeId, NodeKind, OrderedBy, SchemaNode, When,
 };
 use crate::yang::schema::{CONFIGURED_SUBSCRIPTIONS, SUBSCRIPTIONS, TELEMETRY_ATOMIC};
 use crate::yang::secrets::{HASHED_VALUE, OPENCONFIG_EXTENSIONS};
-use smol_str::SmolStr;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use yang2::ffi;
 
 /// Converts the schema trees of all modules.
@@ -27,8 +26,8 @@ pub(super) struct SchemaConverter<'a, 'c> {
     pub(super) expansion: Expansion,
     pub(super) mounts: Mounts,
     pub(super) nodes: Vec<SchemaNode>,
-    pub(super) descriptions: Vec<Description>,
-    pub(super) help: BTreeMap<NodeId, SmolStr>,
+    /// The distinct descriptions, with their numbers.
+    pub(super) descriptions: BTreeMap<Box<str>, u32>,
     pub(super) selectors: Vec<(Option<NodeId>, UniqueSelector)>,
     pub(super) choices: Vec<Choice>,
     pub(super) by_address: BTreeMap<usize, NodeId>,
@@ -139,7 +138,6 @@ impl<'c> SchemaConverter<'_, 'c> {
         let id = NodeId(number(self.nodes.len())?);
         self.types.mounted = above.mount.map(|_| id);
         let kind = self.kind(view)?;
-        self.help.extend(self.expansion.help.get(&view.address()).map(|text| (id, text.clone())));
         self.selectors.extend(
             self.expansion
                 .selectors
@@ -149,15 +147,12 @@ impl<'c> SchemaConverter<'_, 'c> {
                 .map(|it| (Some(id), it.clone())),
         );
         self.by_address.insert(view.address(), id);
-        self.descriptions.push(view.description());
-        self.nodes.push(SchemaNode {
+        let facts = NodeFacts {
+            description: self.description(view)?,
             name: view.name(),
             module: self.module_of(view),
-            parent: above.parent,
             kind,
             config: view.has(ffi::LYS_CONFIG_W) && !above.is_state,
-            children: Vec::new(),
-            cases: above.cases.clone(),
             digest_rank: 0,
             has_defaults: false,
             musts: self.musts(view),
@@ -168,10 +163,29 @@ impl<'c> SchemaConverter<'_, 'c> {
             units: view.units(),
             is_hashed_value: view.extension(OPENCONFIG_EXTENSIONS, HASHED_VALUE).is_some(),
             is_atomic: view.extension(OPENCONFIG_EXTENSIONS, TELEMETRY_ATOMIC).is_some(),
-            actions: Vec::new(),
-            notifications: Vec::new(),
+            actions: Box::default(),
+            notifications: Box::default(),
+        };
+        self.nodes.push(SchemaNode {
+            facts: Arc::new(facts),
+            parent: above.parent,
+            children: Box::default(),
+            cases: above.cases.as_slice().into(),
         });
         self.complete(id, view, above).map(|()| id)
+    }
+
+    /// Returns the number of a node's description. A help text of ConfD replaces it.
+    fn description(&mut self, view: NodeView<'c>) -> Result<u32, CompileError> {
+        let help = self.expansion.help.get(&view.address());
+        let text = help.map_or_else(|| view.description(), |help| help.as_str().into());
+        if let Some(known) = self.descriptions.get(&*text) {
+            return Ok(*known);
+        }
+
+        let next = number(self.descriptions.len())?;
+        self.descriptions.insert(text.into(), next);
+        Ok(next)
     }
 
     /// Converts the children of a node, and adds the properties that depend on them.
@@ -207,19 +221,20 @@ impl<'c> SchemaConverter<'_, 'c> {
             return Err(too_large("the YANG modules are too large"));
         };
         if node.type_id().is_some_and(|it| self.types.secret.contains(&it)) {
-            node.nacm = NacmExtension::DefaultDenyAll;
+            node.facts_mut().nacm = NacmExtension::DefaultDenyAll;
         }
         // Otherwise, its case could not be chosen without mounted data.
         if node.is_non_presence_container()
             && !node.cases.is_empty()
             && children.iter().any(|it| self.mounts.roots.contains_key(it))
         {
-            node.kind = NodeKind::Container { presence: true };
+            node.facts_mut().kind = NodeKind::Container { presence: true };
         }
-        node.children = children;
-        node.actions = actions;
-        node.notifications = notifications;
-        match &mut node.kind {
+        node.children = children.into();
+        let facts = node.facts_mut();
+        facts.actions = actions.into();
+        facts.notifications = notifications.into();
+        match &mut facts.kind {
             NodeKind::List(list) => (list.keys, list.uniques) = (keys, uniques),
             NodeKind::Rpc { output: nodes } | NodeKind::Action { output: nodes } => *nodes = output,
             NodeKind::Container { .. }
@@ -325,7 +340,7 @@ impl<'c> SchemaConverter<'_, 'c> {
                 .ok()
                 .ok_or_else(|| too_large("a list has too many keys"))?;
             let node = usize::try_from(key.0).ok().and_then(|at| self.nodes.get_mut(at));
-            if let Some(SchemaNode { kind: NodeKind::Leaf(leaf), .. }) = node {
+            if let Some(NodeKind::Leaf(leaf)) = node.map(|node| &mut node.facts_mut().kind) {
                 leaf.key = Some(position);
             }
         }
@@ -339,7 +354,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         view.uniques().into_iter().map(of_leafs).collect()
     }
 
-    fn musts(&self, view: NodeView<'c>) -> Vec<Must> {
+    fn musts(&self, view: NodeView<'c>) -> Box<[Must]> {
         let module = self.module_of(view);
         let must = |must: ConditionView<'c>, is_of_output| Must {
             prefixes: self.types.prefix_map(&must.prefixes),
@@ -355,7 +370,7 @@ impl<'c> SchemaConverter<'_, 'c> {
 
     /// Returns the `when` conditions of a node, including those of the choices that contain it.
     /// libyang has already added those of `uses` and `augment`.
-    fn whens(&self, view: NodeView<'c>, above: &ParentContext) -> Vec<When> {
+    fn whens(&self, view: NodeView<'c>, above: &ParentContext) -> Box<[When]> {
         let module = self.module_of(view);
         let own = view.whens().into_iter().map(|when| When {
             prefixes: self.types.prefix_map(&when.prefixes),

@@ -3,7 +3,7 @@
 use super::CompileError;
 use super::TypeHandle;
 use super::compile::number;
-use super::compiled_context::ForeignType;
+use super::foreign_types::{ForeignType, ForeignTypes};
 use super::patterns;
 use super::view::{ModuleView, NodeView, PrefixModules};
 use super::view_types::{IdentityView, PatternView, RangeView, TypeFacts, TypeView};
@@ -31,7 +31,8 @@ pub(super) struct Types<'a, 'c> {
     pub(super) mounted: Option<NodeId>,
     /// The types whose values can be secrets.
     pub(super) secret: BTreeSet<TypeId>,
-    foreign_types: Vec<ForeignType>,
+    foreign_types: ForeignTypes,
+    handles: BTreeMap<ForeignType, TypeHandle>,
     /// The translated patterns by their source, because many types have the same pattern.
     regexes: BTreeMap<Box<str>, Option<Arc<PatternMatcher>>>,
     identities: Vec<SchemaIdentity>,
@@ -65,7 +66,8 @@ impl<'a, 'c> Types<'a, 'c> {
             secret: BTreeSet::new(),
             by_address: BTreeMap::new(),
             by_content: BTreeMap::new(),
-            foreign_types: Vec::new(),
+            foreign_types: ForeignTypes::default(),
+            handles: BTreeMap::new(),
             regexes: BTreeMap::new(),
             identities,
             identity_by_address,
@@ -73,7 +75,7 @@ impl<'a, 'c> Types<'a, 'c> {
         }
     }
 
-    pub(super) fn finish(self) -> (Vec<Type>, Vec<SchemaIdentity>, Vec<ForeignType>) {
+    pub(super) fn finish(self) -> (Vec<Type>, Vec<SchemaIdentity>, ForeignTypes) {
         (self.types, self.identities, self.foreign_types)
     }
 
@@ -98,15 +100,10 @@ impl<'a, 'c> Types<'a, 'c> {
             let reason = format!("leaf \"{}\" has no type", node.name());
             return Err(CompileError::without_location(&reason));
         };
-        self.id(view, node, module)
+        self.id(view, module)
     }
 
-    fn id(
-        &mut self,
-        view: TypeView<'c>,
-        node: NodeView<'c>,
-        module: ModuleId,
-    ) -> Result<TypeId, CompileError> {
+    fn id(&mut self, view: TypeView<'c>, module: ModuleId) -> Result<TypeId, CompileError> {
         let key = (
             view.address(),
             module,
@@ -117,12 +114,13 @@ impl<'a, 'c> Types<'a, 'c> {
         if let Some(known) = self.by_address.get(&key) {
             return Ok(*known);
         }
-        let type_ = self.convert(view, node, module)?;
+        let type_ = self.convert(view, module)?;
         let id = TypeId(number(self.types.len())?);
         let is_secret = self.is_secret(view, &type_);
 
-        // The target of a leafref depends on its place, and a foreign type has a handle of its own.
-        if !is_secret && !matches!(type_, Type::Leafref { .. } | Type::Foreign { .. }) {
+        // The path of a mounted leafref is rewritten for its place.
+        let is_mounted = self.mounted.is_some() && matches!(type_, Type::Leafref { .. });
+        if !is_secret && !is_mounted {
             let first = *self.by_content.entry((type_.clone(), view.name())).or_insert(id);
             if first != id {
                 if view.name().is_some() {
@@ -152,15 +150,10 @@ impl<'a, 'c> Types<'a, 'c> {
         }
     }
 
-    fn convert(
-        &mut self,
-        view: TypeView<'c>,
-        node: NodeView<'c>,
-        module: ModuleId,
-    ) -> Result<Type, CompileError> {
+    fn convert(&mut self, view: TypeView<'c>, module: ModuleId) -> Result<Type, CompileError> {
         let facts = view.facts();
         if !is_builtin(&facts, &view.plugin()) {
-            return self.foreign(view, node);
+            return self.foreign(view);
         }
         Ok(match facts {
             TypeFacts::Boolean => Type::Boolean,
@@ -179,10 +172,10 @@ impl<'a, 'c> Types<'a, 'c> {
                     .filter(|it| mark(it).is_none())
                     .map(|view| self.pattern(view))
                     .collect();
-                let Some(patterns) = patterns else { return self.foreign(view, node) };
+                let Some(patterns) = patterns else { return self.foreign(view) };
                 let is_large = patterns.iter().any(|pattern| pattern.matcher.is_reduced());
                 Type::String {
-                    stored: is_large.then(|| self.handle(view, node)).transpose()?,
+                    stored: is_large.then(|| self.handle(view)).transpose()?,
                     lengths: length.map_or_else(Vec::new, RangeView::unsigned),
                     length_error: restriction(length),
                     form,
@@ -212,16 +205,16 @@ impl<'a, 'c> Types<'a, 'c> {
                 module,
                 prefixes: self.prefix_map(&prefixes),
                 require_instance,
-                target_type: self.id(target, node, module)?,
+                target_type: self.id(target, module)?,
             },
             TypeFacts::Union(members) => {
                 let mut ids = Vec::new();
                 for member in members {
-                    ids.push(self.id(member, node, module)?);
+                    ids.push(self.id(member, module)?);
                 }
                 Type::Union(ids)
             }
-            TypeFacts::Unknown => return self.foreign(view, node),
+            TypeFacts::Unknown => return self.foreign(view),
         })
     }
 
@@ -239,8 +232,8 @@ impl<'a, 'c> Types<'a, 'c> {
     }
 
     /// Returns a type whose values only libyang can interpret.
-    fn foreign(&mut self, view: TypeView<'c>, node: NodeView<'c>) -> Result<Type, CompileError> {
-        let handle = self.handle(view, node)?;
+    fn foreign(&mut self, view: TypeView<'c>) -> Result<Type, CompileError> {
+        let handle = self.handle(view)?;
         // A derived type has the patterns of the standard one, and its own.
         let has_only_patterns = |count| {
             let TypeFacts::String { length: None, patterns } = view.facts() else { return false };
@@ -273,13 +266,13 @@ impl<'a, 'c> Types<'a, 'c> {
         Ok(Type::Foreign { handle, text, patterns })
     }
 
-    fn handle(
-        &mut self,
-        view: TypeView<'c>,
-        node: NodeView<'c>,
-    ) -> Result<TypeHandle, CompileError> {
-        let handle = TypeHandle(number(self.foreign_types.len())?);
-        self.foreign_types.push(ForeignType::new(view, node));
+    fn handle(&mut self, view: TypeView<'c>) -> Result<TypeHandle, CompileError> {
+        let type_ = ForeignType::of(view);
+        let next = TypeHandle(number(self.handles.len())?);
+        let handle = *self.handles.entry(type_.clone()).or_insert(next);
+        if handle == next {
+            self.foreign_types.types.push(type_);
+        }
         Ok(handle)
     }
 }
@@ -342,7 +335,7 @@ fn unsigned(bits: u32, range: Option<RangeView<'_>>) -> Type {
     }
 }
 
-fn restriction(range: Option<RangeView<'_>>) -> Restriction {
+pub(super) fn restriction(range: Option<RangeView<'_>>) -> Restriction {
     range.map_or_else(Restriction::default, |range| Restriction {
         message: range.error_message(),
         app_tag: range.error_app_tag(),

@@ -10,7 +10,7 @@ use yang2::ffi;
 
 /// An owned libyang context.
 ///
-/// Invariant: nothing changes the context after `compile::schema` has made a `Schema` from it.
+/// Invariant: nothing changes the context once a `Schema` has it.
 pub(super) struct Context {
     raw: *mut ffi::ly_ctx,
 }
@@ -68,6 +68,20 @@ impl Context {
         });
         let mut context = Self { raw: context.into_raw() };
         super::plugin::add_for_rfc_9911(&mut context).then_some(context)
+    }
+
+    /// Returns a compiled context with one module that imports nothing.
+    pub(super) fn of_module(text: &str) -> Option<Self> {
+        let (context, text) = (Self::new()?, c_string(text).ok()?);
+        let format = ffi::LYS_INFORMAT::LYS_IN_YANG;
+
+        // SAFETY: the context is valid, and nobody else has it. The text outlives the call.
+        let is_compiled = unsafe {
+            ffi::lys_parse_mem(context.raw, text.as_ptr(), format, ptr::null_mut())
+                == ffi::LY_ERR::LY_SUCCESS
+                && ffi::ly_ctx_compile(context.raw) == ffi::LY_ERR::LY_SUCCESS
+        };
+        is_compiled.then_some(context)
     }
 
     pub(super) fn as_ptr(&self) -> *mut ffi::ly_ctx {

@@ -9,6 +9,7 @@ use crate::yang::schema::{
 use crate::yang::types::ModuleNames;
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The enabled features of a module, and the SHA-256 of its text.
 type ModuleVersion<'m> = (&'m [Box<str>], [u8; 32]);
@@ -33,14 +34,14 @@ pub(super) fn content_id(draft: &Draft) -> Digest {
 }
 
 fn actual_version(module: &Module) -> ModuleVersion<'_> {
-    (&module.features, Sha256::digest(module.source.as_bytes()).into())
+    (&module.features, module.source.digest.0)
 }
 
 /// Returns the version that counts for the `schema-id`. Our text of `ietf-yang-push-revision` has no
 /// configuration, so a correction of it must not make an upgrade switch the models.
 fn released_version(module: &Module) -> ModuleVersion<'_> {
-    let is_corrected =
-        *module.name == *"ietf-yang-push-revision" && module.source.contains("The Quorate project");
+    let is_corrected = *module.name == *"ietf-yang-push-revision"
+        && module.source.text().contains("The Quorate project");
     if is_corrected { (&[], RELEASED_PUSH_REVISION) } else { actual_version(module) }
 }
 
@@ -79,7 +80,7 @@ fn digest<'m>(
         for submodule in &module.submodules {
             field(&mut hasher, submodule.name.as_bytes());
             field(&mut hasher, submodule.revision.as_bytes());
-            field(&mut hasher, &Sha256::digest(submodule.source.as_bytes()));
+            field(&mut hasher, &submodule.source.digest.0);
         }
     }
     let name_of = |id: ModuleId| -> &'m str {
@@ -123,14 +124,29 @@ pub(super) fn configuration_modules(
 }
 
 /// Returns the indexes for looking up nodes and modules by name.
-pub(super) fn name_index(draft: &Draft) -> NameIndex {
-    let node = |id: &NodeId| usize::try_from(id.0).ok().and_then(|at| draft.nodes.get(at));
-    let sorted = |ids: &[NodeId]| {
-        let mut ids = ids.to_vec();
-        ids.sort_by_key(|id| node(id).map(|node| (&*node.name, node.module)));
-        ids
+pub(super) fn name_index(
+    schema: &Schema,
+    mut rpcs: Vec<NodeId>,
+    mut notifications: Vec<NodeId>,
+) -> NameIndex {
+    let sort = |ids: &mut [NodeId]| {
+        ids.sort_by_key(|id| schema.node_checked(*id).map(|node| (&*node.name, node.module)));
     };
-    let mut namespaces: Vec<(&str, ModuleId)> = draft
+    sort(&mut rpcs);
+    sort(&mut notifications);
+
+    let mut by_parent = Vec::with_capacity(schema.nodes.len());
+    by_parent.extend_from_slice(&schema.top);
+    sort(&mut by_parent);
+    let mut starts = Vec::with_capacity(schema.nodes.len());
+    for node in &schema.nodes {
+        let start = by_parent.len();
+        starts.push(u32::try_from(start).unwrap_or(u32::MAX));
+        by_parent.extend_from_slice(&node.children);
+        sort(by_parent.get_mut(start..).unwrap_or_default());
+    }
+
+    let mut namespaces: Vec<(&str, ModuleId)> = schema
         .modules
         .iter()
         .zip((0..).map(ModuleId))
@@ -138,12 +154,18 @@ pub(super) fn name_index(draft: &Draft) -> NameIndex {
         .map(|(module, id)| (&*module.namespace, id))
         .collect();
     namespaces.sort_unstable();
-    let below = draft.nodes.iter().map(|node| sorted(&node.children));
-    NameIndex {
-        by_parent: std::iter::once(sorted(&draft.top)).chain(below).collect(),
-        rpcs: sorted(&draft.rpcs),
-        notifications: sorted(&draft.notifications),
-        namespaces: namespaces.into_iter().map(|(_, id)| id).collect(),
+    let namespaces = namespaces.into_iter().map(|(_, id)| id).collect();
+    NameIndex { by_parent, starts, rpcs, notifications, namespaces }
+}
+
+/// Lets the nodes with equal facts share them.
+pub(super) fn share_facts(schema: &mut Schema) {
+    let mut distinct = BTreeSet::new();
+    for node in &mut schema.nodes {
+        match distinct.get(&node.facts) {
+            Some(known) => node.facts = Arc::clone(known),
+            None => drop(distinct.insert(Arc::clone(&node.facts))),
+        }
     }
 }
 
@@ -159,7 +181,7 @@ pub(super) fn set_digest_ranks(schema: &mut Schema) {
     for (rank, places) in (0..).zip(ranked) {
         for at in places {
             if let Some(node) = schema.nodes.get_mut(at) {
-                node.digest_rank = rank;
+                node.facts_mut().digest_rank = rank;
             }
         }
     }
@@ -194,7 +216,7 @@ pub(super) fn set_defaults(schema: &mut Schema) {
     }
     for (id, values) in defaults {
         let node = usize::try_from(id.0).ok().and_then(|at| schema.nodes.get_mut(at));
-        match node.map(|node| &mut node.kind) {
+        match node.map(|node| &mut node.facts_mut().kind) {
             Some(NodeKind::Leaf(leaf)) => leaf.default = values.into_iter().next(),
             Some(NodeKind::LeafList(list)) => list.defaults = values,
             Some(_) | None => {}
@@ -211,6 +233,6 @@ pub(super) fn mark_nodes_with_defaults(schema: &mut Schema) {
         }
     }
     for (node, id) in schema.nodes.iter_mut().zip((0..).map(NodeId)) {
-        node.has_defaults = marked.contains(&id);
+        node.facts_mut().has_defaults = marked.contains(&id);
     }
 }

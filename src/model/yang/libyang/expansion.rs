@@ -74,7 +74,7 @@ impl Expansion {
         let mut modules = Vec::new();
         for (view, facts) in views.iter().zip(facts) {
             let sources = facts.submodules.iter().map(|it| &it.source).chain([&facts.source]);
-            let texts: Option<_> = sources.map(|text| OutlineStatement::of(text)).collect();
+            let texts: Option<_> = sources.map(|text| OutlineStatement::of(&text.text())).collect();
             let reason = || format!("module \"{}\" is malformed or nested too deeply", facts.name);
             let texts = texts.ok_or_else(|| CompileError::without_location(&reason()))?;
             modules.push(OutlinedModule { view: *view, facts, texts });

@@ -1,8 +1,8 @@
 //! Compiles YANG modules with libyang. This is the only module that uses libyang, through the crate
 //! `yang2`.
 //!
-//! Other modules see only our own types: a `Schema`, and a `CompiledContext`, which computes the
-//! canonical values of some types and, in tests, validates whole configurations.
+//! Other modules see only our own types: a `Schema`, and its `ForeignTypes`, which compute the
+//! canonical values of some types. In tests, libyang also validates whole configurations.
 #![allow(unsafe_code, reason = "libyang is C; every block says why it is sound")]
 
 mod as_json;
@@ -11,7 +11,9 @@ mod circles;
 mod compile;
 mod compile_nodes;
 mod compile_types;
+#[cfg(test)]
 mod compiled_context;
+pub mod compiled_file;
 mod confd;
 mod context;
 mod derived;
@@ -20,6 +22,7 @@ pub mod examination;
 mod expansion;
 #[cfg(test)]
 mod faults;
+mod foreign_types;
 pub mod library;
 #[cfg(test)]
 mod locate;
@@ -28,6 +31,7 @@ mod outline;
 mod patterns;
 mod plugin;
 mod reader;
+mod readings;
 pub mod repair;
 pub mod selection;
 mod size;
@@ -45,15 +49,18 @@ pub(crate) mod yin;
 use super::mounts::MountChoice;
 use super::schema::Schema;
 use super::tolerances::MockTolerances;
-use crate::base::ids::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+pub use as_json::TextChecksum;
+#[cfg(test)]
 pub(crate) use compiled_context::CompiledContext;
+pub use foreign_types::ForeignTypes;
 #[cfg(test)]
 pub(crate) use reader::rewritten;
+pub use readings::ReadingLog;
 pub use texts::ModelTexts;
 
 /// Returns the arguments of the statements of a module that have these keywords, with any prefix.
@@ -113,10 +120,13 @@ pub struct CompileOptions {
     /// Exists only for the agent of a mock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mock: Option<MockTolerances>,
+    /// Notes the files that are read with these options and their copies.
+    #[serde(skip)]
+    pub readings: Option<ReadingLog>,
 }
 
 /// An error in the YANG modules, or another finding. `Display` gives one line.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CompileError {
     /// The name of a file, or of a text in `CompileOptions::sources`.
     pub file: Option<String>,
@@ -128,7 +138,7 @@ pub struct CompileError {
 
 impl CompileError {
     /// Returns an error without a location.
-    fn without_location(reason: &str) -> Self {
+    pub fn without_location(reason: &str) -> Self {
         Self {
             file: None,
             line: None,
@@ -162,7 +172,7 @@ impl std::fmt::Display for CompileError {
 impl std::error::Error for CompileError {}
 
 /// The number of a type whose values only libyang can interpret.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TypeHandle(pub u32);
 
 /// Returns the schema of the modules that `options` name.
@@ -203,50 +213,13 @@ fn convert(
     Ok((schema, errors))
 }
 
-/// All inputs of a compilation. If two records are equal, the compilations have the same result.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CompilationRecord {
-    /// The version of this program, which also determines the version of libyang.
-    version: String,
-    modules: Vec<(String, Option<String>)>,
-    features: Vec<(String, String)>,
-    /// The modules and submodules that libyang requested, by name and revision.
-    asked: Vec<(String, Option<String>)>,
-    texts: Digest,
-}
-
-impl CompilationRecord {
-    fn new(options: &CompileOptions, sources: &sources::Sources) -> Self {
-        Self {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            modules: options
-                .mounts
-                .iter()
-                .flat_map(|it| &it.modules)
-                .chain(&options.modules)
-                .cloned()
-                .collect(),
-            features: options.features.clone(),
-            asked: sources.asked().to_vec(),
-            texts: sources.digest(),
-        }
-    }
-
-    /// Reads the texts for `options` again, and returns whether the inputs are still the same.
-    pub fn is_of(&self, options: &CompileOptions) -> bool {
-        let mut sources = sources::Sources::new(options);
-        for (name, revision) in &self.asked {
-            sources.serve(name, revision.as_deref());
-        }
-        Self::new(options, &sources) == *self
-    }
-}
-
-/// Lets libyang alone compile the modules, and returns a record of the inputs.
-pub fn compile_and_record(options: &CompileOptions) -> Result<CompilationRecord, CompileError> {
+/// Lets libyang alone compile the modules.
+///
+/// # Errors
+/// The first error that it finds.
+pub fn try_compile(options: &CompileOptions) -> Result<(), CompileError> {
     let mut sources = sources::Sources::new(options);
-    modules::load(options, &mut sources).map_err(|fault| fault.error)?;
-    Ok(CompilationRecord::new(options, &sources))
+    modules::load(options, &mut sources).map(drop).map_err(|fault| fault.error)
 }
 
 /// Returns the disabled features of all modules that `options` reach: module, and name of the

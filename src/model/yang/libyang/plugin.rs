@@ -77,6 +77,25 @@ unsafe extern "C" {
     ) -> ffi::LY_ERR::Type;
 }
 
+/// Returns the plugin for strings that `TypeView::plugin` has named.
+pub(super) fn named(context: &super::context::Context, name: &str) -> Option<*const TypePlugin> {
+    let (module, revision) = match name {
+        "string" => (c"", None),
+        "instance-identifier-keys" => (c"yang", None),
+        "date-and-time" | "hex-string" | "xpath1.0" => (c"ietf-yang-types", Some(c"2013-07-15")),
+        "node-instance-identifier" => (c"ietf-netconf-acm", Some(c"2018-02-14")),
+        _ => (c"ietf-inet-types", Some(c"2013-07-15")),
+    };
+    let revision = revision.map_or(std::ptr::null(), std::ffi::CStr::as_ptr);
+    let name = std::ffi::CString::new(name).ok()?;
+
+    // SAFETY: the context is valid, and the texts end with NUL. The result is null or a static table.
+    let plugin = unsafe {
+        lyplg_type_plugin_find(context.as_ptr(), module.as_ptr(), revision, name.as_ptr())
+    };
+    (!plugin.is_null()).then_some(plugin)
+}
+
 /// `LYPLG_TYPE_API_VERSION`.
 const API_VERSION: u32 = 2;
 

@@ -29,10 +29,37 @@ fn header(found: &CandidateText) -> Option<OutlineStatement> {
 }
 
 impl CompileOptions {
+    /// Returns a catalog with only the files in `dirs`.
+    fn catalog_of(&self, dirs: &[PathBuf]) -> Catalog {
+        let readings = self.readings.clone();
+        Catalog::new(&Self { dirs: dirs.to_vec(), readings, ..Self::default() })
+    }
+
+    /// Checks that each pattern in the lists of modules matches a file in `dirs`.
+    pub fn check_patterns(&self, dirs: &[PathBuf]) -> Result<(), CompileError> {
+        let catalog = self.catalog_of(dirs);
+        let names = self.mounts.iter().flat_map(|it| &it.modules).chain(&self.modules);
+
+        for (pattern, _) in names.filter(|it| it.0.contains(['*', '!']) && !it.0.starts_with('!')) {
+            let has_file = catalog.files(true).keys().any(|name| name_matches(pattern, name));
+            if !has_file && catalog.unreadable.get().is_none() {
+                return Err(CompileError::without_location(&format!(
+                    "no file in the directories of yang-dirs matches \"{pattern}\""
+                )));
+            }
+        }
+
+        let is_of_dir =
+            |it: &CompileError| dirs.iter().any(|dir| it.file.as_deref() == dir.to_str());
+        catalog.unreadable.into_inner().filter(is_of_dir).map_or(Ok(()), Err)
+    }
+
     /// Replaces each pattern in the lists of modules by the modules in `dirs` that it matches. Those that the
     /// agent or libyang have built in stay as they are.
     pub fn select_modules(&mut self, dirs: &[PathBuf]) -> Result<(), CompileError> {
-        let catalog = Catalog::new(&Self { dirs: dirs.to_vec(), ..Self::default() });
+        self.check_patterns(dirs)?;
+
+        let catalog = self.catalog_of(dirs);
         let is_built_in = |name: &str| {
             matches!(name, "yang" | "ietf-yang-structure-ext" | crate::yang::mounts::MODULE)
                 || self.sources.iter().any(|it| it.0 == name)
@@ -42,11 +69,6 @@ impl CompileOptions {
             for (pattern, _) in patterns.iter().filter(|it| !it.0.starts_with('!')) {
                 let names: Vec<_> =
                     catalog.files(true).keys().filter(|name| name_matches(pattern, name)).collect();
-                if names.is_empty() && catalog.unreadable.get().is_none() {
-                    return Err(CompileError::without_location(&format!(
-                        "no file in the directories of yang-dirs matches \"{pattern}\""
-                    )));
-                }
                 for name in names
                     .into_iter()
                     .filter(|name| !is_built_in(name) && !is_excluded(&patterns, name))
@@ -77,11 +99,7 @@ impl CompileOptions {
                 }
             }
         }
-        catalog
-            .unreadable
-            .into_inner()
-            .filter(|it| dirs.iter().any(|dir| it.file.as_deref() == dir.to_str()))
-            .map_or(Ok(()), Err)
+        Ok(())
     }
 
     /// Keeps those modules that another server lists, with its features, and with its revisions if they exist.

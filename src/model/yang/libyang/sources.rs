@@ -5,8 +5,6 @@ use super::outline::{OutlineStatement, TextPatch, patched};
 use super::reader::{Include, ModuleText};
 use super::{CompileError, CompileOptions};
 use super::{confd, typedefs};
-use crate::base::ids::Digest;
-use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::sync::Arc;
@@ -24,8 +22,6 @@ pub(super) struct Sources {
     /// All texts that libyang has received, in the order of its requests. The C strings must live
     /// as long as libyang may read them.
     pub(super) served: Vec<ServedText>,
-    /// All modules that libyang has requested: name, and revision if a certain one was requested.
-    asked: Vec<(String, Option<String>)>,
     /// The requested modules that were not found.
     missing: Vec<(String, Option<String>)>,
 }
@@ -66,16 +62,8 @@ pub(super) fn adaptation(name: &str, text: &str) -> Adaptation {
 
 impl Sources {
     pub(super) fn new(options: &CompileOptions) -> Self {
-        let (repairs, rewriting, rewritten, served, asked, missing) = Default::default();
-        Self {
-            catalog: Catalog::new(options),
-            repairs,
-            rewriting,
-            rewritten,
-            served,
-            asked,
-            missing,
-        }
+        let (repairs, rewriting, rewritten, served, missing) = Default::default();
+        Self { catalog: Catalog::new(options), repairs, rewriting, rewritten, served, missing }
     }
 
     /// Applies this to all files from now on.
@@ -96,7 +84,7 @@ impl Sources {
 
     /// Forgets all requests, for another attempt.
     pub(super) fn start_again(&mut self) {
-        (self.served, self.asked, self.missing, self.catalog.unreadable) = Default::default();
+        (self.served, self.missing, self.catalog.unreadable) = Default::default();
     }
 
     /// Frees the rewritten texts. libyang has its own copy of all that it has parsed.
@@ -109,7 +97,6 @@ impl Sources {
     ///
     /// The C string is valid until `self` is dropped.
     pub(super) fn serve(&mut self, name: &str, revision: Option<&str>) -> Option<&CString> {
-        self.asked.push((name.to_owned(), revision.map(str::to_owned)));
         let Some(CandidateText { revision, origin, text }) = self.catalog.find(name, revision)
         else {
             self.missing.push((name.to_owned(), revision.map(str::to_owned)));
@@ -193,23 +180,6 @@ impl Sources {
     /// Returns an error if a file could not be read. It may have the newest revision of its module.
     pub(super) fn unreadable(&self) -> Option<CompileError> {
         self.catalog.unreadable.get().cloned()
-    }
-
-    /// Returns all modules that libyang has requested.
-    pub(super) fn asked(&self) -> &[(String, Option<String>)] {
-        &self.asked
-    }
-
-    /// Returns the digest of all texts that libyang has received, in the order of its requests.
-    pub(super) fn digest(&self) -> Digest {
-        let mut hasher = Sha256::new();
-        for served in &self.served {
-            for field in [served.name.as_bytes(), served.text.as_bytes()] {
-                hasher.update(u64::try_from(field.len()).unwrap_or(u64::MAX).to_be_bytes());
-                hasher.update(field);
-            }
-        }
-        Digest(hasher.finalize().into())
     }
 
     /// Returns the original text of a module or submodule that was given to libyang.

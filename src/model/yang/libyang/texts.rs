@@ -5,7 +5,6 @@ use crate::base::ids::Digest;
 use crate::yang::schema::{Module, Schema};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// The texts of all modules of a schema.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -27,8 +26,8 @@ impl ModelTexts {
         });
         let sources = schema.modules.iter().flat_map(|module| {
             let submodules =
-                module.submodules.iter().map(|it| (it.name.to_string(), Arc::clone(&it.source)));
-            std::iter::once((module.name.to_string(), Arc::clone(&module.source))).chain(submodules)
+                module.submodules.iter().map(|it| (it.name.to_string(), it.source.text()));
+            std::iter::once((module.name.to_string(), module.source.text())).chain(submodules)
         });
         let options = CompileOptions {
             mounts: schema.mounts.schemas.iter().map(|it| it.choice.clone()).collect(),

@@ -1,7 +1,7 @@
 //! Values of the types that only libyang can interpret.
 
-use super::compiled_context::CompiledContext;
-use super::context::LibyangError;
+use super::context::{Context, LibyangError};
+use super::foreign_types::ForeignTypes;
 use super::{TypeHandle, plugin, view};
 use crate::yang::types::ValueError;
 use std::ffi::{CString, c_void};
@@ -14,7 +14,7 @@ unsafe extern "C" {
     fn ly_err_free(item: *mut c_void);
 }
 
-impl CompiledContext {
+impl ForeignTypes {
     /// Returns the canonical form of `text` as a value of the type. Names in `text` must have
     /// module names as prefixes.
     ///
@@ -23,8 +23,8 @@ impl CompiledContext {
     pub(crate) fn canonical(&self, handle: TypeHandle, text: &str) -> Result<String, ValueError> {
         let refused =
             |message: String, app_tag| Err(ValueError { app_tag, ..ValueError::new(message) });
-        let Some((type_, node)) = self.type_of_handle(handle) else {
-            return refused("the type belongs to another schema".to_owned(), None);
+        let Some((owner, type_, node)) = self.compiled(handle) else {
+            return refused("libyang cannot check values of this type".to_owned(), None);
         };
         let Ok(c_text) = CString::new(text) else {
             return refused("a NUL character is not allowed".to_owned(), None);
@@ -35,7 +35,7 @@ impl CompiledContext {
         else {
             return refused("libyang has no plugin for the type".to_owned(), None);
         };
-        let context = self.context().as_ptr();
+        let context = owner.as_ptr();
         let mut value = ffi::lyd_value::default();
         let mut error: *mut ffi::ly_err_item = ptr::null_mut();
         // SAFETY: context, type and node belong together. The text has the given length, ends with
@@ -65,24 +65,26 @@ impl CompiledContext {
             // value is freed, once.
             let canonical = unsafe {
                 let printed = ffi::lyd_value_get_canonical(context, &raw const value);
-                let canonical = view::text(self.context(), printed).into_owned();
+                let canonical = view::text(owner, printed).into_owned();
                 free(context, &raw mut value);
                 canonical
             };
             return Ok(canonical);
         }
-        let fault = self.take_store_error(error);
+        let fault = owner.take_store_error(error);
         refused(one_line(&fault.message, text), fault.app_tag)
     }
+}
 
+impl Context {
     /// Returns the error of `store`: either the item that it has allocated for us, or the first one
     /// in the error list of this thread.
     fn take_store_error(&self, error: *mut ffi::ly_err_item) -> LibyangError {
         // SAFETY: the pointer is null or an item that `store` has allocated for us.
-        let own = unsafe { error.as_ref() }.map(|item| self.context().fault(item));
+        let own = unsafe { error.as_ref() }.map(|item| self.fault(item));
         // SAFETY: as above. There is no other pointer to the item, and null is allowed.
         unsafe { ly_err_free(error.cast()) };
-        let listed = self.context().take_errors().into_iter().next();
+        let listed = self.take_errors().into_iter().next();
         own.or(listed).unwrap_or_default()
     }
 }
@@ -95,39 +97,5 @@ fn one_line(message: &str, text: &str) -> String {
         format!("\"{text}\" is not a valid value of the type")
     } else {
         first.to_owned()
-    }
-}
-
-/// Lets libyang itself compute the canonical form of a value, as the expected result for tests.
-/// `path` is the schema path of the node (`/module:a/b`).
-#[cfg(test)]
-impl CompiledContext {
-    pub(crate) fn oracle(&self, path: &str, text: &str) -> Result<String, String> {
-        let (path, text) = (CString::new(path).unwrap(), CString::new(text).unwrap());
-        let context = self.context().as_ptr();
-        let mut canonical = ptr::null();
-        // SAFETY: the context and the strings are valid, the node was found, and `canonical` is a
-        // valid place for the result. The result is a text of libyang's dictionary, which is
-        // released after it was copied.
-        unsafe {
-            let node = ffi::lys_find_path(context, ptr::null(), path.as_ptr(), 0);
-            assert!(!node.is_null(), "{path:?}");
-            let code = ffi::lyd_value_validate(
-                context,
-                node,
-                text.as_ptr(),
-                text.as_bytes().len(),
-                ptr::null(),
-                ptr::null_mut(),
-                &raw mut canonical,
-            );
-            if code != ffi::LY_ERR::LY_SUCCESS && code != ffi::LY_ERR::LY_EINCOMPLETE {
-                let faults = self.context().take_errors();
-                return Err(faults.into_iter().next().unwrap_or_default().message);
-            }
-            let copy = view::text(self.context(), canonical).into_owned();
-            ffi::lydict_remove(context, canonical);
-            Ok(copy)
-        }
     }
 }

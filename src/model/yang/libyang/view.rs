@@ -4,7 +4,6 @@
 //! that the pointers of a view lead to remain valid and unchanged while the view exists. The SAFETY
 //! comments in this file refer to this with the words "a compiled context".
 
-use super::compiled_context::Description;
 use super::context::Context;
 use super::view_types::{IdentityView, TypeView};
 use std::ffi::{CStr, c_char};
@@ -288,8 +287,8 @@ impl<'c> NodeView<'c> {
         text(self.context, self.header().name).into()
     }
 
-    pub(super) fn description(self) -> Description {
-        Description(self.header().dsc)
+    pub(super) fn description(self) -> std::borrow::Cow<'c, str> {
+        text(self.context, self.header().dsc)
     }
 
     pub(super) fn module(self) -> Option<ModuleView<'c>> {

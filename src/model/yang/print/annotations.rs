@@ -127,7 +127,7 @@ pub(super) fn write_origin(writer: &mut Writer<'_>, declarations: &mut Declarati
 impl NodeWriter<'_> {
     /// Writes the start tag of a container or entry.
     pub(super) fn start(&self, id: NodeId, data: ContainerRef<'_>, out: &mut Vec<u8>) {
-        let tag = self.tags.of(id);
+        let tag = self.tag(id);
         let own = if self.tags.has_origins || tag.is_versioned { data.leaf(id) } else { None };
         let Some((origin, _)) = own.and_then(split_origin) else {
             tag.start.push(out);
@@ -139,7 +139,7 @@ impl NodeWriter<'_> {
             return;
         };
         let mut declarations = Declarations::default();
-        self.schema.tags().of(id).start.push(out);
+        self.schema.tags().of(self.schema, id).start.push(out);
         out.pop();
         write_origin(&mut Writer::new(out), &mut declarations, origin);
         declarations.write(out);
@@ -155,7 +155,7 @@ impl NodeWriter<'_> {
         let value = tagged.unwrap_or(value);
         let mut declarations = Declarations::default();
         let text = self.schema.lexical(id, value, &mut declarations);
-        let (_, start) = self.tags.of(id).start.as_bytes().split_last().unwrap_or((&b'>', &[]));
+        let (_, start) = self.tag(id).start.as_bytes().split_last().unwrap_or((&b'>', &[]));
         out.extend_from_slice(start);
         if tagged.is_some() {
             let prefix = declarations.prefix(DEFAULT_ATTRIBUTE_NAMESPACE, "wd");

@@ -39,7 +39,7 @@ impl NodeWriter<'_> {
     /// value. So is a value with attributes.
     pub(super) fn is_long(&self, node: NodeId, value: &str) -> bool {
         value.len() > WHOLE_BYTES_MAX
-            && self.tags.of(node).value != ValueForm::Prefixed
+            && self.tag(node).value != ValueForm::Prefixed
             && !is_annotated(value)
     }
 
@@ -58,7 +58,7 @@ impl NodeWriter<'_> {
             end = end.saturating_add(1);
         }
         let part = text.get(at..end).unwrap_or_default();
-        match (value, &self.tags.of(node).value) {
+        match (value, &self.tag(node).value) {
             (LongValue::Any(_), _) | (_, ValueForm::Plain) => {
                 out.extend_from_slice(part.as_bytes())
             }
@@ -69,7 +69,7 @@ impl NodeWriter<'_> {
         if end < text.len() {
             return Some(end);
         }
-        self.tags.of(node).end.push(out);
+        self.tag(node).end.push(out);
         if let LongValue::Any(_) = value {
             out.extend_from_slice(self.after_any.as_bytes());
         }

@@ -48,7 +48,7 @@ impl NodeNames for Schema {
 
     fn child(&self, parent: Option<NodeId>, module: &str, name: &str) -> Option<NodeId> {
         let siblings = match parent {
-            Some(parent) => &node(self, parent)?.children,
+            Some(parent) => &*node(self, parent)?.children,
             None => &self.top,
         };
         siblings.iter().copied().find(|id| NodeNames::name(self, *id) == (module, name))

@@ -308,7 +308,7 @@ impl Schema {
                         Ok(check(&text.to_ascii_lowercase()).unwrap_or(value))
                     }
                     (Err(_), Strictness::Stored, Some(handle)) => {
-                        self.libyang.canonical(*handle, text).map(Text::from)
+                        self.foreign_types.canonical(*handle, text).map(Text::from)
                     }
                     (result, ..) => match (result?, form) {
                         (value, Some(form)) => {
@@ -397,16 +397,16 @@ impl Schema {
             ForeignText::Ipv4Address if addresses::is_usual_ipv4(text) => Ok(Text::new(text)),
             ForeignText::Ipv6Address if addresses::is_usual_ipv6(text) => Ok(Text::new(text)),
             ForeignText::Plain | ForeignText::Ipv4Address | ForeignText::Ipv6Address => {
-                self.libyang.canonical(handle, text).map(Text::from)
+                self.foreign_types.canonical(handle, text).map(Text::from)
             }
             ForeignText::Xpath => {
                 let named = self.xpath_with_modules(text, scope)?;
-                self.libyang.canonical(handle, &named).map(Text::from)
+                self.foreign_types.canonical(handle, &named).map(Text::from)
             }
             ForeignText::DateAndTime => {
                 // Only check the value with libyang, because its canonical form depends on the
                 // time zone of the machine.
-                self.libyang.canonical(handle, text)?;
+                self.foreign_types.canonical(handle, text)?;
                 date_time::canonical(text)
                     .map(Text::from)
                     .ok_or_else(|| ValueError::about(text, "is not a date and time"))

@@ -115,7 +115,7 @@ fn ours(leaf: &str, text: &str) -> Result<String, ValueError> {
 }
 
 fn libyang(leaf: &str, text: &str) -> Result<String, String> {
-    schema().libyang.oracle(&format!("/m:{leaf}"), text)
+    schema().libyang().oracle(&format!("/m:{leaf}"), text)
 }
 
 /// Checks that our canonical form and that of libyang are `expected`. `None` means that the value

@@ -336,6 +336,8 @@ impl RuleSet {
         }
         set.rules = rules;
         set.find_children(schema);
+        // A map that grows in ascending order stays half empty.
+        set.places = std::mem::take(&mut set.places).into_iter().collect();
         set
     }
 

@@ -71,7 +71,8 @@ fn all_expressions_of_the_standard_modules_can_be_parsed() {
         expressions += count;
         modules += 1;
     }
-    assert!(modules > 50 && expressions > 500, "{expressions} in {modules} modules");
+    // Equal leafrefs share their type, so they count once.
+    assert!(modules > 50 && expressions > 300, "{expressions} in {modules} modules");
 }
 
 const MODEL: &str = r#"module r { yang-version 1.1; namespace "urn:r"; prefix r;

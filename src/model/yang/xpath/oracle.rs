@@ -179,8 +179,8 @@ const LEAFS: [&str; 14] = [
 
 impl Generator<'_> {
     fn children(&self, of: Option<NodeId>) -> Vec<NodeId> {
-        let children = of.map_or(&self.schema.top, |id| &self.schema.node(id).children);
-        children.clone()
+        let children = of.map_or(&*self.schema.top, |id| &self.schema.node(id).children);
+        children.to_vec()
     }
 
     fn name(&self, id: NodeId) -> String {
@@ -508,7 +508,7 @@ fn run(defaults: Defaults, seed: u64, expressions: usize) -> usize {
     for number in 0..expressions {
         let tree = tree_of(&schema, &data(&mut generator.random));
         let xml = String::from_utf8(print_all(&schema, &tree)).unwrap();
-        let oracle = schema.libyang.xpath_oracle(&xml, defaults != Defaults::Hidden);
+        let oracle = schema.libyang().xpath_oracle(&xml, defaults != Defaults::Hidden);
         for _ in 0..4 {
             let context = generator.random.one_of(&["/m:top", "/m:top/m:name"]);
             let at = if context == "/m:top" { Some(Some(top)) } else { None };

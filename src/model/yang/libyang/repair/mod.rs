@@ -213,6 +213,6 @@ fn changed_files(sources: &Sources) -> Vec<(String, String)> {
 }
 
 /// Returns a text as an argument, in one line.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
 }

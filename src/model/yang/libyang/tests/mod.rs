@@ -1,5 +1,6 @@
 //! The content of compiled schemas.
 
+mod compiled_file;
 mod validation;
 
 use super::{CompileError, CompileOptions, compile, compile_for_test};
@@ -83,7 +84,7 @@ fn standard_modules_compile() {
     let schema = compile(&options).unwrap_or_else(|error| panic!("{error}"));
     for name in modules {
         let module = schema.module(schema.module_by_name(name).unwrap());
-        assert!(module.implemented && module.source.contains(&format!("module {name}")));
+        assert!(module.implemented && module.source.text().contains(&format!("module {name}")));
         assert_eq!(schema.module_by_namespace(&module.namespace), schema.module_by_name(name));
     }
     let modules = schema.modules.iter();
@@ -280,7 +281,7 @@ fn augments_and_deviations_are_applied() {
     assert_eq!(base.deviated_by, ["dev".into()]);
     assert_eq!(base.features, ["f".into()]);
     assert_eq!(base.submodules.len(), 1);
-    assert!(base.submodules[0].source.starts_with("submodule part"));
+    assert!(base.submodules[0].source.text().starts_with("submodule part"));
     assert!(base.yang_1_1 && !module("more").yang_1_1);
     let (c_id, c) = find(&schema, "base:c");
     assert_eq!(
@@ -443,7 +444,7 @@ fn values_of_disabled_features_are_invalid() {
             let (id, node) = find(&schema, &format!("a:{leaf}"));
             let names = ModuleNames { schema: &schema, default: node.module };
             assert_eq!(schema.canonical(id, value, &names).is_ok(), accepted, "{leaf}");
-            assert_eq!(schema.libyang.oracle(&format!("/a:{leaf}"), value).is_ok(), accepted);
+            assert_eq!(schema.libyang().oracle(&format!("/a:{leaf}"), value).is_ok(), accepted);
         }
     }
 }
@@ -479,8 +480,8 @@ fn built_in_modules_of_libyang_have_a_source_text() {
     let schema = compile(&options(&[("a", module)], &[])).unwrap();
     let names: Vec<&str> = schema.modules.iter().map(|module| &*module.name).collect();
     assert_eq!(names, ["a", "ietf-inet-types"]);
-    assert_eq!(&*schema.modules[0].source, module);
-    assert!(schema.modules[1].source.starts_with("module ietf-inet-types"));
+    assert_eq!(&*schema.modules[0].source.text(), module);
+    assert!(schema.modules[1].source.text().starts_with("module ietf-inet-types"));
 }
 
 #[test]

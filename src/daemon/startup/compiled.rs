@@ -1,0 +1,242 @@
+//! Keeps the compiled models in a file, so that a start need not compile them.
+//!
+//! The agent writes the file into its data directory. A firmware build can put one beside the modules. Both
+//! are only caches: whatever is wrong with them, the models are compiled.
+
+use super::recipe::ModelRecipe;
+use super::{models, trial};
+use crate::daemon::configuration::Settings;
+use crate::daemon::space::Space;
+use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_ROOM_FACTOR};
+use anyhow::{Context, ensure};
+use quorate_model::yang::libyang::ReadingLog;
+use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
+use quorate_model::yang::schema::Schema;
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+/// The name of the file in the data directory, or in a directory with modules.
+pub(crate) const FILE: &str = "compiled-models";
+/// The purpose in the key of an agent's models.
+const SERVED: &str = "served";
+
+/// The place where models are compiled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compiler {
+    /// The program `quorate` starts itself again (`trial.rs`).
+    ChildProcess,
+    ThisProcess,
+}
+
+/// The change that the file in the data directory needs.
+pub(crate) enum CacheUpdate {
+    None,
+    /// A file beside the modules makes it unnecessary.
+    Remove,
+    Replace(Vec<u8>),
+}
+
+/// Returns the schema from the first file that fits, or compiles it.
+pub(super) fn find_or_compile(
+    settings: &Settings,
+    recipe: &ModelRecipe,
+    compiler: Compiler,
+) -> anyhow::Result<(Schema, CacheUpdate)> {
+    let Ok(key) = recipe.key(SERVED) else {
+        return Ok((recipe.compile(&ReadingLog::default())?, CacheUpdate::None));
+    };
+
+    let mut faults = Vec::new();
+    for dir in key.dirs.iter().chain([&settings.data_dir]) {
+        let path = dir.join(FILE);
+        match read(&path, &key) {
+            Ok(None) => {}
+            Ok(Some(schema)) => {
+                tracing::info!(file = %path.display(), "read the compiled models");
+                let is_own = *dir == settings.data_dir;
+                return Ok((schema, if is_own { CacheUpdate::None } else { CacheUpdate::Remove }));
+            }
+            Err(fault) => faults.push((path, fault)),
+        }
+    }
+
+    log_compilation(settings, &faults);
+    compile(recipe, &key, compiler)
+}
+
+/// Returns `None` if there is no such file.
+fn read(path: &Path, key: &CompilationKey) -> anyhow::Result<Option<Schema>> {
+    if !path.is_file() {
+        return Ok(None);
+    }
+
+    let bytes = read_bytes(path)?;
+    Ok(Some(CompiledFile::open(&bytes, key)?.check_modules()?.schema()?))
+}
+
+/// Returns the content of a file, or its beginning if it is too long for compiled models.
+pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(COMPILED_MODELS_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Logs one line. It is usual that the agent's own file is outdated, but not that of the firmware.
+fn log_compilation(settings: &Settings, faults: &[(PathBuf, anyhow::Error)]) {
+    let is_usual = |(path, fault): &(PathBuf, anyhow::Error)| {
+        *path == settings.data_dir.join(FILE)
+            && fault.downcast_ref().is_some_and(|it: &UnusableFile| *it != UnusableFile::Damaged)
+    };
+    let modules = Vec::from_iter(settings.modules.iter().map(|module| &*module.name)).join(" ");
+    let reasons =
+        faults.iter().map(|(path, fault)| format!("cannot use {}: {fault}", path.display()));
+    let reason = Some(Vec::from_iter(reasons).join("; ")).filter(|text| !text.is_empty());
+
+    if faults.iter().all(is_usual) {
+        tracing::info!(modules, reason, "compiling the models");
+    } else {
+        tracing::warn!(modules, reason, "compiling the models");
+    }
+}
+
+fn compile(
+    recipe: &ModelRecipe,
+    key: &CompilationKey,
+    compiler: Compiler,
+) -> anyhow::Result<(Schema, CacheUpdate)> {
+    let with_schema = |bytes: Vec<u8>| {
+        let schema = CompiledFile::open(&bytes, key)?.schema()?;
+        anyhow::Ok((schema, CacheUpdate::Replace(bytes)))
+    };
+
+    // The child is another program if the package was upgraded since this process began.
+    if compiler == Compiler::ChildProcess
+        && let Some(bytes) = trial::compile_recipe(recipe)?
+        && let Ok(compiled) = with_schema(bytes)
+    {
+        return Ok(compiled);
+    }
+
+    let readings = ReadingLog::default();
+    let mut schema = recipe.compile(&readings)?;
+    let Ok(bytes) = CompiledFile::write(&mut schema, key, &readings) else {
+        return Ok((schema, CacheUpdate::None));
+    };
+
+    // The schema from the file takes less memory, and is the one that later starts get.
+    drop(schema);
+    with_schema(bytes)
+}
+
+/// Compiles the models in this process, and returns the content of their file.
+pub(super) fn content_for(recipe: &ModelRecipe) -> anyhow::Result<Vec<u8>> {
+    let readings = ReadingLog::default();
+    let mut schema = recipe.compile(&readings)?;
+    Ok(CompiledFile::write(&mut schema, &recipe.key(SERVED)?, &readings)?)
+}
+
+impl CacheUpdate {
+    /// Changes the file. The node must have locked its data directory, and hold its reserve.
+    pub(in crate::daemon) fn carry_out(self, settings: &Settings) {
+        let path = settings.data_dir.join(FILE);
+        if !matches!(self, Self::None) {
+            // There may be none.
+            fs::remove_file(&path).unwrap_or_default();
+        }
+
+        let Self::Replace(bytes) = self else { return };
+        let saved = check_room(settings, &bytes).and_then(|()| Ok(write(&path, &bytes, 0o600)?));
+        if let Err(error) = saved {
+            tracing::warn!(
+                %error,
+                "could not save the compiled models, so the next start compiles them again"
+            );
+        }
+    }
+}
+
+/// Fails if the file would take space that the data may need soon.
+fn check_room(settings: &Settings, bytes: &[u8]) -> anyhow::Result<()> {
+    let system = rustix::fs::statvfs(&settings.data_dir)?;
+    let total = system.f_blocks.saturating_mul(system.f_frsize);
+    let free = system.f_bavail.saturating_mul(system.f_frsize);
+
+    let of_data = Space::of(&settings.storage, total, 0).needed_bytes;
+    let needed = u64::try_from(bytes.len())?.saturating_add(of_data);
+    // Some file systems report no size.
+    ensure!(
+        total == 0 || free / COMPILED_MODELS_ROOM_FACTOR >= needed,
+        "the disk has too little space"
+    );
+    Ok(())
+}
+
+/// Replaces a file. It is not flushed, because its checksum reveals what a crash has left of it.
+pub(crate) fn write(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    let mut draft = path.as_os_str().to_owned();
+    draft.push(".tmp");
+
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&draft);
+    let written = file?
+        .write_all(bytes)
+        // The umask of a firmware build must not hide the file from the agent's account.
+        .and_then(|()| fs::set_permissions(&draft, Permissions::from_mode(mode)))
+        .and_then(|()| fs::rename(&draft, path));
+    written.inspect_err(|_| fs::remove_file(&draft).unwrap_or_default())
+}
+
+/// Writes the file for a firmware whose files are below `root`, or for this machine. Returns its path.
+///
+/// # Errors
+/// The agent would not start with these models, or the file cannot be written.
+pub(crate) fn prepare(mut settings: Settings, root: Option<&Path>) -> anyhow::Result<PathBuf> {
+    let recipe = match root {
+        None => ModelRecipe::of(&settings)?,
+        Some(root) => {
+            ensure!(root.is_dir(), "{} is no directory", root.display());
+            for path in settings.yang_dirs.iter_mut().chain(&mut settings.yang_library) {
+                *path = below(root, path)?;
+            }
+
+            let standard_dir = standard_dir_below(root);
+            if standard_dir.is_none() {
+                tracing::warn!(
+                    "the image has no /usr/share/quorate/yang. An agent that finds the standard \
+                     modules elsewhere will not use this file"
+                );
+            }
+            ModelRecipe::with_standard_dir(&settings, standard_dir)?
+        }
+    };
+
+    let key = recipe.key(SERVED)?;
+    let dir = key.dirs.first().context("there is no directory with modules: set yang-dirs")?;
+    let (schema, CacheUpdate::Replace(bytes)) = compile(&recipe, &key, Compiler::ChildProcess)?
+    else {
+        anyhow::bail!("the name of a file with a module is no UTF-8");
+    };
+    models::check(&settings, &schema)?;
+
+    let path = dir.join(FILE);
+    write(&path, &bytes, 0o644).with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(path)
+}
+
+/// Returns the standard modules of an image: in the place where this program has them, or in a usual one.
+fn standard_dir_below(root: &Path) -> Option<PathBuf> {
+    let own = models::standard_dir().and_then(|dir| below(root, &dir).ok());
+    let prefixes = ["usr", "usr/local"].map(|prefix| root.join(prefix));
+    own.filter(|dir| dir.is_dir())
+        .or_else(|| models::standard_dir_below(prefixes.iter().map(PathBuf::as_path)))
+}
+
+/// Returns the place of a device's path in its image. A path that was relative to the settings is there already.
+fn below(root: &Path, path: &Path) -> io::Result<PathBuf> {
+    let root = root.canonicalize()?;
+    if path.canonicalize().is_ok_and(|real| real.starts_with(&root)) {
+        return Ok(path.to_owned());
+    }
+    Ok(root.join(path.strip_prefix("/").unwrap_or(path)))
+}

@@ -18,6 +18,16 @@ define QUORATE_INSTALL_FILES
 endef
 QUORATE_POST_INSTALL_TARGET_HOOKS += QUORATE_INSTALL_FILES
 
+# This hook runs after the overlays, which may bring the settings and the modules.
+ifeq ($(BR2_PACKAGE_QUORATE_COMPILE_MODELS),y)
+QUORATE_DEPENDENCIES += host-qemu
+define QUORATE_COMPILE_MODELS
+	$(HOST_DIR)/bin/qemu-$(HOST_QEMU_ARCH) -L $(TARGET_DIR) $(TARGET_DIR)/usr/bin/quorate \
+		models compile --root $(TARGET_DIR)
+endef
+QUORATE_ROOTFS_PRE_CMD_HOOKS += QUORATE_COMPILE_MODELS
+endif
+
 define QUORATE_INSTALL_INIT_SYSTEMD
 	$(INSTALL) -D -m 644 -t $(TARGET_DIR)/usr/lib/systemd/system $(@D)/conf/quorate.service
 endef

@@ -6,7 +6,7 @@ LIC_FILES_CHKSUM = "file://LICENSE;md5=22a53954e4e0ec258dfce4391e905dac"
 SRC_URI = "file://quorate-${PV}.tar.gz"
 DEPENDS = "cmake-native protobuf-native libpcre2"
 
-inherit cargo pkgconfig systemd useradd
+inherit cargo pkgconfig qemu systemd useradd
 
 CARGO_VENDORING_DIRECTORY = "${S}/VENDOR"
 export CMAKE = "${S}/tools/build/cmake"
@@ -17,6 +17,17 @@ do_install:append() {
     install -D -m 644 -t ${D}${datadir}/quorate/linux ${S}/tools/linux/*.yang
     install -D -m 600 -o quorate -t ${D}${sysconfdir}/quorate ${S}/conf/quorate.toml
     install -D -m 644 -t ${D}${systemd_system_unitdir} ${S}/conf/quorate.service
+}
+
+# Add the package quorate-compiled-models to an image, and the packages with your settings and modules to its RDEPENDS.
+PACKAGES =+ "${PN}-compiled-models"
+ALLOW_EMPTY:${PN}-compiled-models = "1"
+RDEPENDS:${PN}-compiled-models = "${PN}"
+PACKAGE_WRITE_DEPS += "qemu-native"
+pkg_postinst:${PN}-compiled-models() {
+    if [ -n "$D" ]; then
+        ${@qemu_run_binary(d, '$D', '${bindir}/quorate')} models compile --root $D
+    fi
 }
 
 SYSTEMD_SERVICE:${PN} = "quorate.service"

@@ -1,9 +1,11 @@
 """tools/bench --mock: the start and the memory of `quorate mock` with all standard models."""
 
 import json
+import os
 import pathlib
 import statistics
 import subprocess
+import tempfile
 import time
 
 from bench_members import ROOT
@@ -37,8 +39,10 @@ class MockBench(Rows):
     def start(self, folder: str, count: int) -> tuple[float, float]:
         """Returns the time until each device has answered a read, and the memory of all processes."""
         command = [self.options.agent, "mock", ROOT / folder, "--json", f"--count={count}"]
+        # Each start is a first one, with an empty cache.
+        variables = os.environ | {"XDG_CACHE_HOME": tempfile.mkdtemp(dir=self.options.work)}
         began = time.monotonic()
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as mock:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, env=variables) as mock:
             line = mock.stdout.readline() if mock.stdout else b""
             seconds = time.monotonic() - began
             if not line:

@@ -8,22 +8,33 @@ Arguments: PROGRAM
 
 import base64
 import contextlib
+import itertools
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
+
+from ncclient import NCClientError, manager
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(sys.argv[1]).resolve()
 EARLIER_CHART = ROOT / "netconf-tests/data/chart-0.1.6.tgz"
 PATH = "/usr/sbin:/usr/bin"
 MODEL = 'module unit { namespace "urn:unit"; prefix u; revision %s; container unit { %s } }'
-LEAFS = ["leaf label { type string; }", "leaf place { type string; }"]
+LEAFS = [
+    "leaf label { type string; } leaf-list mark { type uint32; }",
+    "leaf place { type string; }",
+    "leaf room { type string; }",
+]
+EDIT = """<config xmlns="urn:ietf:params:xml:ns:netconf:base:1.0">
+    <unit xmlns="urn:unit"><mark>%d</mark></unit></config>"""
 SIDECAR = """import quorate
 app = quorate.Application("sidecar")
 app.validate("/unit:unit")(lambda *_: None)
@@ -177,6 +188,51 @@ class Pod:
         return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
+class Writer:
+    """Adds values with ncclient, through any pod that takes them."""
+
+    def __init__(self, pods):
+        self.pods = pods
+        self.acknowledged = []
+        self.is_over = threading.Event()
+        self.thread = threading.Thread(target=self.write, daemon=True)
+        self.thread.start()
+
+    def write(self):
+        marks = itertools.count()
+        login = {"port": 8300, "username": "ann", "key_filename": "ann", "hostkey_verify": False}
+        for pod in itertools.cycle(self.pods):
+            # The pod may be down. A write without an ok may or may not take effect.
+            with (
+                contextlib.suppress(NCClientError, OSError),
+                manager.connect(host=pod.address, **login) as session,
+            ):
+                while not self.is_over.wait(0.1):
+                    mark = next(marks)
+                    session.edit_config(EDIT % mark, target="running")
+                    self.acknowledged.append((mark, time.monotonic()))
+
+            if self.is_over.wait(0.2):
+                return
+
+    def await_writes(self):
+        count = len(self.acknowledged)
+        until("writes", lambda: len(self.acknowledged) > count + 5)
+
+    def check(self):
+        self.is_over.set()
+        self.thread.join()
+
+        marks, times = zip(*self.acknowledged, strict=True)
+        pause = max(later - earlier for earlier, later in itertools.pairwise(times))
+        print(f"{len(marks)} writes; longest time without an ok: {pause:.1f} s")
+        assert pause < 30
+
+        for pod in self.pods:
+            text = pod.prompt("show configuration | display xml")
+            assert set(marks) <= set(map(int, re.findall(r">(\d+)</mark>", text))), pod.name
+
+
 def prepare_machine():
     assert not run("ip", "link", "show", "up"), __doc__
     bridge = "link set lo up\nlink add pods up type bridge\naddress add 192.0.2.254/24 dev pods\n"
@@ -228,6 +284,21 @@ def check_failed_upgrade(pods, spec):
     assert "label kept" in pods[0].prompt("show configuration")
 
 
+def roll_out(pods, spec, new_leaf, writer):
+    """Replaces the pods as the StatefulSet would. The cluster must then survive a killed voter."""
+    for pod in reversed(pods):
+        pod.start(spec)
+        pod.await_probes(spec)
+    change = f"configure; set unit {new_leaf} a; commit"
+    until("new models", lambda: "Committed" in pods[3].prompt(change))
+
+    for process in pods[0].processes:
+        process.kill()
+    writer.await_writes()
+    pods[0].start(spec)
+    pods[0].await_probes(spec)
+
+
 def check_unready_pods(spec):
     def strategy():
         return get("statefulset", "unit")["spec"]["updateStrategy"]["type"]
@@ -269,12 +340,13 @@ def check():
     until("sidecar", lambda: "sidecar" in pods[0].prompt("show state cluster-state application"))
     assert "Committed" in pods[0].prompt("configure; set unit label kept; commit")
 
+    writer = Writer(pods)
     check_failed_upgrade(pods, first["spec"])
     run("helm", "rollback", "unit")
 
     values = {
         "replicas": 4,
-        "models": {"files": {"unit@2024-01-01.yang": MODEL % ("2024-01-01", "".join(LEAFS))}},
+        "models": {"files": {"unit@2024-01-01.yang": MODEL % ("2024-01-01", "".join(LEAFS[:2]))}},
         "settings": {
             "http": {"listen": "0.0.0.0:9339"},
             "cluster": {"learner-timeout-s": 900},
@@ -292,17 +364,21 @@ def check():
         8300,
     ]
 
-    for pod in reversed(pods):
-        pod.start(second["spec"])
-        pod.await_probes(second["spec"])
-    until(
-        "new models", lambda: "Committed" in pods[3].prompt("configure; set unit place a; commit")
-    )
+    roll_out(pods, second["spec"], "place", writer)
     assert "label kept" in pods[3].prompt("show configuration")
     socket.create_connection((pods[3].address, 9339)).close()
 
     check_failed_upgrade(pods, second["spec"])
-    check_unready_pods(second["spec"])
+    run("helm", "rollback", "unit")
+
+    newest = {"unit@2025-01-01.yang": MODEL % ("2025-01-01", "".join(LEAFS))}
+    Path("values.json").write_text(json.dumps({"models": {"files": newest}}))
+    assert upgrade("--values=values.json") is None
+    third = template_of("unit")
+    roll_out(pods, third["spec"], "room", writer)
+    writer.check()
+
+    check_unready_pods(third["spec"])
 
 
 with stack:

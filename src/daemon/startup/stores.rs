@@ -51,7 +51,8 @@ impl<'a> StoredRunning<'a> {
     /// Returns about how much memory it takes to apply the log, and to build the tree of startup.
     fn further_bytes(&self, startup: &Edit) -> usize {
         let logged: usize = self.log.entries.iter().map(|entry| entry.data.len()).sum();
-        2 * logged + startup.bytes()
+        // The tree of small list entries takes three times their size in the log, and each revision adds to that.
+        4 * logged + startup.bytes()
     }
 
     /// Returns whether loading startup would change nothing.

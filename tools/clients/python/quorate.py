@@ -21,12 +21,13 @@ import socket
 import threading
 import time
 
-__all__ = ["Application", "Refused", "AgentError"]
+__all__ = ["Application", "Call", "Refused", "AgentError"]
 
 _SOCKET = "/run/quorate/applications.sock"
 _RETRY_MIN_S, _RETRY_MAX_S = 0.02, 1.0
 _SUBSCRIBER_WAIT_S = 5
 _PART_ROWS, _PART_BYTES = 512, 256 * 1024
+_PROGRESS_CHARS = 4096
 # The agent closes the connection at a longer line, and ignores the rest of a longer error text.
 _LINE_BYTES_MAX, _ERROR_CHARS_MAX = 4 * 1024 * 1024, 1024
 # The limits of the failed paths that one error names.
@@ -57,6 +58,86 @@ class AgentError(Exception):
         self.data = error.get("data") or {}
 
 
+class Call:
+    """An operation that is running. Its function finds it in `app.current.call`, and can hand it to any thread."""
+
+    def __init__(self, connection: "_Connection", id: int) -> None:
+        self._connection, self._id = connection, id
+        self._lock, self._is_over = threading.Lock(), threading.Event()
+        self._is_watched, self._has_ended, self._was_cancelled = False, False, False
+        self._functions = []
+
+    def progress(self, text: str) -> None:
+        """Shows text in the CLI and on the web page at once. It needs its own line breaks.
+
+        Other clients get only the output. After a cancellation or the answer, this does nothing.
+        """
+        if not isinstance(text, str):
+            raise TypeError(f"progress needs a str, not {type(text).__name__}")
+
+        # A lone surrogate would end the connection.
+        text = text.encode(errors="replace").decode()
+        for start in range(0, len(text), _PROGRESS_CHARS):
+            if self._is_open():
+                piece = {"question": self._id, "text": text[start:start + _PROGRESS_CHARS]}
+                self._connection.write(_line(method="progress", params=piece))
+
+    @property
+    def cancelled(self) -> bool:
+        """True if nobody waits any more: after Ctrl-C, the deadline, or the end of the session or connection."""
+        self._watch()
+        with self._lock:
+            return self._was_cancelled if self._has_ended else not self._is_open()
+
+    def wait(self, seconds: "float | None" = None) -> bool:
+        """Sleeps for this time, or until the call is cancelled or answered. Returns `cancelled`."""
+        self._watch()
+        self._is_over.wait(seconds)
+        return self.cancelled
+
+    def on_cancel(self, function: "collections.abc.Callable[[], object]") -> None:
+        """Lets `function()` run in another thread at a cancellation, or here if that has happened already."""
+        self._watch()
+        with self._lock:
+            if not self._is_over.is_set():
+                self._functions.append(function)
+                return
+        if self.cancelled:
+            function()
+
+    def _is_open(self) -> bool:
+        return not self._has_ended and self._id in self._connection.wanted
+
+    def _watch(self) -> None:
+        """Starts a thread that waits for `cancel`. Nobody else reads while a function for changes runs."""
+        with self._lock:
+            if not self._is_watched:
+                threading.Thread(target=self._await_end, daemon=True).start()
+                self._is_watched = True
+
+    def _await_end(self) -> None:
+        with contextlib.suppress(ConnectionError):
+            self._connection.wait(lambda: not self._is_open())
+        self._end()
+
+        functions, self._functions = self._functions, []
+        for function in functions if self._was_cancelled else ():
+            try:
+                function()
+            except Exception:
+                _log.exception("quorate: a function for a cancellation failed")
+
+    def _end(self) -> None:
+        """Notes that the call is cancelled, or that its function has returned. The first of these counts."""
+        with self._lock:
+            if not self._has_ended:
+                self._was_cancelled = not (self._is_open() and self._connection.is_open)
+                self._has_ended = True
+                self._is_over.set()
+        if self._is_watched:
+            self._connection.wake()
+
+
 class Application:
     """One participant, provider and user of the agent.
 
@@ -77,6 +158,7 @@ class Application:
 
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
+    `current.call` is the `Call` of an operation.
     """
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
@@ -159,20 +241,26 @@ class Application:
         """
         return self._register(self._hooks, "connected")(function)
 
-    def provide(self, path, *, deadline_ms=None, parallel=None, cache_ms=None):
+    def provide(self, path, *, deadline_ms=None, parallel=None, cache_ms=None, ordered=False):
         """Registers `function()`, which returns the state at `path`, or None.
 
         For a list, it returns or yields the entries; a generator needs little memory. If `path`
         is inside lists and lacks their keys, it returns or yields `{"keys": {...}, "value": ...}` for
         each instance. A string with its XML elements can stand for a container or list.
+
+        With `ordered`, the agent can read a long list in pieces. `function(after, limit)` then returns or
+        yields the entries in the order of their keys. It begins behind the keys in the dict `after`, and is
+        stopped after `limit` entries. Each of the two can be None.
         """
-        settings = _members(path=path, deadline_ms=deadline_ms, parallel=parallel, cache_ms=cache_ms)
+        settings = _members(path=path, deadline_ms=deadline_ms, parallel=parallel, cache_ms=cache_ms,
+                            ordered=bool(ordered) or None)
         return self._register(self._providers, path, lambda function: (function, settings))
 
     def operation(self, path, *, deadline_ms=None):
         """Registers `function(keys, input)`, which returns the output of an RPC or action, or None.
 
-        `keys` contains the keys of the list entries around an action.
+        `keys` contains the keys of the list entries around an action. With `current.call`, a
+        function that takes time sends text as it goes, and learns of a cancellation.
         """
         settings = _members(path=path, deadline_ms=deadline_ms)
         return self._register(self._operations, path, lambda function: (function, settings))
@@ -436,21 +524,14 @@ class Application:
         self.current.after_reply = []
         try:
             if message["method"] == "read":
-                data = self._providers[request["path"]][0]()
-                # [None] is the value of a leaf of the type empty.
-                is_single = isinstance(data, (dict, str, bytes)) or data == [None]
-                if isinstance(data, collections.abc.Iterable) and not is_single:
-                    data = connection.stream(id, iter(data))
-                result = _members(data=data)
+                result = _members(data=self._read(connection, id, request))
             elif message["method"] == "login":
                 function = self._logins.get(request["proof"])
                 result = {"groups": function and function(request["user"], request[request["proof"]])}
                 if result["groups"] in (None, False):
                     raise Refused("the login is refused")
             else:
-                connection.await_told(request.get("session"))
-                function = self._operations[request["operation"]][0]
-                result = _members(output=function(request.get("keys", {}), request.get("input", {})))
+                result = _members(output=self._operate(connection, id, request))
             connection.write(_line(id=id, result=result))
         except Exception as error:
             return connection.write(_line(id=id, error=_error(error)))
@@ -463,6 +544,28 @@ class Application:
                 connection.request("await-reply", {"question": id})
         for function in self.current.after_reply:
             function()
+
+    def _read(self, connection: "_Connection", id: int, request: dict) -> object:
+        """Calls a provider. Returns the data that it has not sent in parts."""
+        function, settings = self._providers[request["path"]]
+        limit = request.get("limit")
+        data = function(request.get("after"), limit) if "ordered" in settings else function()
+
+        # [None] is the value of a leaf of the type empty.
+        is_single = isinstance(data, (dict, str, bytes)) or data == [None]
+        if isinstance(data, collections.abc.Iterable) and not is_single:
+            return connection.stream(id, itertools.islice(data, limit))
+        return data
+
+    def _operate(self, connection: "_Connection", id: int, request: dict) -> object:
+        """Calls the function of an operation, and returns its output."""
+        connection.await_told(request.get("session"))
+        function = self._operations[request["operation"]][0]
+        call = self.current.call = Call(connection, id)
+        try:
+            return function(request.get("keys", {}), request.get("input", {}))
+        finally:
+            call._end()
 
 
 class _Subscription:
@@ -817,7 +920,7 @@ class _Connection:
     def request(self, method, parameters):
         id = next(self._ids)
         self.write(_line(id=id, method=method, params=parameters))
-        self._wait(lambda: id in self._responses)
+        self.wait(lambda: id in self._responses)
         response = self._responses.pop(id)
         if "error" in response:
             raise AgentError(response["error"])
@@ -834,7 +937,7 @@ class _Connection:
             self._telling.wait_for(lambda: session not in self._untold, _SUBSCRIBER_WAIT_S)
 
     def next_change(self):
-        self._wait(lambda: self._changes)
+        self.wait(lambda: self._changes)
         return self._changes.popleft()
 
     def _send_part(self, id, rows):
@@ -854,7 +957,12 @@ class _Connection:
             # The reader reports the end, after the messages that the agent sent before it.
             self.wanted.clear()
 
-    def _wait(self, has_arrived):
+    def wake(self) -> None:
+        """Lets the sleeping threads check their conditions again."""
+        with self._sorting:
+            self._arrival.notify_all()
+
+    def wait(self, has_arrived):
         with self._sorting:
             while not has_arrived():
                 if not self.is_open:

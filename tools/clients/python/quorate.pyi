@@ -1,8 +1,8 @@
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Literal, TypeAlias, TypeVar
+from typing import Any, Literal, TypeAlias, TypeVar, overload
 
-__all__ = ["AgentError", "Application", "Refused"]
+__all__ = ["AgentError", "Application", "Call", "Refused"]
 
 _Object: TypeAlias = dict[str, Any]
 _Form: TypeAlias = Literal["entries", "items", "whole"] | None
@@ -13,6 +13,7 @@ _Event = TypeVar("_Event", bound=Callable[[Any], object])
 _Subscribers = TypeVar("_Subscribers", bound=Callable[[_Object, bool], object])
 _Login = TypeVar("_Login", bound=Callable[[str, str], list[str] | None])
 _Plain = TypeVar("_Plain", bound=Callable[[], object])
+_Ordered = TypeVar("_Ordered", bound=Callable[[Any, Any], object])
 _Operation = TypeVar("_Operation", bound=Callable[[Any, Any], Mapping[str, Any] | None])
 
 class Refused(Exception):
@@ -29,6 +30,13 @@ class Refused(Exception):
 class AgentError(Exception):
     data: _Object
     def __init__(self, error: Mapping[str, Any]) -> None: ...
+
+class Call:
+    def progress(self, text: str) -> None: ...
+    @property
+    def cancelled(self) -> bool: ...
+    def wait(self, seconds: float | None = None) -> bool: ...
+    def on_cancel(self, function: Callable[[], object]) -> None: ...
 
 class Application:
     current: threading.local
@@ -57,6 +65,7 @@ class Application:
     def sweep(self, function: _Plain) -> _Plain: ...
     def applied(self, function: _Applied) -> _Applied: ...
     def connected(self, function: _Plain) -> _Plain: ...
+    @overload
     def provide(
         self,
         path: str,
@@ -65,6 +74,16 @@ class Application:
         parallel: int | None = None,
         cache_ms: int | None = None,
     ) -> Callable[[_Plain], _Plain]: ...
+    @overload
+    def provide(
+        self,
+        path: str,
+        *,
+        deadline_ms: int | None = None,
+        parallel: int | None = None,
+        cache_ms: int | None = None,
+        ordered: Literal[True],
+    ) -> Callable[[_Ordered], _Ordered]: ...
     def operation(
         self, path: str, *, deadline_ms: int | None = None
     ) -> Callable[[_Operation], _Operation]: ...

@@ -11,6 +11,7 @@ mod scripts;
 mod tasks;
 mod terminal;
 mod together;
+mod wildcards;
 
 use crate::support::access;
 use crate::support::agent::{Agent, Settings, program};

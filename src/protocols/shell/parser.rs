@@ -303,11 +303,54 @@ impl<'a> WordParser<'a> {
         }
     }
 
-    /// Takes a path below `level`, which may be empty.
+    /// Takes a path below `level`, which may be empty. In state and in tables, `*` stands for all
+    /// entries of a list, whose step then has no selector.
     pub(super) fn path(&mut self, level: &InstancePath, reach: Reach) -> WordResult<InstancePath> {
+        let takes_wildcards = reach == Reach::Everything || self.asks_for_table();
         let mut path = level.clone();
-        while self.step(&mut path, reach)? {}
+        let mut has_wildcard = false;
+        let mut leads_on = self.leads_on(&path);
+
+        while leads_on {
+            // Conditions can be evaluated only in one entry.
+            if !has_wildcard {
+                self.note_place(&path, &[]);
+            }
+            let Some(node) = self.node(last_node(&path), reach)? else { break };
+
+            let is_wildcard = takes_wildcards && self.wildcard(node)?;
+            let selector = if is_wildcard { Selector::None } else { self.selector(&path, node)? };
+            path.0.push(InstanceStep { node, selector });
+            has_wildcard |= is_wildcard;
+            leads_on = is_wildcard || self.leads_on(&path);
+        }
         Ok(path)
+    }
+
+    /// Returns whether `| display table` follows, perhaps abbreviated.
+    fn asks_for_table(&self) -> bool {
+        let means = |word: &Word, keyword: &str| !word.is_quoted && keyword.starts_with(&word.text);
+        self.words.windows(3).any(|words| {
+            matches!(words, [bar, pipe, format]
+                if bar.is("|") && means(pipe, "display") && means(format, "table"))
+        })
+    }
+
+    /// Takes a `*` for each key of `list`, if they follow.
+    fn wildcard(&mut self, list: NodeId) -> WordResult<bool> {
+        let keys = self.schema.keys(list).len();
+        let words = self.words.iter().take_while(|word| !word.is_separator()).take(keys);
+        match words.filter(|word| word.is("*")).count() {
+            0 => Ok(false),
+            stars if stars == keys => {
+                self.words = self.words.get(keys..).unwrap_or_default();
+                Ok(true)
+            }
+            _ => {
+                let name = &self.schema.node(list).name;
+                Err(self.fault(format!("write * for all {keys} keys of {name}, or for none")))
+            }
+        }
     }
 
     /// Takes a path that goes beyond `level`.

@@ -2,6 +2,7 @@
 
 use super::names::{full_name, name, path_text, step_text};
 use super::pipes::DataFormat;
+use super::table::is_whole_list;
 use super::words::{escaped, printable_xml, quoted};
 use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::management::instances::{
@@ -31,10 +32,14 @@ pub fn data_lines(
     path: &InstancePath,
     format: DataFormat,
 ) -> Lines {
+    // After a `*`, the filter has selected the parts of the entries.
+    let wildcard = path.0.iter().position(|step| is_whole_list(schema, step));
+    let steps = wildcard.and_then(|last| path.0.get(..=last)).unwrap_or(&path.0);
+
     let shown = || {
-        let Some((last, above)) = path.0.split_last() else { return Some(root.to_owned()) };
+        let Some((last, above)) = steps.split_last() else { return Some(root.to_owned()) };
         let is_relative = format == DataFormat::Braces;
-        if let Some(content) = content_at(schema, root, &path.0).filter(|_| is_relative) {
+        if let Some(content) = content_at(schema, root, steps).filter(|_| is_relative) {
             return Some(content.to_owned());
         }
         let part = part_of(

@@ -5,7 +5,7 @@ use super::line::width;
 use super::show::Lines;
 use super::words::printable;
 use quorate_model::management::instances::{content_at, in_natural_order};
-use quorate_model::yang::path::{InstancePath, Selector};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef};
 use quorate_model::yang::types::short_values::short_value;
@@ -20,9 +20,25 @@ const NAMED_ENTRIES_MAX: usize = 3;
 
 const GAP: &str = "  ";
 
-/// A leaf, leaf-list or list in the entries.
+/// The layout of a table.
+pub struct Table {
+    schema: Arc<Schema>,
+    /// Invariant: those for the keys of outer lists come first.
+    columns: Vec<Column>,
+    /// The last line, if columns are left out.
+    pub note: Option<String>,
+}
+
+/// An entry of the list.
+pub struct TableRow {
+    /// The cells for the keys that are `*` in the path.
+    pub outer: Vec<String>,
+    pub entry: Container,
+}
+
+/// A leaf, leaf-list or list in the entries, or a key of an outer list.
 struct Column {
-    /// The containers on the way from an entry, and the node itself.
+    /// The containers on the way from an entry, and the node itself. An outer key has none.
     path: Vec<NodeId>,
     heading: String,
     width: usize,
@@ -50,37 +66,121 @@ pub fn table_lines(
     wanted: &[String],
     screen_columns: usize,
 ) -> Result<Lines, ShellFault> {
-    let Some(node) = listed_node(schema, path) else { return Ok(Box::new(std::iter::empty())) };
-    let above = path
-        .0
-        .split_last()
-        .filter(|(last, _)| last.node == node)
-        .map_or(&*path.0, |(_, above)| above);
-    let Some(list) = content_at(schema, root, above).and_then(|parent| parent.list(node)) else {
+    let Some(list) = listed_path(schema, path) else { return Ok(Box::new(std::iter::empty())) };
+    let mut rows = Vec::new();
+    collect_rows(schema, root, &list.0, &[], &mut rows);
+    if rows.is_empty() {
         return Ok(Box::new(std::iter::empty()));
-    };
-
-    let sorted = in_natural_order(schema, node, list);
-    let entries: Vec<Container> = sorted.into_iter().map(|(_, entry)| entry.to_owned()).collect();
-    let sample = entries.get(..SAMPLE_ENTRIES).unwrap_or(&entries);
-
-    let keys = schema.keys(node);
-    let mut columns = measured(schema, chosen_paths(schema, keys, sample, wanted)?, sample);
-    let mut note = None;
-    if wanted.is_empty() {
-        let left_out = columns
-            .split_off(fitting(&columns, screen_columns).max(keys.len()).max(1).min(columns.len()));
-        let names: Vec<&str> = left_out.iter().map(|column| &*column.heading).collect();
-        note = (!names.is_empty())
-            .then(|| format!("# More with `| display table LEAF...`: {}", names.join(" ")));
     }
 
-    let heading = line(&columns, |column| column.heading.to_uppercase());
-    let schema = Arc::clone(schema);
-    let rows = entries
-        .into_iter()
-        .map(move |entry| line(&columns, |column| cell(&schema, entry.as_ref(), &column.path)));
-    Ok(Box::new(std::iter::once(heading).chain(rows).chain(note)))
+    let table = Table::new(schema, &list, &rows, wanted, screen_columns)?;
+    let heading = table.heading();
+    let note = table.note.clone();
+    let lines = rows.into_iter().map(move |row| table.line(&row));
+    Ok(Box::new(std::iter::once(heading).chain(lines).chain(note)))
+}
+
+/// Returns the path of the list that a table would show for `path`.
+pub fn listed_path(schema: &Schema, path: &InstancePath) -> Option<InstancePath> {
+    let node = listed_node(schema, path)?;
+    let is_named = path.0.last().is_some_and(|step| step.node == node);
+    Some(if is_named { path.clone() } else { path.child(node, Selector::None) })
+}
+
+/// Returns whether a step stands for all entries of a list.
+pub(super) fn is_whole_list(schema: &Schema, step: &InstanceStep) -> bool {
+    step.selector == Selector::None && schema.node(step.node).list().is_some()
+}
+
+/// Adds the entries of all instances of the list at the end of `path`. The recursion is as deep as
+/// the path.
+fn collect_rows(
+    schema: &Schema,
+    content: ContainerRef<'_>,
+    path: &[InstanceStep],
+    outer: &[String],
+    rows: &mut Vec<TableRow>,
+) {
+    let Some((step, below)) = path.split_first() else {
+        return rows.push(TableRow { outer: outer.to_vec(), entry: content.to_owned() });
+    };
+    if !is_whole_list(schema, step) {
+        if let Some(inner) = content_at(schema, content, std::slice::from_ref(step)) {
+            collect_rows(schema, inner, below, outer, rows);
+        }
+        return;
+    }
+
+    let Some(list) = content.list(step.node) else { return };
+    for (_, entry) in in_natural_order(schema, step.node, list) {
+        let mut outer = outer.to_vec();
+        if !below.is_empty() {
+            outer.extend(schema.keys(step.node).iter().map(|key| cell(schema, entry, &[*key])));
+        }
+        collect_rows(schema, entry, below, &outer, rows);
+    }
+}
+
+impl Table {
+    /// Chooses the columns for the list at `list` from its first rows.
+    ///
+    /// # Errors
+    /// None of these rows has one of the wanted columns.
+    pub fn new(
+        schema: &Arc<Schema>,
+        list: &InstancePath,
+        rows: &[TableRow],
+        wanted: &[String],
+        screen_columns: usize,
+    ) -> Result<Self, ShellFault> {
+        let Some((last, above)) = list.0.split_last() else { unreachable!("a list has a path") };
+        let rows = rows.get(..SAMPLE_ENTRIES).unwrap_or(rows);
+        let sample: Vec<Container> = rows.iter().map(|row| row.entry.clone()).collect();
+
+        let keys = schema.keys(last.node);
+        let mut columns = outer_columns(schema, above, rows);
+        let key_columns = columns.len() + keys.len().max(1);
+        columns.extend(measured(schema, chosen_paths(schema, keys, &sample, wanted)?, &sample));
+
+        let mut note = None;
+        if wanted.is_empty() {
+            let kept = fitting(&columns, screen_columns).max(key_columns).min(columns.len());
+            let left_out = columns.split_off(kept);
+            let names: Vec<&str> = left_out.iter().map(|column| &*column.heading).collect();
+            note = (!names.is_empty())
+                .then(|| format!("# More with `| display table LEAF...`: {}", names.join(" ")));
+        }
+        Ok(Self { schema: Arc::clone(schema), columns, note })
+    }
+
+    /// Returns the first line.
+    pub fn heading(&self) -> String {
+        line(&self.columns, self.columns.iter().map(|column| column.heading.to_uppercase()))
+    }
+
+    /// Returns the line of a row.
+    pub fn line(&self, row: &TableRow) -> String {
+        let own = self.columns.iter().skip(row.outer.len());
+        let cells = own.map(|column| cell(&self.schema, row.entry.as_ref(), &column.path));
+        line(&self.columns, row.outer.iter().cloned().chain(cells))
+    }
+}
+
+/// Returns the columns for the keys that are `*` in `above`. They are named after their lists.
+fn outer_columns(schema: &Schema, above: &[InstanceStep], sample: &[TableRow]) -> Vec<Column> {
+    let mut columns = Vec::new();
+    for step in above.iter().filter(|step| is_whole_list(schema, step)) {
+        let keys = schema.keys(step.node);
+        for key in keys {
+            let named: &[NodeId] = if keys.len() == 1 { &[step.node] } else { &[step.node, *key] };
+            let heading = text_of(schema, named);
+
+            let cells = sample.iter().filter_map(|row| row.outer.get(columns.len()));
+            let width = cells.map(|text| width(text)).fold(heading.len(), usize::max);
+            columns.push(Column { path: Vec::new(), heading, width });
+        }
+    }
+    columns
 }
 
 /// Returns the keys, and then the wanted or all other nodes with data.
@@ -184,10 +284,9 @@ fn text_of(schema: &Schema, path: &[NodeId]) -> String {
     path.iter().map(|node| &*schema.node(*node).name).collect::<Vec<_>>().join("/")
 }
 
-fn line(columns: &[Column], text_of: impl Fn(&Column) -> String) -> String {
+fn line(columns: &[Column], cells: impl Iterator<Item = String>) -> String {
     let mut line = String::new();
-    for column in columns {
-        let text = text_of(column);
+    for (column, text) in columns.iter().zip(cells) {
         let padding = " ".repeat(column.width.saturating_sub(width(&text)));
         line.extend([&text, &padding, GAP]);
     }

@@ -12,9 +12,12 @@ mod files;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod probe;
 pub(crate) mod program;
+mod progress;
 mod retries;
 mod rust;
 mod scripted;
+#[allow(clippy::print_stdout, reason = "the tests read its output")]
+mod slow;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod whole;
 
@@ -122,6 +125,7 @@ fn the_rust_library_votes_applies_provides_and_calls() {
         Ok("probe") => probe::application().run().unwrap(),
         Ok("card") => card::application().run().unwrap(),
         Ok("whole") => whole::application().run().unwrap(),
+        Ok("slow") => slow::application().run().unwrap(),
         Ok("driver") => driver::main(),
         Ok(_) => rust_example::main().unwrap(),
         Err(_) => check_features(Language::Rust),

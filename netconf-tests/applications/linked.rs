@@ -66,6 +66,27 @@ fn a_linked_application_does_what_another_one_does() {
 }
 
 #[test]
+fn a_linked_operation_learns_that_its_session_has_ended() {
+    let directory = tempfile::tempdir().unwrap();
+    let (sender, events) = std::sync::mpsc::channel();
+    let application = Application::new("box").operation("/box:ping", move |_| {
+        let call = quorate::client::current_call()?;
+        call.progress("64 bytes\n");
+        sender.send("running").unwrap();
+        sender.send(if call.wait(PATIENCE) { "cancelled" } else { "done" }).unwrap();
+        Ok(Value::Null)
+    });
+    let agent = start(directory.path(), application).unwrap();
+
+    let mut session = Session::try_unix(agent.unix_path().unwrap()).unwrap();
+    session.send(&xml("ping{host=h}"));
+    assert_eq!(events.recv_timeout(PATIENCE), Ok("running"));
+    drop(session);
+    assert_eq!(events.recv_timeout(PATIENCE), Ok("cancelled"));
+    agent.stop().unwrap();
+}
+
+#[test]
 fn a_wrong_path_fails_the_start_and_frees_the_data() {
     let directory = tempfile::tempdir().unwrap();
     let error = start(directory.path(), Application::new("box").state("/box:gone")).err().unwrap();

@@ -61,6 +61,15 @@ impl Language {
         }
     }
 
+    /// Returns the command for the program with slow operations and a list without an end.
+    pub(super) fn slow(self) -> Command {
+        match self {
+            Self::Python => python(&format!("{SOURCES}/slow.py")),
+            Self::C => Command::new(compiled().join("slow")),
+            Self::Rust => rust("slow"),
+        }
+    }
+
     /// Returns the command for the driver of the module `plant`. `QUORATE_TEST_DRIVERS` can name the
     /// directory in which `earlier-drivers` has built it.
     pub(super) fn driver(self) -> Command {
@@ -118,6 +127,8 @@ fn compiled() -> &'static Path {
         mv "$2/$$" "$2/card"
         $cc "$2/$$.o" "$1/whole.c" -o "$2/$$"
         mv "$2/$$" "$2/whole"
+        $cc "$2/$$.o" "$1/slow.c" -o "$2/$$"
+        mv "$2/$$" "$2/slow"
         $cc "$2/$$.o" "$1/driver.c" -o "$2/$$"
         mv "$2/$$" "$2/driver"
         $cc -Wno-unused-parameter "$2/$$.o" tools/clients/c/example.c -o "$2/$$"

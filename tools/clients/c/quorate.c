@@ -19,6 +19,8 @@
 enum {
     DEPTH_MAX = 256,  /* Arrays and objects inside each other. */
     NESTING_MAX = 16, /* Callbacks that wait for a response inside each other. */
+    POSTPONED_MAX = 256, /* Operations that wait for the end of another one. */
+    PROGRESS_BYTES = 16 * 1024,
     READ_BYTES = 16 * 1024,
     PART_BYTES = 64 * 1024,
     ERROR_BYTES = 1024,
@@ -400,7 +402,7 @@ typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, REPLICATED, EARLIER, NO
 typedef struct registration {
     struct registration *next;
     kind kind;
-    int has_items, has_retries;
+    int has_items, has_retries, is_ordered;
     int is_followed;    /* Its items are collected for the callbacks of quorate_changes. */
     buffer known_names; /* The names that quorate_field has checked, each as "/name ". */
     unsigned placements;
@@ -443,6 +445,10 @@ struct quorate_call {
     enum { NOTHING, VALUE, MEMBERS, ROWS } shape;
     quorate_callback *after_reply;
     buffer closers; /* The closing brackets of the open objects and arrays. */
+    quorate_call *outer; /* The read, operation or login inside whose callback this one runs. */
+    int is_operation, is_cancelled, has_limit;
+    long long rows, limit; /* The rows that have begun, and the most that are sent. */
+    size_t kept_length;    /* The length of `out` without the rows beyond the limit. */
 };
 
 /* An entry or item of the whole content that waits until the deletions are known. */
@@ -472,6 +478,8 @@ struct quorate {
     buffer in;
     size_t consumed, scanned; /* Invariant: there is no line break between these offsets of `in`. */
     document *queue, **queue_end; /* Messages about changes that wait for their turn. */
+    document *postponed;          /* Operations that have come during quorate_wait. The oldest is the first. */
+    quorate_call *answering;      /* The innermost read, operation or login. */
     document *response;
     waiter *waiters;
     prepared *prepared; /* The newest is the first. */
@@ -664,6 +672,8 @@ static void end_all(quorate_call *call)
 {
     while (call->closers.length)
         quorate_end(call);
+    if (call->has_limit && call->rows > call->limit)
+        call->out.length = call->kept_length;
     if (call->out.length > VALUE_BYTES_MAX)
         fail_call(call, FAILED, "a result or row is too long for one message");
     if (call->out.failed || call->closers.failed || call->details.failed)
@@ -725,6 +735,8 @@ void quorate_array(quorate_call *call, const char *name)
     add(&call->closers, "]");
 }
 
+int quorate_is_full(const quorate_call *call) { return call->has_limit && call->rows >= call->limit; }
+
 void quorate_row(quorate_call *call)
 {
     end_all(call);
@@ -737,6 +749,8 @@ void quorate_row(quorate_call *call)
         add(&line, "}");
         send_line(call->agent, &line);
     }
+    call->kept_length = call->out.length;
+    call->rows++;
     quorate_object(call, NULL);
 }
 
@@ -796,6 +810,28 @@ void quorate_group(quorate_call *call, const char *group) { quorate_put_text(cal
 
 void quorate_after_reply(quorate_call *call, quorate_callback *callback) { call->after_reply = callback; }
 
+void quorate_progress(quorate_call *call, const char *text)
+{
+    while (text && *text && call->is_operation && !call->is_cancelled && !call->agent->is_broken) {
+        /* A piece ends between two characters, which have at most three further bytes. */
+        size_t length = strnlen(text, PROGRESS_BYTES);
+        for (int i = 0; i < 3 && ((unsigned char)text[length] & 0xc0) == 0x80; i++)
+            length--;
+        buffer piece = {0};
+        add_bytes(&piece, text, length);
+        text += length;
+
+        buffer line = begin_message(NO_ID, "progress");
+        add(&line, ",\"params\":{\"question\":");
+        add_number(&line, call->id);
+        add_text_if_set(&line, "text", piece.bytes);
+        add(&line, "}");
+        line.failed |= piece.failed;
+        free(piece.bytes);
+        send_line(call->agent, &line);
+    }
+}
+
 /* Runs a callback that the agent does not wait for. */
 static void tell(quorate *agent, quorate_callback *callback, void *data, const quorate_value *parameters)
 {
@@ -822,7 +858,13 @@ static void answer(quorate *agent, const quorate_value *message, kind wanted)
         fail_call(&call, FAILED, "too many callbacks of the application wait for the agent");
     } else {
         call.data = found->options.data;
+        call.is_operation = wanted == OPERATION;
+        call.has_limit = found->is_ordered && quorate_member(call.parameters, "limit");
+        call.limit = quorate_number(call.parameters, "limit");
+        call.outer = agent->answering;
+        agent->answering = &call;
         succeeded(&call, found->answer(&call));
+        agent->answering = call.outer;
     }
     quorate_callback *after_reply = call.code ? NULL : call.after_reply;
     void *data = call.data;
@@ -1559,6 +1601,7 @@ static void add_registrations(buffer *line, const quorate *agent, const char *na
             add_text_if_set(line, "form", one->has_items ? "items" : "entries");
         add_number_if_set(line, "deadline-ms", one->options.deadline_ms);
         add_number_if_set(line, "cache-ms", one->options.cache_ms);
+        add_json_if_set(line, "ordered", one->is_ordered ? "true" : NULL);
         add(line, "}");
     }
     add(line, "]");
@@ -1648,6 +1691,8 @@ static void disconnect(quorate *agent)
     agent->nesting--;
     for (document *message; (message = agent->queue); free_document(message))
         agent->queue = message->next;
+    for (document *message; (message = agent->postponed); free_document(message))
+        agent->postponed = message->next;
     reset_call(&agent->change);
     free(agent->in.bytes);
     agent->in = (buffer){0};
@@ -1677,12 +1722,57 @@ static void try_connect(quorate *agent)
 
 /* ---- Dispatching ---- */
 
-/* Takes a message: answers it, or keeps it for a waiter or in the queue. */
-static void sort_message(quorate *agent, document *message)
+/* An operation inside another one would keep that one from noticing its cancellation. */
+typedef enum { RUN_OPERATIONS, POSTPONE_OPERATIONS } operation_policy;
+
+/* Answers an operation whose callback does not run, and frees its message. */
+static void reject_operation(quorate *agent, document *message, const char *reason)
+{
+    quorate_call call = {.agent = agent, .id = quorate_number(message->values, "id")};
+    fail_call(&call, FAILED, reason);
+    respond(&call, NULL);
+    free_document(message);
+}
+
+static void postpone(quorate *agent, document *message)
+{
+    int count = 0;
+    document **link = &agent->postponed;
+    for (; *link; link = &(*link)->next)
+        count++;
+
+    if (count < POSTPONED_MAX)
+        *link = message;
+    else
+        reject_operation(agent, message, "too many operations wait for the application");
+}
+
+static void handle_cancel(quorate *agent, long long question)
+{
+    for (quorate_call *call = agent->answering; call; call = call->outer)
+        call->is_cancelled |= call->id == question;
+
+    document **link = &agent->postponed;
+    while (*link && quorate_number((*link)->values, "id") != question)
+        link = &(*link)->next;
+    document *message = *link;
+    if (message) {
+        *link = message->next;
+        reject_operation(agent, message, "the request was cancelled");
+    }
+}
+
+/* Takes a message: answers it, or keeps it for a waiter or in a queue. */
+static void sort_message(quorate *agent, document *message, operation_policy policy)
 {
     const quorate_value *root = message->values;
     if (has_text(root, "method", "read")) {
         answer(agent, root, PROVIDER);
+    } else if (has_text(root, "method", "cancel")) {
+        handle_cancel(agent, quorate_number(quorate_member(root, "params"), "question"));
+    } else if (has_text(root, "method", "call") && policy == POSTPONE_OPERATIONS) {
+        postpone(agent, message);
+        return;
     } else if (has_text(root, "method", "call")) {
         answer(agent, root, OPERATION);
     } else if (has_text(root, "method", "login")) {
@@ -1708,7 +1798,7 @@ static void sort_message(quorate *agent, document *message)
 
 /* Handles one message. Returns 0 if there is none. Callbacks for changes never run inside each
  * other, so that the application sees the changes in their order. */
-static int step(quorate *agent)
+static int step(quorate *agent, operation_policy policy)
 {
     document *message;
     agent->nesting++;
@@ -1718,12 +1808,40 @@ static int step(quorate *agent)
         handle_change(agent, message->values);
         agent->is_in_change = 0;
         free_document(message);
+    } else if (!agent->is_broken && policy == RUN_OPERATIONS && (message = agent->postponed)) {
+        agent->postponed = message->next;
+        sort_message(agent, message, policy);
     } else if ((message = next_message(agent))) {
-        sort_message(agent, message);
+        sort_message(agent, message, policy);
     }
     agent->nesting--;
     return message != NULL;
 }
+
+quorate_wait_result quorate_wait(quorate_call *call, int fd, int timeout_ms)
+{
+    quorate *agent = call->agent;
+    long long end_ms = now_ms() + timeout_ms;
+    int is_readable = 0, is_late = 0;
+    for (;;) {
+        while (!call->is_cancelled && step(agent, POSTPONE_OPERATIONS))
+            ;
+        if (call->is_cancelled || agent->is_broken)
+            return QUORATE_CANCELLED;
+        if (is_readable || is_late)
+            return is_readable ? QUORATE_READABLE : QUORATE_TIMEOUT;
+
+        long long left_ms = end_ms - now_ms();
+        struct pollfd wanted[] = {{.fd = agent->fd, .events = POLLIN}, {.fd = fd, .events = POLLIN}};
+        int count = poll(wanted, 2, timeout_ms < 0 ? -1 : left_ms > 0 ? (int)left_ms : 0);
+        if (count > 0 && wanted[0].revents)
+            receive(agent);
+        is_readable = count > 0 && wanted[1].revents;
+        is_late = timeout_ms >= 0 && now_ms() >= end_ms;
+    }
+}
+
+int quorate_cancelled(quorate_call *call) { return quorate_wait(call, -1, 0) == QUORATE_CANCELLED; }
 
 int quorate_fd(const quorate *agent) { return agent ? agent->fd : -1; }
 
@@ -1732,7 +1850,7 @@ int quorate_timeout_ms(const quorate *agent)
     if (!agent || agent->has_failed)
         return 0;
     if (agent->fd >= 0)
-        return agent->is_broken || agent->queue || agent->scanned < agent->in.length ? 0 : -1;
+        return agent->is_broken || agent->queue || agent->postponed || agent->scanned < agent->in.length ? 0 : -1;
     long long left_ms = agent->retry_at_ms - now_ms();
     return left_ms > 0 ? (int)left_ms : 0;
 }
@@ -1745,7 +1863,7 @@ int quorate_dispatch(quorate *agent)
         try_connect(agent);
     if (!agent->is_broken && agent->scanned == agent->in.length)
         receive(agent);
-    while (step(agent))
+    while (step(agent, RUN_OPERATIONS))
         ;
     if (agent->is_broken && agent->fd >= 0)
         disconnect(agent);
@@ -1780,7 +1898,7 @@ static void notice_end(quorate *agent)
 {
     struct pollfd wanted = {.fd = agent->fd};
     while (!agent->is_broken && poll(&wanted, 1, 0) > 0)
-        if (!step(agent))
+        if (!step(agent, RUN_OPERATIONS))
             receive(agent);
 }
 
@@ -1807,7 +1925,7 @@ static const quorate_value *request(quorate *agent, const char *method, buffer *
     send_line(agent, &line);
     agent->waiters = &self;
     while (!self.response && !agent->is_broken)
-        if (!step(agent) && !agent->is_broken)
+        if (!step(agent, RUN_OPERATIONS) && !agent->is_broken)
             await(agent, 0);
     agent->waiters = self.outer;
     free_document(agent->response);
@@ -2142,6 +2260,12 @@ void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
                      const quorate_options *options)
 {
     enrol(agent, path, &(registration){.kind = PROVIDER, .answer = read}, options);
+}
+
+void quorate_provide_ordered(quorate *agent, const char *path, quorate_callback *read,
+                             const quorate_options *options)
+{
+    enrol(agent, path, &(registration){.kind = PROVIDER, .is_ordered = 1, .answer = read}, options);
 }
 
 void quorate_operation(quorate *agent, const char *path, quorate_callback *run,

@@ -134,7 +134,12 @@ void quorate_logins(quorate *agent, quorate_callback *password, quorate_callback
  * "value". */
 void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
                      const quorate_options *options);
-/* Answers an RPC or action. quorate_parameters has its "input", and the "keys" of an action. */
+/* Provides a list that the agent can read in pieces. `read` writes the rows in the order of their keys,
+ * until quorate_is_full. If quorate_parameters has the object "after", it begins behind these keys. */
+void quorate_provide_ordered(quorate *agent, const char *path, quorate_callback *read,
+                             const quorate_options *options);
+/* Answers an RPC or action. quorate_parameters has its "input", and the "keys" of an action. One that
+ * takes time uses quorate_progress and quorate_wait. */
 void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
                        const quorate_options *options);
 /* Announces that quorate_push will be used below `path`. */
@@ -185,6 +190,18 @@ void quorate_detail(quorate_call *call, const char *name, const char *text);
 void quorate_amend(quorate_call *call, const char *path, const char *op, const char *json);
 /* Lets `callback` run when the reply to this operation has left, unless the operation fails. */
 void quorate_after_reply(quorate_call *call, quorate_callback *callback);
+/* Shows text of an operation in the CLI and on the web page at once. It needs its own line breaks, and
+ * whole characters of UTF-8. Other clients get only the output. */
+void quorate_progress(quorate_call *call, const char *text);
+/* Waits until `fd` is readable or at its end, `timeout_ms` has passed, or nobody waits for the answer any
+ * more: after Ctrl-C, the deadline, or the end of the session or connection. -1 means "none", as for poll.
+ * Other callbacks run meanwhile, as during a request. But further operations wait for the end of this one. */
+typedef enum { QUORATE_TIMEOUT, QUORATE_READABLE, QUORATE_CANCELLED } quorate_wait_result;
+quorate_wait_result quorate_wait(quorate_call *call, int fd, int timeout_ms);
+/* Returns whether quorate_wait, without any time, reports a cancellation. */
+int quorate_cancelled(quorate_call *call);
+/* Returns whether a provider has begun as many rows as the "limit" of its read. Further ones are dropped. */
+int quorate_is_full(const quorate_call *call);
 /* Puts the user of a login into a group of the access rules. */
 void quorate_group(quorate_call *call, const char *group);
 

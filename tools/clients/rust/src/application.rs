@@ -397,8 +397,24 @@ impl Application {
         self.provider(path.into(), options, responder)
     }
 
+    /// Does the same for a list that the agent can read in pieces. `read` adds the entries in the
+    /// order of their keys. If the request has the object `after`, it begins behind these keys. If
+    /// it has a `limit`, [`Rows::add`] fails beyond it, so that `?` ends the loop.
+    #[must_use]
+    pub fn provide_ordered(
+        self,
+        path: impl Into<String>,
+        mut options: Value,
+        read: impl Fn(&Value, &mut Rows<'_>) -> Result<(), Failure> + Send + Sync + 'static,
+    ) -> Self {
+        if let Value::Object(members) = &mut options {
+            members.insert("ordered".to_owned(), true.into());
+        }
+        self.provide_rows(path, options, read)
+    }
+
     /// Answers the rpc or action at `path`. `run` gets `input`, `keys` and `user`, and returns the
-    /// output or `Value::Null`.
+    /// output or `Value::Null`. If it takes time, it uses [`current_call`](crate::current_call).
     #[must_use]
     pub fn operation(
         self,
@@ -418,7 +434,7 @@ impl Application {
     ) -> Self {
         let path = path.into();
         let responder: Responder =
-            Arc::new(move |request, reply| reply.send(&Answer::Output(run(request)?)));
+            Arc::new(move |request, reply| reply.send_output(|| run(request)));
 
         self.attach.operations.push(Offer::with_options(&path, options));
         self.functions.operations.insert(path, responder);

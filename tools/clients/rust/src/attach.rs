@@ -156,8 +156,8 @@ impl Offer {
         Self::with_options(path, json!({}))
     }
 
-    /// Does the same with an object that has `deadline-ms`, `parallel` or `cache-ms`. The agent
-    /// checks it.
+    /// Does the same with an object that has `deadline-ms`, `parallel`, `cache-ms` or `ordered`. The
+    /// agent checks it.
     #[must_use]
     pub fn with_options(path: &str, mut options: Value) -> Self {
         if let Value::Object(members) = &mut options {

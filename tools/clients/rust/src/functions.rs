@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::limits::THREADS_MAX;
 use crate::message::Request;
+use crate::running_call::RunningCall;
 use crate::session::Session;
 use crate::subscribers::SubscriberFunctions;
 use crate::writer::{Answer, Rows};
@@ -41,13 +42,28 @@ pub(crate) struct Listener {
 /// The way to answer one request, on the connection on which it came.
 #[derive(Clone, Copy)]
 pub(crate) struct Reply<'a> {
-    session: &'a Session,
+    session: &'a Arc<Session>,
     id: u64,
+    /// The most entries that a read asks for.
+    limit: Option<u64>,
 }
 
 thread_local! {
     /// Each operation has a thread of its own.
     static AFTER_REPLY: RefCell<Vec<Box<dyn FnOnce()>>> = RefCell::default();
+    /// The connection and the id of the operation whose function runs on this thread.
+    static CURRENT_CALL: RefCell<Option<(Arc<Session>, u64)>> = RefCell::default();
+}
+
+/// Returns the operation whose function runs on this thread, also if that is a typed one.
+///
+/// # Errors
+/// This thread does not run the function of an operation.
+pub fn current_call() -> Result<RunningCall, Failure> {
+    let (session, id) = CURRENT_CALL
+        .with_borrow(Clone::clone)
+        .ok_or_else(|| Failure::new("only the function of an operation has a current call"))?;
+    Ok(session.watch(id))
 }
 
 /// Lets `function` run when the client's reply has left, for example to reset the device. Call this
@@ -96,7 +112,7 @@ impl Functions {
             _ => {
                 let reason = "the application has no function for this path, \
                               or too many of them are running";
-                return Reply { session, id }.refuse(Failure::new(reason));
+                return Reply { session, id, limit: None }.refuse(Failure::new(reason));
             }
         };
 
@@ -111,7 +127,8 @@ impl Functions {
                 untold.wait_for(client);
             }
 
-            let reply = Reply { session: &session, id };
+            let limit = params.get("limit").and_then(Value::as_u64);
+            let reply = Reply { session: &session, id, limit };
             if let Ok(Err(failure)) | Err(failure) = catch_panic(|| responder(&params, reply)) {
                 reply.refuse(failure);
                 AFTER_REPLY.take();
@@ -133,6 +150,20 @@ impl Reply<'_> {
         Ok(self.session.writer.answer(self.id, answer)?)
     }
 
+    /// Runs the function of an operation, and sends its output.
+    pub(crate) fn send_output(
+        self,
+        run: impl FnOnce() -> Result<Value, Failure>,
+    ) -> Result<(), Failure> {
+        CURRENT_CALL.set(Some((Arc::clone(self.session), self.id)));
+        let output = run();
+        CURRENT_CALL.take();
+
+        // The end of the connection is no cancellation from here on.
+        self.session.forget(self.id);
+        self.send(&Answer::Output(output?))
+    }
+
     /// Sends state. An array is divided, so it may be longer than one message.
     pub(crate) fn send_data(self, data: Value) -> Result<(), Failure> {
         let Value::Array(entries) = data else { return self.send(&Answer::Data(data)) };
@@ -152,9 +183,12 @@ impl Reply<'_> {
         let is_wanted = || self.session.is_wanted(self.id);
         let mut rows = self.session.writer.rows(self.id);
         rows.is_wanted = &is_wanted;
+        rows.room = self.limit;
 
-        write(&mut rows)?;
-        Ok(rows.finish()?)
+        match write(&mut rows) {
+            Err(failure) if !rows.has_overflowed => Err(failure),
+            Ok(()) | Err(_) => Ok(rows.finish()?),
+        }
     }
 
     fn refuse(self, failure: Failure) {
@@ -163,7 +197,8 @@ impl Reply<'_> {
     }
 }
 
-fn spawn_or_warn(work: impl FnOnce() + Send + 'static) {
+/// Starts a thread, or logs why that is not possible.
+pub(crate) fn spawn_or_warn(work: impl FnOnce() + Send + 'static) {
     if let Err(error) = spawn(work) {
         tracing::warn!(%error, "could not start a thread for an application");
     }

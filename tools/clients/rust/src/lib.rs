@@ -30,6 +30,7 @@
 //!
 //! * A [`Client`] reads, edits, pushes state and sends notifications, from any thread. A program
 //!   that needs nothing else gets one from `Application::new("name").start()`.
+//! * An operation that takes time sends text and learns of a cancellation with [`current_call`].
 //! * A program with an event loop of its own uses [`protocol::Connection`], which starts no thread.
 //! * The crate `quorate` runs the same `Application` inside the process of the agent.
 //!
@@ -50,6 +51,7 @@ mod functions;
 pub mod limits;
 mod message;
 mod runner;
+mod running_call;
 mod session;
 mod sessions;
 mod subscribers;
@@ -65,9 +67,10 @@ pub use edit::{Edit, Operation, Position};
 pub use entry::{Entry, ItemOperation};
 pub use failure::Failure;
 pub use follower::{Side, Transaction};
-pub use functions::after_reply;
+pub use functions::{after_reply, current_call};
 #[doc(hidden)]
 pub use runner::LinkedAgent;
+pub use running_call::RunningCall;
 pub use subscribers::{Presence, Subscriber};
 pub use whole::WholeChanges;
 pub use writer::Rows;

@@ -18,7 +18,7 @@ pub const THREADS_MAX: usize = 256;
 /// Bytes of changes that are read before their functions can take them.
 pub const READ_AHEAD_BYTES: usize = 256 << 10;
 
-/// Bytes of such changes while a request waits, whose response comes behind them. With more, the
+/// Bytes of such changes while a response or a cancellation may come behind them. With more, the
 /// application connects again.
 pub const BACKLOG_BYTES_MAX: usize = 1 << 30;
 
@@ -29,6 +29,8 @@ pub const KEPT_MESSAGES_MAX: usize = 8192;
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest time for which an operation waits for the function that learns of its subscriber.
 pub(crate) const SUBSCRIBER_WAIT: Duration = Duration::from_secs(5);
+/// Bytes of the text in one `progress`. A longer text is divided.
+pub(crate) const PROGRESS_BYTES_MAX: usize = 16 << 10;
 /// Failed paths that the error of one commit names.
 pub(crate) const NAMED_PATHS_MAX: usize = 1000;
 /// Bytes of these paths and their messages.

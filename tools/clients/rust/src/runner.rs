@@ -103,7 +103,7 @@ impl Runner {
                     session.queue_change(message)?;
                 }
                 Message::Response { id, result } => session.end_request(id, result),
-                Message::Cancel(id) => session.forget(id),
+                Message::Cancel(id) => session.cancel(id),
                 Message::Read(request) => self.functions.on_read(session, request),
                 Message::Call(request) => self.functions.on_call(session, request),
                 Message::Login(request) => self.functions.on_login(session, request),

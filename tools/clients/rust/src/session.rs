@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::limits::{BACKLOG_BYTES_MAX, OPEN_REQUESTS_MAX, READ_AHEAD_BYTES};
 use crate::message::Message;
+use crate::running_call::{Ending, RunningCall};
 use crate::writer::Writer;
 use crate::{lock, lock_when};
 use serde::Serialize;
@@ -32,6 +33,8 @@ struct SessionState {
     open_requests: BTreeMap<u64, SyncSender<Response>>,
     /// The reads, calls and logins for whose answer the agent waits.
     wanted: BTreeSet<u64>,
+    /// The calls whose functions can learn of a cancellation. Invariant: each is in `wanted`.
+    watched: BTreeMap<u64, RunningCall>,
     /// The messages about changes that the follower has not taken.
     backlog: VecDeque<Message>,
     backlog_bytes: usize,
@@ -52,9 +55,14 @@ impl Session {
         state.is_closed = true;
         state.open_requests.clear();
         state.wanted.clear();
+        let watched = std::mem::take(&mut state.watched);
 
         self.writer.shut_down();
         self.changed.notify_all();
+        drop(state);
+        for call in watched.into_values() {
+            call.end(Ending::Cancelled);
+        }
     }
 
     /// Sends a request once, and waits for its response or for the end of the connection.
@@ -112,9 +120,40 @@ impl Session {
         lock(&self.state).wanted.insert(id);
     }
 
-    /// Notes that a request of the agent is answered or cancelled.
+    /// Notes that a request of the agent is answered.
     pub(crate) fn forget(&self, id: u64) {
-        lock(&self.state).wanted.remove(&id);
+        self.end(id, Ending::Answered);
+    }
+
+    /// Notes that the agent does not wait for an answer any more.
+    pub(crate) fn cancel(&self, id: u64) {
+        self.end(id, Ending::Cancelled);
+    }
+
+    fn end(&self, id: u64, ending: Ending) {
+        let mut state = lock(&self.state);
+        state.wanted.remove(&id);
+        let watched = state.watched.remove(&id);
+        drop(state);
+
+        if let Some(call) = watched {
+            call.end(ending);
+        }
+    }
+
+    /// Returns the handle of a call whose function is running.
+    pub(crate) fn watch(&self, id: u64) -> RunningCall {
+        let new_call = || RunningCall::new(self.writer.clone(), id);
+        let mut state = lock(&self.state);
+        if !state.wanted.contains(&id) {
+            let call = new_call();
+            call.end(Ending::Cancelled);
+            return call;
+        }
+
+        // The reader may be pausing because of the backlog.
+        self.changed.notify_all();
+        state.watched.entry(id).or_insert_with(new_call).clone()
     }
 
     pub(crate) fn is_wanted(&self, id: u64) -> bool {
@@ -124,9 +163,11 @@ impl Session {
     /// Adds a message to the backlog, when there is room for it.
     pub(crate) fn queue_change(&self, message: Message) -> io::Result<()> {
         // The follower itself may wait for a response, so reading must go on while one is due.
+        // Nor may a cancellation wait behind the changes.
         let mut state = lock_when(&self.state, &self.changed, |state| {
             state.backlog_bytes < READ_AHEAD_BYTES
                 || !state.open_requests.is_empty()
+                || !state.watched.is_empty()
                 || state.is_closed
         });
         if state.backlog_bytes > BACKLOG_BYTES_MAX {

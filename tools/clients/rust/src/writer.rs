@@ -3,7 +3,7 @@
 use crate::commit::NamedFailures;
 use crate::edit::Edit;
 use crate::failure::Failure;
-use crate::limits::{ERROR_CHARS_MAX, LINE_BYTES_MAX};
+use crate::limits::{ERROR_CHARS_MAX, LINE_BYTES_MAX, PROGRESS_BYTES_MAX};
 use crate::lock;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -117,11 +117,37 @@ impl Writer {
         }
     }
 
+    /// Sends text of the call with this id, which the CLI and the web page show at once.
+    ///
+    /// # Errors
+    /// The connection has ended.
+    pub fn progress(&self, id: u64, mut text: &str) -> io::Result<()> {
+        while !text.is_empty() {
+            let split = (1..=PROGRESS_BYTES_MAX.min(text.len()))
+                .rev()
+                .find_map(|end| text.split_at_checked(end));
+            let (piece, rest) = split.unwrap_or((text, ""));
+
+            let params = json!({ "question": id, "text": piece });
+            self.send(None, Body::Request { method: "progress", params })?;
+            text = rest;
+        }
+        Ok(())
+    }
+
     /// Begins the answer to the read with this id. End it with [`Rows::finish`], or answer with a
     /// failure.
     #[must_use]
     pub fn rows(&self, id: u64) -> Rows<'_> {
-        Rows { writer: self, id, text: vec![b'['], part_bytes: PART_BYTES, is_wanted: &|| true }
+        Rows {
+            writer: self,
+            id,
+            text: vec![b'['],
+            part_bytes: PART_BYTES,
+            is_wanted: &|| true,
+            room: None,
+            has_overflowed: false,
+        }
     }
 
     /// Answers a commit with an error that names all paths at which it has failed.
@@ -208,6 +234,10 @@ pub struct Rows<'a> {
     text: Vec<u8>,
     part_bytes: usize,
     pub(crate) is_wanted: &'a (dyn Fn() -> bool + Sync),
+    /// The number of rows that the `limit` of the read still allows.
+    pub(crate) room: Option<u64>,
+    /// True if a row was rejected because of that limit.
+    pub(crate) has_overflowed: bool,
 }
 
 impl Rows<'_> {
@@ -219,8 +249,14 @@ impl Rows<'_> {
     /// Adds an entry of the list.
     ///
     /// # Errors
-    /// An entry is too long or not JSON, or nobody waits for the answer any more.
+    /// An entry is too long or not JSON, or nobody waits for the answer any more. Or an ordered
+    /// provider has reached the `limit` of its read: if it returns this error, the read succeeds.
     pub fn add(&mut self, row: &impl Serialize) -> io::Result<()> {
+        if self.room == Some(0) {
+            self.has_overflowed = true;
+            return Err(io::Error::other("the read has all entries that it asks for"));
+        }
+
         if self.text.len() > self.part_bytes {
             if !(self.is_wanted)() {
                 return Err(io::Error::other("the request was cancelled"));
@@ -237,6 +273,7 @@ impl Rows<'_> {
             self.text.truncate(start);
             return Err(invalid(error));
         }
+        self.room = self.room.map(|room| room.saturating_sub(1));
         Ok(())
     }
 

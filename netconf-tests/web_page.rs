@@ -29,18 +29,23 @@ pub(crate) fn model_arguments() -> Vec<String> {
     features.iter().map(|feature| format!("--feature={feature}")).chain([directory]).collect()
 }
 
-/// The application in `web_page/device.py`.
+/// An application in `web_page`.
 pub(crate) struct Device(Child);
 
 impl Device {
     pub(crate) fn start(agent: &Agent) -> Self {
+        Self::named(agent, "device")
+    }
+
+    /// Starts `web_page/NAME.py`, whose application has the same name.
+    fn named(agent: &Agent, name: &str) -> Self {
         let mut command = needs::command("python3");
-        command.arg("-B").arg(root().join("netconf-tests/web_page/device.py"));
+        command.arg("-B").arg(root().join(format!("netconf-tests/web_page/{name}.py")));
         command.env("PYTHONPATH", root().join("tools/clients/python"));
         command.env("QUORATE_SOCKET", agent.path("applications.sock"));
 
         let device = Self(command.stderr(Stdio::null()).spawn().unwrap());
-        await_listed(agent, "device", "presence", "present".into());
+        await_listed(agent, name, "presence", "present".into());
         device
     }
 }
@@ -67,20 +72,24 @@ pub(crate) fn node_tools() -> String {
 fn an_operator_manages_the_cluster_in_a_browser() {
     let tools = node_tools();
     let directory = root().join("netconf-tests/web_page");
-    let user =
-        format!("[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n");
+    let shared = format!(
+        "netconf-server = true\nsecret-paths = ['/page-vault:vault/site/wifi']\n\
+         [[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n\
+         [[users]]\nname = 'guest'\npassword-hash = '{PASSWORD_HASH}'\n"
+    );
     let mut cluster = Cluster { nodes: Vec::new(), file: String::new() };
     let addresses = [free_address(), free_address(), free_address()];
     for address in &addresses {
         let node = cluster.add();
         let Settings { file, modules, arguments, .. } = cluster.nodes[node].agent.settings();
-        *file = format!("{user}[http]\nlisten = '{address}'\n");
-        *modules = Some(MODULES.map(str::to_owned).to_vec());
+        *file = format!("{shared}[http]\nlisten = '{address}'\n");
+        *modules = Some(MODULES.into_iter().chain(["page-vault"]).map(str::to_owned).collect());
         arguments.extend(model_arguments());
         cluster.start_node(node);
     }
 
     let _devices = [0, 1].map(|node| Device::start(&cluster.nodes[node].agent));
+    let _vaults = [0, 1].map(|node| Device::named(&cluster.nodes[node].agent, "vault"));
 
     let status = Command::new("node")
         .arg(directory.join("scenarios.cjs"))

@@ -37,7 +37,7 @@ class Operator {
     const baseURL = await this.balance();
     const executablePath = CHROMIUM ?? execSync("command -v chromium", { encoding: "utf8" }).trim();
     this.browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
-    this.page = await this.browser.newPage({ baseURL, ignoreHTTPSErrors: true, locale: "en-US" });
+    this.page = await this.browser.newPage({ baseURL, ignoreHTTPSErrors: true, locale: "en-US", permissions: ["clipboard-write"] });
     this.page.on("pageerror", (error) => this.faults.push(error.stack));
     this.page.on("console", (message) => message.text().includes("Content Security Policy") && this.faults.push(message.text()));
     this.page.on("request", (request) => request.url().startsWith(baseURL) || this.faults.push(request.url()));
@@ -62,8 +62,8 @@ class Operator {
     return text && Object.values(JSON.parse(text))[0];
   }
 
-  async signIn(password = PAGE_PASSWORD) {
-    await this.field("User name").fill("admin");
+  async signIn(password = PAGE_PASSWORD, name = "admin") {
+    await this.field("User name").fill(name);
     await this.enter("Password", password);
   }
 
@@ -72,12 +72,35 @@ class Operator {
   }
 
   field(label) {
-    return this.page.getByLabel(label, { exact: true }).and(this.page.locator("input, select"));
+    return this.page.getByLabel(label, { exact: true }).and(this.page.locator("input, select, textarea"));
   }
 
   async enter(label, text) {
     await this.field(label).fill(text);
     await this.field(label).press("Enter");
+  }
+
+  /** Replaces the content of a field through the clipboard, and leaves the field. */
+  async paste(label, text) {
+    await this.field(label).selectText();
+    await this.page.evaluate((text) => navigator.clipboard.writeText(text), text);
+    await this.page.keyboard.press("ControlOrMeta+V");
+    await this.field(label).blur();
+  }
+
+  /** Runs a scenario as the user who may only read and call operations. */
+  async asGuest(scenario) {
+    await this.press("Sign out");
+    await this.signIn(PAGE_PASSWORD, "guest");
+    await this.sees("Sign out");
+    try {
+      await scenario();
+    } finally {
+      await this.page.keyboard.press("Escape");
+      await this.press("Sign out");
+      await this.signIn();
+      await this.sees("Sign out");
+    }
   }
 
   press(name) {

@@ -28,7 +28,7 @@ const scenarios = {
 
   async "a wrong password is refused after signing out"(page) {
     await operator.press("Sign out");
-    await operator.sees("Sign in to Quorate");
+    await operator.sees("Sign in to");
     await page.reload();
     await operator.signIn("wrong");
     await operator.sees("the password is wrong");
@@ -187,6 +187,7 @@ const scenarios = {
   },
 
   ...require("./tasks.cjs")(operator),
+  ...require("./secrets.cjs")(operator),
 
   // This one is the last, because it kills a member.
   async "a draft stays with its member when another one answers"(page) {

@@ -24,10 +24,36 @@ struct SearchMatch {
     id: NodeId,
 }
 
-/// Returns a data node with its children. `None` is the root.
+/// Finds the node of a path without keys. The path can lead into a notification, or into the output
+/// of an operation.
+pub(super) fn described_node(schema: &Schema, path: &str) -> Option<NodeId> {
+    let mut found = None;
+    let mut module = "";
+    for step in path.split('/') {
+        let (prefix, name) = step.split_once(':').unwrap_or((module, step));
+        module = prefix;
+
+        let operations = schema.operations(found);
+        let mut below = described_children(schema, found).iter().chain(&operations).copied();
+        found = Some(below.find(|id| {
+            *schema.node(*id).name == *name && *schema.module_of(*id).name == *module
+        })?);
+    }
+    found
+}
+
+/// Returns the children of a node. For an operation, these are its output.
+fn described_children(schema: &Schema, node: Option<NodeId>) -> &[NodeId] {
+    match node.map(|id| &schema.node(id).kind) {
+        Some(NodeKind::Rpc { output } | NodeKind::Action { output }) => output,
+        _ => schema.children(node),
+    }
+}
+
+/// Returns a node with its children. `None` is the root.
 pub fn describe(schema: &Schema, node: Option<NodeId>) -> Value {
     let children: Value =
-        schema.children(node).iter().map(|child| node_facts(schema, *child)).collect();
+        described_children(schema, node).iter().map(|child| node_facts(schema, *child)).collect();
     json!({ "node": node.map(|id| node_facts(schema, id)), "children": children })
 }
 
@@ -126,7 +152,7 @@ fn type_facts(schema: &Schema, node: NodeId, id: TypeId) -> Value {
         "name": schema.type_names.get(&id),
         "text": type_text(schema, id),
         "leafref": leafref,
-        "secret": schema.is_typed_unseen(node),
+        "secret": schema.is_shown_on_request(node),
         "members": members(schema, id),
     })
 }
@@ -145,11 +171,11 @@ fn members(schema: &Schema, id: TypeId) -> Vec<Value> {
         Type::Identityref(bases) => {
             json!({ "encoding": "string", "values": identities(schema, bases) })
         }
+        Type::Binary { .. } => json!({ "encoding": "string", "binary": true }),
         Type::Int { .. }
         | Type::Uint { .. }
         | Type::Decimal64 { .. }
         | Type::String { .. }
-        | Type::Binary { .. }
         | Type::InstanceIdentifier { .. }
         | Type::Foreign { .. } => json!({ "encoding": "string" }),
     };

@@ -1,5 +1,6 @@
 //! Finds the resource that the path of a URI names (RFC 8040, 3).
 
+use super::describe::described_node;
 use super::fault::HttpFault;
 use super::media::Encoding;
 use super::operation::check_offered;
@@ -7,7 +8,6 @@ use percent_encoding::percent_decode_str;
 use quorate_model::management::request::Datastore;
 use quorate_model::management::server::Server;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
-use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Text;
 use quorate_model::yang::types::short_values::parse_value;
@@ -87,9 +87,8 @@ impl Resource {
             ("yang", (name, "")) => Ok(Self::Module(decoded(name)?.into())),
             ("describe", ("", "")) => Ok(Self::Description(None)),
             ("describe", _) => {
-                let path = format!("/{}", decoded(rest)?);
-                let mut nodes = parse_schema_path(schema, &path).ok_or_else(no_such_resource)?;
-                Ok(Self::Description(nodes.pop()))
+                let node = described_node(schema, &decoded(rest)?).ok_or_else(no_such_resource)?;
+                Ok(Self::Description(Some(node)))
             }
             ("excluded", _) => {
                 Ok(Self::Excluded(path_below(schema, InstancePath::default(), rest)?))

@@ -2,6 +2,7 @@
 
 import { Cell } from "./cell.js";
 import { isOperational } from "./path.js";
+import { withoutPrivateKeys } from "./pem.js";
 
 /** @typedef {{"error-tag"?: string, "error-app-tag"?: string, "error-path"?: string, "error-message"?: string}} Problem */
 /** @typedef {Record<string, string | number | true | undefined>} Query */
@@ -34,7 +35,9 @@ export class ApiError extends Error {
    */
   constructor(status, problems) {
     const messages = problems.map((problem) => problem["error-message"] ?? problem["error-tag"]);
-    super(messages.join("\n") || (status ? `The device answered with status ${status}.` : "The device does not answer."));
+    super(
+      withoutPrivateKeys(messages.join("\n")) || (status ? `The device answered with status ${status}.` : "The device does not answer."),
+    );
     this.status = status;
     this.problems = problems;
   }
@@ -66,10 +69,43 @@ function queryText(query) {
   return parts.length > 0 ? `?${parts.join("&")}` : "";
 }
 
+/** @typedef {RequestInit & {onProgress?: (text: string) => void}} Options */
+
+/**
+ * Passes on the text of a running operation, and returns the reply in the last line.
+ * @type {(response: Response, onProgress: Options["onProgress"]) => Promise<{status: number, body: string}>}
+ */
+async function followProgress(response, onProgress) {
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  let unfinished = "";
+  for (;;) {
+    const { value } = (await reader?.read()) ?? {};
+    if (value === undefined) return JSON.parse(unfinished);
+
+    const lines = value.split("\n");
+    lines[0] = unfinished + lines[0];
+    unfinished = lines.pop() ?? "";
+    for (const line of lines) {
+      const message = JSON.parse(line);
+      if ("status" in message) return message;
+      onProgress?.(message.progress);
+    }
+  }
+}
+
+/** @type {(response: Response, options: Options) => Promise<{status: number, body: any}>} */
+async function replyOf(response, { onProgress }) {
+  const type = response.headers.get("Content-Type") ?? "";
+  const { status, body } = type.startsWith("application/x-ndjson")
+    ? await followProgress(response, onProgress)
+    : { status: response.status, body: await response.text() };
+  return { status, body: body && type.includes("json") ? JSON.parse(body) : {} };
+}
+
 /**
  * @param {string} path
  * @param {Query} query
- * @param {RequestInit} options
+ * @param {Options} options
  * @returns {Promise<{body: any, headers: Headers}>}
  */
 export async function request(path, query = {}, options = {}) {
@@ -78,10 +114,9 @@ export async function request(path, query = {}, options = {}) {
   const response = await fetch(path + queryText(query), { cache: "no-store", signal: AbortSignal.timeout(120_000), ...options }).catch(
     unanswered,
   );
-  const text = await response.text().catch(unanswered);
-  const body = text && response.headers.get("Content-Type")?.includes("json") ? JSON.parse(text) : {};
-  if (response.status === 401 && changesBefore === cookieChanges && cookieChanges % 2 === 0) user.set(null);
-  if (!response.ok) throw new ApiError(response.status, problemsOf(body));
+  const { status, body } = await replyOf(response, options).catch(unanswered);
+  if (status === 401 && changesBefore === cookieChanges && cookieChanges % 2 === 0) user.set(null);
+  if (status >= 300) throw new ApiError(status, problemsOf(body));
   return { body, headers: response.headers };
 }
 
@@ -135,11 +170,12 @@ export const readShown = (path, query) => (isOperational() ? readOperational(pat
 
 /**
  * Calls an rpc or action, and returns its output.
- * @type {(url: string, module: string, input: unknown, query: Query) => Promise<any>}
+ * @type {(url: string, module: string, input: unknown, query: Query, options?: Options) => Promise<any>}
  */
-export async function post(url, module, input, query) {
-  const headers = { "Content-Type": "application/yang-data+json" };
+export async function post(url, module, input, query, options = {}) {
+  const headers = { "Content-Type": "application/yang-data+json", ...(options.onProgress && { "Quorate-Progress": "true" }) };
   const { body } = await request(url, query, {
+    ...options,
     method: "POST",
     headers,
     body: input ? JSON.stringify({ [`${module}:input`]: input }) : "",

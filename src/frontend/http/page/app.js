@@ -8,7 +8,9 @@ import { draft } from "./draft.js";
 import { frame } from "./frame.js";
 import { followCluster } from "./live.js";
 import { loginView } from "./login-view.js";
-import { toast, toasts } from "./overlays.js";
+import { closeDialogs, toast, toasts } from "./overlays.js";
+import { loadProduct } from "./product.js";
+import { revealed } from "./secrets.js";
 import { renewOnInput, signIn } from "./session.js";
 import { staged } from "./staged.js";
 import { errorNotice } from "./widgets.js";
@@ -18,6 +20,8 @@ let session = new AbortController();
 function show() {
   session.abort();
   session = new AbortController();
+  closeDialogs();
+  revealed.clear();
   if (user.value === null) {
     fill(document.body, loginView(), toasts);
     return;
@@ -37,6 +41,7 @@ function show() {
 }
 
 addEventListener("unhandledrejection", (event) => toast(errorNotice(event.reason)));
-await signIn().catch(() => user.set(null));
+addEventListener("hashchange", () => revealed.clear());
+await Promise.all([loadProduct(), signIn().catch(() => user.set(null))]);
 user.addEventListener("change", show);
 show();

@@ -7,7 +7,7 @@ import { div, fill, html } from "./dom.js";
 import { baseRevision, discard, draft, rebase } from "./draft.js";
 import { askForImport, exportConfiguration } from "./files.js";
 import { ask, toast } from "./overlays.js";
-import { linkTo, nameOf } from "./path.js";
+import { linkTo } from "./path.js";
 import { load, stageLoad, staged } from "./staged.js";
 import { button, card, emptyState, errorNotice, heading, labelled, notice } from "./widgets.js";
 
@@ -16,18 +16,11 @@ const COUNTDOWNS_S = [10, 60, 300, 600];
 /** @param {import("./draft.js").Edit} edit */
 function editRow(edit) {
   const target = decodeURIComponent(edit.target);
-  /** @param {object} [data] */
-  const masked = (data) => (data && edit.secret ? { [nameOf(edit.target)]: "••••••••" } : data);
-  const change = {
-    ...edit,
-    target,
-    point: edit.point && decodeURIComponent(edit.point),
-    before: masked(edit.before),
-    after: masked(edit.value),
-  };
+  const change = { ...edit, target, point: edit.point && decodeURIComponent(edit.point), after: edit.value };
   return difference(
     change,
     button("Discard", () => discard(edit), { class: "quiet", "aria-label": `Discard ${target}` }),
+    edit.target,
   );
 }
 

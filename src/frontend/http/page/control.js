@@ -3,6 +3,7 @@
 /** @import { SchemaNode } from "./schema.js" */
 import { div, fill, html, uniqueId } from "./dom.js";
 import { referredValues } from "./leafref.js";
+import { isSecret, revealButton } from "./secrets.js";
 import { PRESENT } from "./values.js";
 import { badge } from "./widgets.js";
 
@@ -17,7 +18,7 @@ const namedValues = ({ type }) =>
 function inputFor(node, text) {
   const { type, defaults } = node;
   const placeholder = defaults.length > 0 ? `${defaults.join(", ")} (default)` : "Not set";
-  if (!type || text.includes("\n")) return html("textarea", { rows: 5, placeholder, spellcheck: "false" });
+  if (!type || /[\r\n]/.test(text)) return html("textarea", { rows: 5, placeholder, spellcheck: "false" });
   const isMenu = type.members.every((member) => member.values || member.encoding === "empty");
   if (isMenu && namedValues(node).length <= MENU_ITEMS_MAX) {
     return html(
@@ -28,7 +29,6 @@ function inputFor(node, text) {
     );
   }
   return html("input", {
-    type: type.secret ? "password" : "text",
     placeholder,
     autocomplete: type.secret ? "new-password" : "off",
     spellcheck: "false",
@@ -77,20 +77,70 @@ export function help(description) {
 export const caseBadges = (node) => node.cases.map((it) => badge(`${it.choice}: ${it.case}`));
 
 /**
+ * Returns a field with several lines if they are pasted into an input, which would join them.
+ * @type {(input: HTMLInputElement, pasted: string) => HTMLTextAreaElement | undefined}
+ */
+function areaFor(input, pasted) {
+  if (!/[\r\n]/.test(pasted.trim())) return undefined;
+
+  const area = html("textarea", { rows: 5 });
+  for (const { name, value } of input.attributes) if (name !== "type" && name !== "list") area.setAttribute(name, value);
+  area.value = input.value.slice(0, input.selectionStart ?? 0) + pasted + input.value.slice(input.selectionEnd ?? 0);
+  return area;
+}
+
+/**
+ * A browser converts all line breaks to LF. This restores those of the original text.
+ * @type {(original: string, edited: string) => string}
+ */
+function withLineBreaksOf(original, edited) {
+  if (edited === original.replace(/\r\n?/g, "\n")) return original;
+  return original.includes("\r\n") ? edited.replaceAll("\n", "\r\n") : edited;
+}
+
+/**
+ * The row gets the event `change` when `entered` has a new text.
  * @param {SchemaNode} node
  * @param {string} path
  * @param {string} text
  */
 export function control(node, path, text) {
-  const input = inputFor(node, text);
+  let input = inputFor(node, text);
   input.id = uniqueId();
   input.value = text;
   const error = html("div", { id: uniqueId(), class: "field-error message small", "aria-live": "polite" });
   const description = html("div", { id: uniqueId(), class: "muted small" }, help(node.description));
   input.setAttribute("aria-describedby", `${error.id} ${description.id}`);
+
+  let isShown = false;
+  const reveal = revealButton(node.name, isShown, (wanted) => (isShown = wanted));
+  function mask() {
+    reveal.hidden = !isSecret(node, input.value);
+    const isMasked = !reveal.hidden && !isShown;
+    input.classList.toggle("masked", isMasked);
+    if (input instanceof HTMLInputElement) input.type = isMasked ? "password" : "text";
+  }
+  reveal.addEventListener("click", mask);
+  mask();
+
+  /** @param {Event} event */
+  function paste(event) {
+    const area =
+      input instanceof HTMLInputElement && areaFor(input, /** @type {ClipboardEvent} */ (event).clipboardData?.getData("text") ?? "");
+    if (!area) return;
+
+    event.preventDefault();
+    const replaced = input;
+    input = area;
+    mask();
+    replaced.replaceWith(area);
+    area.focus();
+    area.dispatchEvent(new Event("change", { bubbles: true }));
+  }
+
   const row = html(
     "div",
-    { class: "field", "data-path": path },
+    { class: "field", "data-path": path, oninput: mask, onpaste: paste },
     div(
       "about",
       div("row", html("label", { for: input.id }, node.name), node.mandatory && badge("required"), caseBadges(node)),
@@ -98,7 +148,7 @@ export function control(node, path, text) {
     ),
     div(
       "entry",
-      input,
+      div("control", input, reveal),
       input instanceof HTMLInputElement && suggestions(input, node, path),
       error,
       !(input instanceof HTMLSelectElement) && div("muted small excerpt", typeHint(node)),
@@ -109,5 +159,5 @@ export function control(node, path, text) {
     fill(error, message);
     input.ariaInvalid = message ? "true" : null;
   }
-  return { row, input, explain };
+  return { row, entered: () => withLineBreaksOf(text, input.value), explain };
 }

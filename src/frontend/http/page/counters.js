@@ -3,7 +3,8 @@
 /** @import { Child } from "./dom.js" */
 /** @import { SchemaNode } from "./schema.js" */
 import { html, svg } from "./dom.js";
-import { withUnits } from "./values.js";
+import { concealed, isSecret } from "./secrets.js";
+import { inputText, withUnits } from "./values.js";
 import { badge } from "./widgets.js";
 
 const RATES_MAX = 30;
@@ -40,6 +41,7 @@ export class Meter {
    * @returns {Child[]}
    */
   show(place, node, value, time) {
+    if (isSecret(node, value)) return [concealed(node?.name ?? "value", inputText(value))];
     if (isDown(node, value)) return [badge(withUnits(node, value), "bad")];
     if (!isCounter(node) || !/^\d+$/.test(String(value))) return [withUnits(node, value)];
 

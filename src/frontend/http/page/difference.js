@@ -1,14 +1,26 @@
 // Shows data as lines, and a change as removed and added ones.
 
+/** @import { Child } from "./dom.js" */
 import { div, html } from "./dom.js";
-import { valueText } from "./values.js";
-import { badge, button } from "./widgets.js";
+import { parentOf, withoutKeys } from "./path.js";
+import { MASK, withoutPrivateKeys } from "./pem.js";
+import { childrenOf, nodeAt, nodeNamed } from "./schema.js";
+import { concealed, isSecret } from "./secrets.js";
+import { inputText } from "./values.js";
+import { badge, button, deferred } from "./widgets.js";
 
 /**
  * @typedef {{
  *   operation: keyof typeof KINDS, target: string, before?: unknown, after?: unknown, where?: string, point?: string, member?: string
  * }} Change
  */
+
+/** @typedef {{text: string, secret?: string}} Line A secret follows the text. */
+
+/** Data without a model, as in anydata, have only their names to go by. */
+const SECRET_NAME = /(key|password|passphrase|psk|secret)$/;
+
+const SCHEMA_PATH = /^(\/\w[\w.:-]*)+$/;
 
 const LINES_MAX = 200;
 const CHANGES_PER_PAGE = 100;
@@ -20,40 +32,103 @@ const KINDS = /** @type {const} */ ({
   remove: ["Deleted", "bad"],
 });
 
-/** @type {(data: object, indent?: string) => string[]} */
-export function dataLines(data, indent = "") {
+/**
+ * Converts an instance-identifier (RFC 7951, 6.11) to a path of the schema.
+ * @type {(identifier: string) => string}
+ */
+const withoutPredicates = (identifier) => identifier.replace(/\[[^=\]]*=(?:'[^']*'|"[^"]*"|concat\((?:'[^']*'|"[^"]*"|,)*\))\]/g, "");
+
+/**
+ * Returns a path for reading. That of an entry of a leaf-list contains its value, which can be secret.
+ * @type {(text: string, path: string) => Promise<string>}
+ */
+async function shownPath(text, path) {
+  const node = await nodeAt(path);
+  return node?.kind === "leaf-list" && node.type?.secret ? `${withoutKeys(path)}=${MASK}` : withoutPrivateKeys(text);
+}
+
+/** @type {(name: string, text: string, indent: string) => Line[]} */
+function valueLines(name, text, indent) {
+  if (!text.includes("\n")) return [{ text: `${name} ${text}` }];
+  const lines = text.replace(/\r?\n$/, "").split(/\r?\n/);
+  return [{ text: name }, ...lines.map((line) => ({ text: `${indent}  ${line}` }))];
+}
+
+/**
+ * @param {string | null} parent The path of the node that has the data, or null if they have no model.
+ * @param {object} data
+ * @param {(value: string) => boolean} isLeftOut
+ * @returns {Promise<Line[]>}
+ */
+export async function dataLines(parent, data, isLeftOut = () => false, indent = "") {
+  const nodes = parent === null ? [] : await childrenOf(parent);
   const members = Object.entries(data).filter(([member]) => !member.startsWith("@"));
-  return members.flatMap(([member, values]) =>
-    [values].flat().flatMap((value) => {
-      const name = indent + member.split(":").at(-1);
-      if (value === null) return name;
-      // The agent stores a hash of such a password.
-      if (typeof value === "string" && value.startsWith("$0$")) return `${name} ••••••••`;
-      return typeof value === "object" ? [`${name} {`, ...dataLines(value, `${indent}  `), `${indent}}`] : `${name} ${valueText(value)}`;
-    }),
-  );
+  const parts = members.flatMap(([member, values]) => {
+    const node = nodeNamed(nodes, member);
+    const name = indent + member.split(":").at(-1);
+    const path = parent === null || node?.kind.startsWith("any") ? null : `${parent}/${node?.step ?? member}`;
+
+    return [values].flat().map(async (value) => {
+      if (value === null) return [{ text: name }];
+      if (typeof value === "object")
+        return [{ text: `${name} {` }, ...(await dataLines(path, value, isLeftOut, `${indent}  `)), { text: `${indent}}` }];
+      if (isSecret(node, value) || (!node && SECRET_NAME.test(name))) return [{ text: `${name} `, secret: inputText(value) }];
+      if (typeof value === "string" && isLeftOut(value)) return [];
+
+      const text = inputText(value);
+      const target = withoutPredicates(text);
+      return valueLines(name, target !== text && SCHEMA_PATH.test(target) ? await shownPath(text, target) : text, indent);
+    });
+  });
+  return (await Promise.all(parts)).flat();
 }
 
-/** @type {(data: object) => HTMLElement} */
-export const dataText = (data) => html("pre", { class: "code text", tabindex: 0 }, dataLines(data).join("\n"));
-
-/** @type {(tag: "del" | "ins", data: unknown) => HTMLElement[]} */
-function side(tag, data) {
-  const all = dataLines(data ?? {});
-  const shown = all.length > LINES_MAX ? [...all.slice(0, LINES_MAX), `… ${(all.length - LINES_MAX).toLocaleString()} more lines`] : all;
-  return shown.map((line) => html(tag, { class: tag === "ins" ? "code good" : "code bad" }, line));
+/** @type {(lines: Line[]) => Child[]} */
+export function linesContent(lines) {
+  // Plain lines are joined, because a long text would have too many nodes.
+  const content = /** @type {Child[]} */ ([]);
+  let plain = "";
+  for (const [index, { text, secret }] of lines.entries()) {
+    plain += index > 0 ? `\n${text}` : text;
+    if (!secret) continue;
+    content.push(plain, concealed(text.trim(), secret));
+    plain = "";
+  }
+  return [...content, plain];
 }
 
-/** @type {(change: Change, action?: HTMLElement) => HTMLElement} */
-export function difference({ operation, target, before, after, where = "after", point, member }, action) {
+/** @type {(lines: Line[]) => HTMLElement} */
+export const dataText = (lines) => html("pre", { class: "code text", tabindex: 0 }, linesContent(lines));
+
+/** @type {(lines: Line[], max: number) => Line[]} */
+export const firstLines = (lines, max) =>
+  lines.length > max ? [...lines.slice(0, max), { text: `… ${(lines.length - max).toLocaleString()} more lines` }] : lines;
+
+/** @type {(tag: "del" | "ins", parent: string, data: unknown) => Promise<HTMLElement[]>} */
+async function side(tag, parent, data) {
+  const lines = firstLines(await dataLines(parent, data ?? {}), LINES_MAX);
+  return lines.map((line) => html(tag, { class: tag === "ins" ? "code good" : "code bad" }, linesContent([line])));
+}
+
+/**
+ * @param {Change} change
+ * @param {HTMLElement} [action]
+ * @param {string} path The target as in a URL. The agent writes targets with predicates instead.
+ */
+export function difference(change, action, path = withoutPredicates(change.target)) {
+  const { operation, target, before, after, where = "after", point, member } = change;
   const [text, tone] = KINDS[operation];
-  return div(
-    "difference",
-    div("row", badge(text, tone), div("code grow", target), member && badge(`only ${member}`), action),
-    side("del", before),
-    side("ins", after),
-    operation === "move" && div("code muted", point ? `${where} ${point}` : `to the ${where === "last" ? "last" : "first"} place`),
-  );
+
+  async function load() {
+    const place = point ? `${where} ${await shownPath(point, path)}` : `to the ${where === "last" ? "last" : "first"} place`;
+    return [
+      div("row", badge(text, tone), div("code grow", await shownPath(target, path)), member && badge(`only ${member}`), action),
+      ...(await side("del", parentOf(path), before)),
+      ...(await side("ins", parentOf(path), after)),
+      operation === "move" && div("code muted", place),
+    ];
+  }
+  return deferred(load, "difference");
 }
 
 /** @type {(changes: Change[]) => HTMLElement[]} */

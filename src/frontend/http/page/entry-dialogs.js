@@ -31,7 +31,7 @@ export async function exists(path, node) {
 async function askForKeys(list, node, verb, action) {
   const keys = node.kind === "list" ? (await describe(list)).children.slice(0, node.keys.length) : [node];
   const controls = keys.map((key) => control(key, key === node ? list : `${list}/${key.step}`, ""));
-  for (const { input } of controls) input.required = true;
+  for (const { row } of controls) row.querySelector("input, select, textarea")?.setAttribute("required", "");
   ask(
     `${verb} ${node.name}`,
     controls.map(({ row }) => row),
@@ -39,7 +39,7 @@ async function askForKeys(list, node, verb, action) {
     () =>
       action(
         keys,
-        keys.map((key, index) => parseValue(key, controls[index].input.value)),
+        keys.map((key, index) => parseValue(key, controls[index].entered())),
       ),
   );
 }

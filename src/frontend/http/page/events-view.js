@@ -1,10 +1,11 @@
 // The alarms, and the notifications of the member that answers as they happen.
 
 import { alarmsCard, deviceAlarms } from "./alarms.js";
-import { dataLines } from "./difference.js";
+import { dataLines, firstLines, linesContent } from "./difference.js";
 import { div, fill, html } from "./dom.js";
 import { cluster } from "./live.js";
 import { nameOf } from "./path.js";
+import { MASK } from "./pem.js";
 import { badge, card, heading, localTime } from "./widgets.js";
 
 const PAST_MS = 3_600_000;
@@ -12,14 +13,13 @@ const EVENTS_MAX = 500;
 const LINES_MAX = 40;
 const RETRY_MS = 2000;
 
-/** @typedef {{time: string, name: string, text: string}} DeviceEvent */
+/** @typedef {{time: string, name: string, text: string, lines: import("./difference.js").Line[]}} DeviceEvent The text has no secrets. */
 
-/** @type {(json: string) => DeviceEvent} */
-function parse(json) {
-  const { eventTime, ...content } = JSON.parse(json)["ietf-restconf:notification"];
-  const [[name, data]] = Object.entries(content);
-  const lines = dataLines([data].flat()[0]);
-  return { time: eventTime, name: nameOf(name), text: lines.slice(0, LINES_MAX).join("\n") + (lines.length > LINES_MAX ? "\n…" : "") };
+/** @type {(time: string, member: string, data: object) => Promise<DeviceEvent>} */
+async function eventOf(time, member, data) {
+  const all = await dataLines(`/${member}`, data).catch((error) => [{ text: error.message, secret: "" }]);
+  const lines = firstLines(all, LINES_MAX);
+  return { time, name: nameOf(member), lines, text: lines.map(({ text, secret }) => (secret ? text + MASK : text)).join("\n") };
 }
 
 /**
@@ -33,9 +33,10 @@ function listen(signal, start, receive) {
 
   source.addEventListener("open", () => (next = start));
   source.addEventListener("message", ({ data }) => {
-    const event = parse(data);
-    next = event.time;
-    if (event.name !== "replayComplete") receive(event);
+    const { eventTime, ...content } = JSON.parse(data)["ietf-restconf:notification"];
+    const [[member, value]] = Object.entries(content);
+    next = eventTime;
+    if (nameOf(member) !== "replayComplete") eventOf(eventTime, member, [value].flat()[0]).then(receive);
   });
   // The agent refuses a start in its future, so an attempt that has not opened is repeated without one.
   source.addEventListener("error", () => {
@@ -50,7 +51,10 @@ const rows = /** @type {WeakMap<DeviceEvent, HTMLElement>} */ (new WeakMap());
 
 /** @param {DeviceEvent} event */
 function eventRow(event) {
-  const { time, name, text } = event;
+  const known = rows.get(event);
+  if (known) return known;
+
+  const { time, name, text, lines } = event;
   const brief = text.replace(/\s*\n\s*/g, " · ");
   const summary = html(
     "summary",
@@ -60,7 +64,7 @@ function eventRow(event) {
     html("span", { class: "muted small" }, localTime(time)),
   );
 
-  const row = rows.get(event) ?? html("details", { class: "event" }, summary, div("code", text));
+  const row = html("details", { class: "event" }, summary, div("code", linesContent(lines)));
   rows.set(event, row);
   return row;
 }

@@ -4,6 +4,7 @@ import { invoke, member, read } from "./api.js";
 import { div, html } from "./dom.js";
 import { cluster } from "./live.js";
 import { ask, toast } from "./overlays.js";
+import { product } from "./product.js";
 import { stageLoad } from "./staged.js";
 import { labelled, notice } from "./widgets.js";
 
@@ -38,7 +39,7 @@ export function askForSupportArchive() {
     const { archive, summary } = await invoke("quorate-cluster", "get-support-archive", input);
     const bytes = Uint8Array.from(atob(archive), (letter) => letter.charCodeAt(0));
 
-    download("quorate-support.tar.gz", new Blob([bytes], { type: "application/gzip" }));
+    download(`${product.name.toLowerCase().replace(/\s+/g, "-")}-support.tar.gz`, new Blob([bytes], { type: "application/gzip" }));
     return div("message code", summary);
   }
   const fields = [

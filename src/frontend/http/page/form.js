@@ -10,7 +10,7 @@ import { followingWhen } from "./excluded.js";
 import { stepsOf } from "./path.js";
 import { poll } from "./polling.js";
 import { qualified } from "./schema.js";
-import { parseValue, valueText } from "./values.js";
+import { inputText, parseValue } from "./values.js";
 import { errorNotice } from "./widgets.js";
 
 /**
@@ -29,14 +29,14 @@ export async function checkValue(edit) {
 function field(node, target, stored, revision) {
   const name = qualified(node);
   const pending = editAt(target);
-  const { row, input, explain } = control(node, target, valueText(pending ? pending.value?.[name] : stored));
+  const { row, entered, explain } = control(node, target, inputText(pending ? pending.value?.[name] : stored));
   const mark = () => row.classList.toggle("edited", Boolean(editAt(target)));
   const facts = { target, revision, secret: node.type?.secret, before: stored === undefined ? undefined : { [name]: stored } };
 
   /** @param {string} text */
   async function enter(text) {
     revert(target);
-    if (text === valueText(stored)) return;
+    if (text === inputText(stored)) return;
     /** @type {import("./draft.js").Edit} */
     const edit =
       text === "" ? { ...facts, operation: "remove" } : { ...facts, operation: "replace", value: { [name]: parseValue(node, text) } };
@@ -44,10 +44,10 @@ function field(node, target, stored, revision) {
     if (edit.value) await checkValue(edit);
   }
 
-  input.addEventListener("change", () => {
-    const text = input.value;
+  row.addEventListener("change", () => {
+    const text = entered();
     explain("");
-    enter(text).catch((error) => input.value === text && explain(error.message));
+    enter(text).catch((error) => entered() === text && explain(error.message));
     mark();
   });
   mark();
@@ -89,12 +89,12 @@ export async function stateValues(path, leafs) {
     const items = leafs
       .filter((leaf) => Object.hasOwn(values, leaf.step))
       .map((leaf) => {
-        const shown = leaf.type?.secret ? "••••••••" : meter.show(leaf.step, leaf, values[leaf.step], time);
+        const shown = meter.show(leaf.step, leaf, values[leaf.step], time);
         return html(
           "div",
           { title: leaf.description },
           html("dt", { class: "muted small" }, leaf.name),
-          html("dd", { class: "code" }, shown),
+          html("dd", { class: "code lines" }, shown),
         );
       });
 

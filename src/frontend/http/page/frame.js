@@ -14,8 +14,9 @@ import { icon } from "./icons.js";
 import { cluster } from "./live.js";
 import { connectionNotice, memberChooser, memberNotice } from "./members.js";
 import { operationsView } from "./operations-view.js";
-import { ask } from "./overlays.js";
+import { ask, closeDialogs } from "./overlays.js";
 import { askForNewPassword } from "./password-dialog.js";
+import { logo, product } from "./product.js";
 import { signOut } from "./session.js";
 import { staged } from "./staged.js";
 import { switchTheme } from "./theme.js";
@@ -59,7 +60,7 @@ function topBar(links, signal) {
   return html(
     "header",
     {},
-    div("brand", html("img", { src: "/page/logo.svg", alt: "", width: 28, height: 28 }), "Quorate"),
+    div("brand", logo(28), product.name, product.version && div("muted small", product.version)),
     html("nav", { "aria-label": "Views" }, links),
     div(
       "row end grow",
@@ -85,14 +86,14 @@ export function frame(signal) {
     lifetime.abort();
     lifetime = new AbortController();
     main.dataset.view = view.name;
-    document.title = `${view.title} · Quorate`;
+    document.title = `${view.title} · ${product.name}`;
     for (const link of links) link.ariaCurrent = link.hash === `#${view.name}` ? "page" : null;
     fill(main, view.render(AbortSignal.any([signal, lifetime.signal])));
     main.focus({ preventScroll: true });
     scrollTo(0, 0);
   }
 
-  addEventListener("hashchange", () => document.querySelectorAll("dialog").forEach((dialog) => dialog.close()), { signal });
+  addEventListener("hashchange", closeDialogs, { signal });
   addEventListener("hashchange", route, { signal });
   member.watch(signal, () => {
     delete main.dataset.view;

@@ -2,10 +2,12 @@
 
 import { ApiError, replacingCookie, request } from "./api.js";
 import { div, fill, html } from "./dom.js";
+import { logo, product } from "./product.js";
 import { signIn } from "./session.js";
 import { errorNotice, exclusive, heading, labelled } from "./widgets.js";
 
 export function loginView() {
+  document.title = product.name;
   const name = html("input", { autocomplete: "username", autocapitalize: "none", required: true, autofocus: true });
   const password = html("input", { type: "password", autocomplete: "current-password", required: true });
   const outcome = div("outcome");
@@ -29,8 +31,8 @@ export function loginView() {
     html(
       "form",
       { class: "card stack", onsubmit: exclusive(submit) },
-      html("img", { src: "/page/logo.svg", alt: "", width: 44, height: 44 }),
-      heading("Sign in to Quorate", location.host),
+      logo(44),
+      heading(`Sign in to ${product.name}`, product.version ? `Version ${product.version} on ${location.host}` : location.host),
       banner,
       labelled("User name", name),
       labelled("Password", password),

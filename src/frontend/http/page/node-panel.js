@@ -4,7 +4,7 @@
 /** @import { SchemaNode } from "./schema.js" */
 import { readShown } from "./api.js";
 import { caseBadges, help } from "./control.js";
-import { dataText } from "./difference.js";
+import { dataLines, dataText } from "./difference.js";
 import { div, html } from "./dom.js";
 import { editAround, editAt, revert, stage } from "./draft.js";
 import { exists } from "./entry-dialogs.js";
@@ -14,9 +14,10 @@ import { icon } from "./icons.js";
 import { ListTable } from "./list-table.js";
 import { actionsCard } from "./operations-view.js";
 import { inform } from "./overlays.js";
-import { isOperational, keysOf, linkTo, listOf, nameOf, prefixesOf } from "./path.js";
+import { isOperational, keysOf, linkTo, listOf, nameOf, parentOf, prefixesOf } from "./path.js";
 import { childrenWithData, markData } from "./presence.js";
 import { describe, hasEntries, isField, isWrapper, qualified } from "./schema.js";
+import { valueText } from "./values.js";
 import { badge, button, card, deferred, emptyState, heading, notice } from "./widgets.js";
 
 /** The text of a subtree has this many entries of each list. */
@@ -27,7 +28,7 @@ function showAsText(path, node) {
   async function load() {
     const isList = node && hasEntries(node) && keysOf(path).length === 0;
     const { value } = await readShown(path, { "sublist-limit": TEXT_ENTRIES_MAX, limit: isList ? TEXT_ENTRIES_MAX : undefined });
-    const text = dataText(node ? { [node.name]: value ?? [] } : (value ?? {}));
+    const text = dataText(await dataLines(parentOf(path), node ? { [qualified(node)]: value ?? [] } : (value ?? {})));
     return [div("muted small", `Each list shows its first ${TEXT_ENTRIES_MAX} entries. Pending changes are not included.`), text];
   }
   inform([node?.name ?? "All data", ...keysOf(path)].join(" "), deferred(load, "stack"));
@@ -45,11 +46,11 @@ function title(path, node, action) {
 
   const links = prefixesOf(path).flatMap((prefix) => [
     html("a", { href: linkTo(listOf(prefix)) }, nameOf(prefix)),
-    keysOf(prefix).length > 0 && html("a", { href: linkTo(prefix) }, keysOf(prefix).join(" ")),
+    keysOf(prefix).length > 0 && html("a", { href: linkTo(prefix) }, keysOf(prefix).map(valueText).join(" ")),
   ]);
   return [
     html("nav", { class: "crumbs small", "aria-label": "Path" }, html("a", { href: linkTo("") }, "Device"), links),
-    heading([node.name, ...keysOf(path)].join(" "), help(node.description), badge(node.module), other, asText, action),
+    heading([node.name, ...keysOf(path).map(valueText)].join(" "), help(node.description), badge(node.module), other, asText, action),
   ];
 }
 
@@ -115,6 +116,16 @@ async function contents(path, stateTitle = "State") {
 }
 
 /**
+ * Returns the table of a leaf-list with secrets, which appears on request.
+ * @type {(path: string, node: SchemaNode) => HTMLElement}
+ */
+function secretEntries(path, node) {
+  const show = async () => place.replaceWith(await new ListTable(path, node, "").render());
+  const place = div("card", emptyState("list", "The entries are secret", button(`Show ${node.name}`, show)));
+  return place;
+}
+
+/**
  * Returns the place to show for a path. A list without keys on the way comes first, so that the user can choose an entry.
  * @param {string} wanted
  */
@@ -152,7 +163,7 @@ export async function nodePanel(wanted, reload) {
     return [
       ...title(path, node),
       rest && notice("info", `Choose an entry to see its ${nameOf(rest)}.`),
-      await new ListTable(path, node, rest).render(),
+      node.type?.secret ? secretEntries(path, node) : await new ListTable(path, node, rest).render(),
     ];
   }
   const isOptional = node && (isEntry || (node.presence && node.config));

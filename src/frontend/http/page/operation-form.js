@@ -3,9 +3,10 @@
 /** @import { OperationTree, SchemaNode } from "./schema.js" */
 import { member, post } from "./api.js";
 import { control, help } from "./control.js";
-import { dataText } from "./difference.js";
-import { div, html } from "./dom.js";
+import { dataLines, dataText } from "./difference.js";
+import { div, fill, html } from "./dom.js";
 import { ask } from "./overlays.js";
+import { Progress } from "./progress.js";
 import { qualified } from "./schema.js";
 import { parseValue } from "./values.js";
 import { button, notice } from "./widgets.js";
@@ -28,8 +29,8 @@ function group({ node, children }, path) {
 
 /** @type {(node: SchemaNode, path: string) => Part} */
 function field(node, path) {
-  const { row, input } = control(node, path, "");
-  return { element: row, value: () => parseValue(node, input.value) };
+  const { row, entered } = control(node, path, "");
+  return { element: row, value: () => parseValue(node, entered()) };
 }
 
 /** @type {(node: SchemaNode, create: () => Part) => Part} */
@@ -72,10 +73,36 @@ export function askForOperation(tree, instance) {
 
   // The operations of the agent concern the whole cluster, and members do not pass them on.
   const target = node.module.startsWith("quorate-cluster") ? null : member.value;
-  async function run() {
-    const url = instance ? `/restconf/data${path}` : `/restconf/operations${path}`;
-    const output = await post(url, node.module, input.value(), { member: target ?? undefined });
-    return div("stack", notice("good", `${node.name} has succeeded.`), Object.keys(output).length > 0 && dataText(output));
+  const url = instance ? `/restconf/data${path}` : `/restconf/operations${path}`;
+  const running = div("outcome stack");
+
+  /** @param {AbortSignal} closed */
+  async function run(closed) {
+    fill(running);
+    const given = input.value();
+    const progress = new Progress();
+    const stopped = new AbortController();
+    const status = notice(
+      "info",
+      div("grow", `${node.name} is running…`),
+      button("Stop", () => stopped.abort()),
+    );
+    fill(running, progress.element, status);
+
+    try {
+      const options = { signal: AbortSignal.any([closed, stopped.signal]), onProgress: progress.add.bind(progress) };
+      const output = await post(url, node.module, given, { member: target ?? undefined }, options);
+      const lines = await dataLines(path, output, (value) => progress.repeats(value));
+      return div("stack", notice("good", `${node.name} has succeeded.`), lines.length > 0 && dataText(lines));
+    } catch (error) {
+      if (!stopped.signal.aborted) throw error;
+      return notice("warning", `${node.name} was stopped. It may have had an effect already.`);
+    } finally {
+      status.remove();
+      if (progress.element.hidden) fill(running);
+    }
   }
-  ask(target ? `${node.name} on ${target}` : node.name, [div("muted small", help(node.description)), input.element], "Run", run);
+
+  const content = [div("muted small", help(node.description)), input.element, running];
+  ask(target ? `${node.name} on ${target}` : node.name, content, "Run", run);
 }

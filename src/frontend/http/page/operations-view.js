@@ -13,6 +13,9 @@ const HIDDEN = [
   /^quorate-cluster:(cluster-init|factory-reset|fall-back|get-support-archive|take-)/,
 ];
 
+/** These modules come with the agent. Their operations follow those of the device. */
+const OF_AGENT = /^(quorate-cluster|ietf-(ssh|tls)-common)$/;
+
 /** @type {(tree: OperationTree, instance: string) => HTMLElement} */
 function operationRow(tree, instance) {
   const { name, description } = tree.node;
@@ -33,12 +36,12 @@ export async function actionsCard(path) {
 function cards(all, text) {
   const found = all.filter(({ node }) => `${qualified(node)} ${node.description}`.toLowerCase().includes(text.toLowerCase()));
   const modules = [...new Set(found.map(({ node }) => node.module))];
-  modules.sort((a, b) => Number(a === "quorate-cluster") - Number(b === "quorate-cluster") || a.localeCompare(b));
+  modules.sort((a, b) => Number(OF_AGENT.test(a)) - Number(OF_AGENT.test(b)) || a.localeCompare(b));
 
   if (modules.length === 0) return [div("card", emptyState("operations", "No operations", "Actions are on the page of their node."))];
   return modules.map((module) =>
     card(
-      module,
+      module === "quorate-cluster" ? "Cluster and management" : module,
       found.filter(({ node }) => node.module === module).map((tree) => operationRow(tree, "")),
     ),
   );

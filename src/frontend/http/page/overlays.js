@@ -11,19 +11,23 @@ export function toast(message) {
   setTimeout(() => message.remove(), 8000);
 }
 
+export const closeDialogs = () => document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
+
 /**
  * Opens a dialog. It stays open if the action fails, or returns an element to show.
  * @param {string} title
  * @param {import("./dom.js").Child[]} content
  * @param {string} verb
- * @param {() => unknown} action
+ * @param {(closed: AbortSignal) => unknown} action
  */
 export function ask(title, content, verb, action) {
   const dialog = html("dialog", { "aria-label": title });
   const outcome = div("outcome");
+  const lifetime = new AbortController();
   async function submit() {
+    fill(outcome);
     try {
-      const result = await action();
+      const result = await action(lifetime.signal);
       if (result instanceof Element) fill(outcome, result);
       else dialog.close();
       if (dialog.open) fill(cancel, "Close");
@@ -34,6 +38,7 @@ export function ask(title, content, verb, action) {
   const cancel = button("Cancel", () => dialog.close());
   const actions = div("row end", cancel, html("button", { class: "primary" }, verb));
   dialog.append(html("form", { class: "stack", onsubmit: exclusive(submit) }, html("h2", {}, title), content, outcome, actions));
+  dialog.addEventListener("close", () => lifetime.abort());
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.querySelector("input, select, textarea")?.setAttribute("autofocus", "");

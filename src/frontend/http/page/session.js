@@ -2,6 +2,7 @@
 
 import { ApiError, member, request, user } from "./api.js";
 import { toast } from "./overlays.js";
+import { base64 } from "./pem.js";
 import { errorNotice } from "./widgets.js";
 
 const RENEWAL_MS = 60_000;
@@ -12,7 +13,7 @@ const RENEWAL_MS = 60_000;
  */
 export async function signIn(credentials) {
   const headers = new Headers();
-  if (credentials) headers.set("Authorization", `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(credentials)))}`);
+  if (credentials) headers.set("Authorization", `Basic ${base64(credentials)}`);
   const { body } = await request("/session", {}, { method: "POST", headers });
   if (user.value === null || member.value === null) member.set(body.member ?? null);
   user.set(body.user);

@@ -8,8 +8,10 @@ import { isExcluded } from "./excluded.js";
 import { icon } from "./icons.js";
 import { cluster } from "./live.js";
 import { currentPath, isOperational, isWithin, linkTo, nameOf, parentOf, withKeysOf, withoutKeys } from "./path.js";
+import { MASK } from "./pem.js";
 import { childrenWithData, markData } from "./presence.js";
-import { describe, isField, isWrapper, search } from "./schema.js";
+import { describe, isField, isWrapper, nodeAt, search } from "./schema.js";
+import { isSecret } from "./secrets.js";
 import { button, deferred } from "./widgets.js";
 
 const TYPING_PAUSE_MS = 150;
@@ -78,7 +80,7 @@ function match(path, title) {
 async function valueMatches(text) {
   /** @type {{matches: {path: string, value: string}[], more: boolean}} */
   const { matches, more } = (await readShown("", { search: text })).value;
-  const links = matches.map(({ path, value }) => match(path, value));
+  const links = await Promise.all(matches.map(async ({ path, value }) => match(path, isSecret(await nodeAt(path), value) ? MASK : value)));
   return links.length > 0 ? [...links, more && div("padded muted", "There are more.")] : div("padded muted", "No value has this text.");
 }
 

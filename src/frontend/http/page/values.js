@@ -1,6 +1,7 @@
 // Converts between the text in a form and values in JSON (RFC 7951, 6).
 
 /** @import { MemberType, SchemaNode } from "./schema.js" */
+import { MASK, binaryValue, hasPrivateKey } from "./pem.js";
 
 /** The text for a leaf of the type `empty`. */
 export const PRESENT = "present";
@@ -8,12 +9,24 @@ export const PRESENT = "present";
 const BIT_RATE = /^(k|m|g|kilo|mega|giga)?(?:bps|bits?(?:\/|[ -]per[ -])s(?:ec(?:ond)?)?)$/i;
 const PREFIXES = ["", "k", "M", "G", "T"];
 
-/** @param {unknown} value */
-export function valueText(value) {
+/**
+ * Returns the text in a form. It can be a secret.
+ * @param {unknown} value
+ */
+export function inputText(value) {
   if (value === undefined) return "";
   if (value === "") return '""';
   if (Array.isArray(value) && value[0] === null) return PRESENT;
   return typeof value === "object" ? JSON.stringify(value, null, 2) : String(value);
+}
+
+/**
+ * Returns the text for a place that has no button to show a private key.
+ * @param {unknown} value
+ */
+export function valueText(value) {
+  const text = inputText(value);
+  return hasPrivateKey(text) ? MASK : text;
 }
 
 /**
@@ -42,7 +55,7 @@ export function withUnits(node, value) {
 }
 
 /** @type {(member: MemberType, text: string) => unknown} */
-function parseAs({ encoding, values, ranges = [] }, text) {
+function parseAs({ encoding, values, ranges = [], binary }, text) {
   if (values && !values.includes(text)) {
     // The module of an identity can be left out.
     const identities = values.filter((value) => value.endsWith(`:${text}`));
@@ -58,7 +71,8 @@ function parseAs({ encoding, values, ranges = [] }, text) {
         ? Number(text)
         : undefined;
     case "string":
-      return text === '""' ? "" : text;
+      if (text === '""') return "";
+      return binary ? binaryValue(text) : text;
   }
 }
 
@@ -74,6 +88,6 @@ export function parseValue({ name, type }, text) {
   // With this prefix, the agent hashes a password (RFC 7317, 3.5).
   if (type.name?.endsWith("crypt-hash") && !/^\$\d\$/.test(text)) return `$0$${text}`;
   const value = type.members.map((member) => parseAs(member, text)).find((it) => it !== undefined);
-  if (value === undefined) throw new Error(`“${text}” is not a valid ${name}. Allowed: ${type.text}`);
+  if (value === undefined) throw new Error(`“${type.secret ? MASK : valueText(text)}” is not a valid ${name}. Allowed: ${type.text}`);
   return value;
 }

@@ -1,7 +1,7 @@
 //! Finds the nodes that look like secrets, for diagnostic output. Ordinary reads show them.
 
 use super::{SECRET_ENDINGS, has_ending, holds_text, hyphenated, node_ids};
-use crate::yang::schema::{NacmExtension, NodeId, NodeKind, Schema, Type};
+use crate::yang::schema::{ACCESS_CONTROL, NacmExtension, NodeId, NodeKind, Schema, Type};
 use crate::yang::tree::{Child, Container, Text};
 use std::collections::BTreeSet;
 
@@ -84,6 +84,33 @@ impl Schema {
             || self.looks_secret(id);
 
         self.is_secret(id) || is_suspect || self.ancestors(id).chain([id]).any(is_denied)
+    }
+
+    /// Returns whether a screen shows the value of a node only on request. Unlike `is_confidential`,
+    /// it spares keys, references, the access rules, and most names that merely suggest a secret.
+    pub fn is_shown_on_request(&self, id: NodeId) -> bool {
+        let upwards = std::iter::successors(Some(id), |id| self.node(*id).parent);
+        let denied = upwards.filter(|id| self.node(*id).nacm == NacmExtension::DefaultDenyAll);
+        // The parameters of an operation inherit its extension, which only says who may call it.
+        let is_denied = denied.last().is_some_and(|outermost| {
+            !matches!(self.node(outermost).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+                && *self.module_of(outermost).name != *ACCESS_CONTROL
+        });
+
+        let node = self.node(id);
+        let is_name_or_flag = matches!(
+            node.type_id().map(|id| self.type_facts(id)),
+            Some(
+                Type::Boolean
+                    | Type::Empty
+                    | Type::Enumeration(_)
+                    | Type::Identityref(_)
+                    | Type::Leafref { .. }
+            )
+        );
+
+        self.is_typed_unseen(id)
+            || (self.is_secret(id) || is_denied) && !node.is_key() && !is_name_or_flag
     }
 
     /// Returns whether the name and the type of a leaf suggest a secret.

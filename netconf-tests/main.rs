@@ -62,6 +62,7 @@ mod opendaylight;
 mod participants;
 mod plain_tcp;
 mod private_candidates;
+mod program_paths;
 mod push_receiver;
 mod readme;
 mod references;

@@ -63,6 +63,7 @@ mod participants;
 mod plain_tcp;
 mod private_candidates;
 mod program_paths;
+mod progress;
 mod push_receiver;
 mod readme;
 mod references;

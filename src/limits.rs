@@ -298,6 +298,10 @@ pub(crate) const FORMER_LINEAGES_MAX: usize = 16;
 pub(crate) const COMMAND_WAIT_S: u64 = 120;
 /// Milliseconds after which a command says that it waits for the agent.
 pub(crate) const COMMAND_NOTICE_MS: u64 = 3_000;
+/// Milliseconds without output after which a long command shows its progress on a terminal.
+pub(crate) const PROGRESS_DELAY_MS: u64 = 500;
+/// Milliseconds between two updates of that progress. A slow serial console must keep up with them.
+pub(crate) const PROGRESS_INTERVAL_MS: u64 = 250;
 /// Seconds for which a member tries to join one that takes over.
 pub(crate) const FOLLOW_WAIT_S: u64 = 120;
 /// Milliseconds after which a node gives up a `rejoin`, and goes on with its own data.

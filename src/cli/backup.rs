@@ -9,6 +9,7 @@ use crate::daemon::configuration::{DEFAULT_SOCKET, Overrides, Settings};
 use crate::daemon::recovery::backup::{is_encrypted, write_backup};
 use crate::daemon::recovery::takeover::{RestoredNode, restore};
 use crate::runtime::pace::Pace;
+use crate::runtime::progress_line::{self, ProgressLine};
 use anyhow::Context;
 use clap::Args;
 use std::io::{self, Write as _};
@@ -61,7 +62,11 @@ impl BackupArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let file = self.file.display();
         anyhow::ensure!(!self.file.exists(), "{file} exists already: choose another name");
+
+        let progress = ProgressLine::start("Connecting to the agent");
         let mut client = NetconfClient::connect(&self.socket)?;
+
+        progress_line::step("Waiting for a snapshot");
         let mut seen = status(&mut client)?.snapshot.index;
         let reply = call(&mut client, "take-snapshot", Vec::new())?;
         let wanted: u64 = reply.get("index").context("the agent did not name a snapshot")?;
@@ -82,6 +87,8 @@ impl BackupArguments {
         pace.apply();
         let directory = Path::new(reply.value("data-directory").unwrap_or_default());
         write_backup(directory, &self.file)?;
+        drop(progress);
+
         let revision = reply.value("revision").unwrap_or_default();
         let authority = match state.cluster_name {
             Some(_) => {
@@ -111,12 +118,15 @@ impl BackupArguments {
 impl RestoreArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let Self { models, data_dir, node_name, source } = self;
+        let progress = ProgressLine::start("Reading the settings");
         let settings = Settings::load(models.overrides(Overrides {
             data_dir,
             node_name,
             ..Overrides::default()
         }))?;
         let RestoredNode { name, revision, before_unconfirmed } = restore(&source, &settings)?;
+        drop(progress);
+
         if let Some(base) = before_unconfirmed {
             writeln!(
                 io::stdout(),

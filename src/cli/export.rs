@@ -2,6 +2,7 @@
 
 use super::shell::run_script;
 use crate::daemon::configuration::DEFAULT_SOCKET;
+use crate::runtime::progress_line::{self, Counted, ProgressLine, SharedOutput};
 use crate::runtime::random;
 use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
@@ -9,6 +10,7 @@ use quorate_model::base::BASE_NAMESPACE;
 use quorate_protocols::shell::load::EXPORT_HEADING;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
+use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -43,6 +45,8 @@ enum ExportFormat {
 
 impl ExportArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let _progress = ProgressLine::start("Opening the output");
+
         match self.file.as_deref().filter(|file| *file != Path::new("-")) {
             Some(file) => {
                 self.save(file).with_context(|| format!("cannot export to {}", file.display()))?
@@ -69,6 +73,7 @@ impl ExportArguments {
         let part = target.with_file_name(format!("quorate-export-{:x}.part", random::number()?));
         let file = File::options().write(true).create_new(true).mode(0o600).open(&part)?;
         let saved = self.write(&file).and_then(|()| {
+            progress_line::step("Writing the file to the disk");
             file.sync_all()?;
             fs::rename(&part, &target)?;
             Ok(File::open(target.parent().unwrap_or(&target))?.sync_all()?)
@@ -77,7 +82,7 @@ impl ExportArguments {
         saved.inspect_err(|_| drop(fs::remove_file(&part)))
     }
 
-    fn write(&self, output: impl Write) -> anyhow::Result<()> {
+    fn write(&self, output: impl Write + AsFd) -> anyhow::Result<()> {
         let extension = self.file.as_ref().and_then(|file| file.extension()?.to_str());
         let (format, head, tail) =
             match self.format.or_else(|| ExportFormat::from_str(extension?, true).ok()) {
@@ -88,7 +93,9 @@ impl ExportArguments {
                 // An import refuses an empty file.
                 Some(ExportFormat::Set) => ("set", format!("{EXPORT_HEADING}\n"), ""),
             };
-        let mut output = BufWriter::new(output);
+
+        progress_line::counted_step("Exporting the configuration", None);
+        let mut output = BufWriter::new(Counted(SharedOutput(output)));
         output.write_all(head.as_bytes())?;
         let end = run_script(
             &self.socket,
@@ -101,7 +108,7 @@ impl ExportArguments {
         let end = end?;
         ensure!(end.status == 0, end.complaints.trim_start_matches("error: ").to_owned());
         for warning in end.complaints.lines() {
-            writeln!(io::stderr(), "{warning}")?;
+            writeln!(SharedOutput(io::stderr()), "{warning}")?;
         }
         output.write_all(&[&unwritten?, tail.as_bytes()].concat())?;
         Ok(output.flush()?)

@@ -4,6 +4,7 @@ use super::file::read_text;
 use super::shell::run_script;
 use crate::daemon::configuration::DEFAULT_SOCKET;
 use crate::runtime::connection::ShellEnd;
+use crate::runtime::progress_line::{self, ProgressLine, SharedOutput, size_text};
 use clap::Args;
 use quorate_model::management::export_mark::ExportMarks;
 use quorate_protocols::shell::NOTHING_TO_COMMIT;
@@ -67,7 +68,13 @@ impl ImportArguments {
             true => ("configure", "compare; commit check; discard"),
             false => ("configure exclusive", "commit comment import; exit"),
         };
-        let end = self.load(begin, &files, end, &mut io::stdout())?;
+
+        // The line begins after the files are read, because the writer of a pipe may ask for a password.
+        let size = size_text(u64::try_from(files.iter().map(|it| it.text.len()).sum::<usize>())?);
+        let action = if self.dry_run { "validating" } else { "committing" };
+        let progress = ProgressLine::start(&format!("Loading and {action} {size}"));
+        let end = self.load(begin, &files, end, &mut SharedOutput(io::stdout()))?;
+
         let has_rules = files.iter().skip(1).any(|file| file.text.contains("ietf-netconf-acm"));
         let mut complaints: Vec<&str> = end.complaints.lines().collect();
         complaints.retain(|line| !(has_rules && line.contains("the text has no nacm")));
@@ -76,6 +83,8 @@ impl ImportArguments {
 
         let status = if was_unchanged { 0 } else { end.status };
         let names = self.names_for_complaints(&files, status);
+        drop(progress);
+
         for line in
             complaints.iter().filter(|it| it.starts_with("error: ") || it.starts_with("warning: "))
         {
@@ -119,6 +128,7 @@ impl ImportArguments {
     /// Returns the name of the first file that cannot be loaded, or else those of all files.
     fn names_for_complaints(&self, files: &[ImportedFile], status: u8) -> String {
         let is_faulty = |file: &&ImportedFile| {
+            progress_line::step(&format!("Looking for the error in {}", file.name));
             let tried =
                 self.load("configure", std::slice::from_ref(*file), "discard", &mut io::sink());
             tried.is_ok_and(|end| end.status != 0)

@@ -6,6 +6,7 @@ use crate::daemon::configuration::{DEFAULT_FILE, Overrides, Settings};
 use crate::daemon::logging;
 use crate::daemon::startup::compiled;
 use crate::daemon::startup::review::{FindingKind, review};
+use crate::runtime::progress_line::ProgressLine;
 use clap::{Args, Subcommand};
 use quorate_protocols::shell::words::printable;
 use std::io::{self, Write as _};
@@ -105,8 +106,11 @@ impl ModelsCommand {
 impl ModelCheckArguments {
     fn run(self) -> anyhow::Result<ExitCode> {
         let Self { models, data } = self;
+        let progress = ProgressLine::start("Reading the settings");
         let findings =
             review(Settings::load(models.overrides(Overrides::default()))?, data.as_deref())?;
+        drop(progress);
+
         let (mut text, mut counts) = (String::new(), Vec::new());
         for (kind, name, plural) in [
             (FindingKind::Error, "error", "errors"),

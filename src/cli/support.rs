@@ -2,7 +2,9 @@
 
 use super::client::NetconfClient;
 use super::cluster::call;
+use super::cluster::state::count_members;
 use crate::daemon::configuration::DEFAULT_SOCKET;
+use crate::runtime::progress_line::{self, ProgressLine};
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -41,7 +43,13 @@ impl SupportArguments {
         ensure!(self.file != Path::new("-"), "the archive needs a file, such as lab.tar.gz");
         ensure!(!self.file.exists(), "{file} exists already: choose another name");
 
+        let progress = ProgressLine::start("Connecting to the agent");
         let mut client = NetconfClient::connect(&self.socket)?;
+
+        progress_line::step("Collecting diagnostics");
+        if let Some(members) = count_members(&mut client, |_| true)? {
+            progress_line::step(&format!("Collecting diagnostics from {members}"));
+        }
         let input = Vec::from_iter(self.with_configuration.then_some(("with-configuration", "")));
         let reply = call(&mut client, "get-support-archive", input)?;
         let archive =
@@ -49,7 +57,10 @@ impl SupportArguments {
         // The archive does not depend on this.
         drop(client.close());
 
+        progress_line::step("Writing the archive");
         write_new(&self.file, &archive).with_context(|| format!("cannot write {file}"))?;
+        drop(progress);
+
         let mut output = io::stdout();
         for line in reply.value("summary").unwrap_or_default().lines() {
             writeln!(output, "{}", printable(line))?;

@@ -3,6 +3,7 @@
 use super::run::ModelArguments;
 use crate::daemon::configuration::Overrides;
 use crate::daemon::recovery::verify::{SnapshotReport, VerificationReport, verify};
+use crate::runtime::progress_line::ProgressLine;
 use clap::Args;
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -56,14 +57,18 @@ pub(super) struct VerifyArguments {
 
 impl VerifyArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let report =
-            match verify(&self.directory, self.models.overrides(Overrides::default()), self.save) {
-                Ok(report) => report,
-                Err(error) => {
-                    super::report(&error);
-                    return Ok(ExitCode::from(NOT_CHECKED));
-                }
-            };
+        let progress = ProgressLine::start("Reading the settings");
+        let verified =
+            verify(&self.directory, self.models.overrides(Overrides::default()), self.save);
+        drop(progress);
+
+        let report = match verified {
+            Ok(report) => report,
+            Err(error) => {
+                super::report(&error);
+                return Ok(ExitCode::from(NOT_CHECKED));
+            }
+        };
         let text = match self.json {
             true => serde_json::to_string_pretty(&report)? + "\n",
             false => report_text(&report),

@@ -21,6 +21,7 @@ pub(crate) mod plain_files;
 pub(crate) mod plugin_files;
 pub(crate) mod priority;
 pub(crate) mod progress;
+pub(crate) mod progress_line;
 pub(crate) mod random;
 pub(crate) mod rare_line;
 pub(crate) mod recent_log;

@@ -19,6 +19,7 @@ pub(super) use self::planned_stop::check_planned_stop;
 pub(super) use self::recovery::{MAY_BE_STORED, await_restart, wait_for};
 use super::client::{AgentStuck, NetconfClient};
 use crate::daemon::configuration::DEFAULT_SOCKET;
+use crate::runtime::progress_line::ProgressLine;
 use crate::status::element::XmlElement;
 use crate::status::state::ClusterStatus;
 use crate::status::text::{NOT_SERVING, why_not_serving};
@@ -290,9 +291,18 @@ impl ClusterArguments {
     }
 
     fn run_in_session(self) -> anyhow::Result<ExitCode> {
+        let can_take_long = matches!(
+            self.command,
+            ClusterCommand::Flip { .. }
+                | ClusterCommand::SwitchModels { .. }
+                | ClusterCommand::FinishUpgrade
+        );
+        let progress = can_take_long.then(|| ProgressLine::start("Connecting to the agent"));
         let mut client = NetconfClient::connect(&self.socket)?;
         let CommandOutput { result, note, status } =
             carry_out(&mut client, &self.socket, self.command)?;
+        drop(progress);
+
         io::stdout().write_all(result.as_bytes())?;
         io::stderr().write_all(note.as_bytes())?;
         // The result has been received, so an error does not matter. A node that was removed stops

@@ -2,9 +2,15 @@
 
 use super::{call, state};
 use crate::cli::client::NetconfClient;
+use crate::runtime::progress_line;
 use crate::status::state::ClusterStatus;
 
 pub(super) fn flip(client: &mut NetconfClient, site: &str, force: bool) -> anyhow::Result<String> {
+    progress_line::step(&format!("Moving the votes to {site}"));
+    if let Some(members) = state::count_members(client, |it| it.value("site") == Some(site))? {
+        progress_line::step(&format!("Moving the votes to {members} of {site}"));
+    }
+
     let mut input = vec![("to", site)];
     input.extend(force.then_some(("force", "true")));
     call(client, "flip", input)?;

@@ -1,7 +1,7 @@
 //! Reads the container `cluster-state` from the agent.
 
-use crate::cli::client::NetconfClient;
-use crate::runtime::clock;
+use crate::cli::client::{AgentRefusal, NetconfClient};
+use crate::runtime::{clock, progress_line};
 use crate::status::element::XmlElement;
 use crate::status::state::ClusterStatus;
 use anyhow::Context;
@@ -33,6 +33,29 @@ pub(in crate::cli) fn alarm_cause(
     let Some(state) = read(client, "alarm")? else { return Ok(None) };
     let alarm = state.all("alarm").find(|alarm| alarm.value("id") == Some(id));
     Ok(alarm.and_then(|alarm| alarm.value("cause")).map(str::to_owned))
+}
+
+/// Returns a text such as "3 members" for the line of progress, or `None` if no member matches.
+///
+/// Without such a line, it asks the agent nothing. A user who may not read the members gets `None`.
+pub(in crate::cli) fn count_members(
+    client: &mut NetconfClient,
+    matches: impl Fn(&XmlElement) -> bool,
+) -> anyhow::Result<Option<String>> {
+    if !progress_line::is_active() {
+        return Ok(None);
+    }
+
+    let state = match read(client, "member") {
+        Err(error) if error.is::<AgentRefusal>() => None,
+        state => state?,
+    };
+    let members = state.iter().flat_map(|state| state.all("member"));
+    Ok(match members.filter(|member| matches(member)).count() {
+        0 => None,
+        1 => Some("1 member".to_owned()),
+        count => Some(format!("{count} members")),
+    })
 }
 
 /// Reads the whole state.

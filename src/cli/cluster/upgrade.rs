@@ -3,6 +3,7 @@
 use super::recovery::wait_for;
 use super::{call, state};
 use crate::cli::client::NetconfClient;
+use crate::runtime::progress_line;
 use std::path::Path;
 
 const NOT_SWITCHED: &str =
@@ -16,6 +17,7 @@ fn value(client: &mut NetconfClient, leaf: &str) -> anyhow::Result<String> {
 
 /// Raises the feature level. If it stays and members offer new models, waits until these are in force.
 pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Result<String> {
+    progress_line::step("Finishing the upgrade");
     let (level, members) = (value(client, "feature-level")?, state::read(client, "member")?);
     let offered =
         members.iter().flat_map(|it| it.all("member")).find_map(|it| it.value("offered-schema-id"));
@@ -23,7 +25,9 @@ pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Resul
     let Some(offered) = offered else {
         return Ok(format!("The cluster uses feature level {}.", value(client, "feature-level")?));
     };
+
     // A switch ends the session.
+    progress_line::step("Waiting for the upgrade to take effect");
     wait_for(NOT_SWITCHED, || {
         let read = |leaf| {
             NetconfClient::connect(socket).and_then(|mut client| value(&mut client, leaf)).ok()
@@ -47,9 +51,12 @@ pub(super) fn switch_models(
     accept_loss: bool,
 ) -> anyhow::Result<String> {
     let state = state::read(client, "member")?;
-    let mut members = state.iter().flat_map(|state| state.all("member"));
-    let offered = members.find_map(|member| member.value("offered-schema-id"));
+    let members = Vec::from_iter(state.iter().flat_map(|state| state.all("member")));
+    let offers = Vec::from_iter(members.iter().filter_map(|it| it.value("offered-schema-id")));
+    let offered = offers.first().copied();
 
+    let (offering, all) = (offers.len(), members.len());
+    progress_line::step(&format!("Switching modules: {offering} of {all} members have new ones"));
     call(client, "switch-models", vec![("accept-loss", &accept_loss.to_string())])?;
     let Some(offered) = offered else {
         return Ok(
@@ -58,6 +65,7 @@ pub(super) fn switch_models(
     };
 
     // A switch ends the session.
+    progress_line::step("Waiting until this member serves the new modules");
     let is_in_force = || -> anyhow::Result<bool> {
         let client = &mut NetconfClient::connect(socket)?;
         Ok(value(client, "schema-id")? == offered && value(client, "phase")? == "ready")

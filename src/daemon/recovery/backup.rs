@@ -3,6 +3,7 @@
 use crate::daemon::migration::former;
 use crate::runtime::disk::backup::BackupWriter;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::progress_line::{self, Counted};
 use crate::runtime::random;
 use anyhow::Context;
 use quorate_cluster::storage::{
@@ -66,13 +67,18 @@ fn open_files(directory: &Path) -> io::Result<Vec<(String, File)>> {
 }
 
 fn copy(files: Vec<(String, File)>, out: File, path: &Path) -> anyhow::Result<()> {
+    let lengths = files.iter().map(|(_, file)| Ok(file.metadata()?.len()));
+    progress_line::counted_step("Writing the backup", Some(lengths.sum::<io::Result<u64>>()?));
+
     let mut writer = BackupWriter::begin(out)?;
     for (name, file) in files {
-        writer.add(&name, file.metadata()?.len(), file)?;
+        writer.add(&name, file.metadata()?.len(), Counted(file))?;
     }
     let (name, log) = empty_log(1);
     writer.add(&name, u64::try_from(log.len())?, log.as_slice())?;
     writer.finish()?;
+
+    progress_line::counted_step("Reading the backup back", None);
     let backup = ReadOnlyDisk::open(path)?;
     // Encrypted files are copied as they are, and their checksums need no key.
     match MemberIdentity::read(&backup) {

@@ -14,7 +14,7 @@ use crate::peer::authority::MemberKey;
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
 use crate::runtime::disk::read_only::ReadOnlyDisk;
-use crate::runtime::{clock, random};
+use crate::runtime::{clock, progress_line, random};
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::input::SnapshotContent;
@@ -110,7 +110,10 @@ pub(crate) struct RestoredNode {
 /// If the source cannot be read, or the directory belongs to a node. After any other error, no node
 /// starts with the directory.
 pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<RestoredNode> {
+    progress_line::step("Loading the models");
     let schema = models::load(settings, Compiler::ChildProcess)?.schema;
+
+    progress_line::counted_step("Checking and loading the data", None);
     let from: Arc<dyn Disk> = Arc::new(settings.storage_keys.unlock(ReadOnlyDisk::open(source)?)?);
     schema.set_earlier_models(former::load(&*from, schema.schema_id)?);
     let (former, state, log) = read_source(&from, &schema)?;
@@ -136,6 +139,8 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     let boot = Boot { counter, nonce: 0 };
     let identity =
         MemberIdentity { lineage: new_lineage()?, incarnation: takeover.survivor, boot, ..former };
+
+    progress_line::step("Writing the data directory");
     let written = fill(settings, &identity, &first, &schema);
     give_to_owner(&settings.data_dir)?;
     let before_unconfirmed = last.confirmed.as_ref().map(|pending| pending.base_revision);

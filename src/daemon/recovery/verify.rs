@@ -14,6 +14,7 @@ use crate::daemon::startup::start::{is_alone, without_credentials};
 use crate::peer::read_credentials;
 use crate::runtime::disk::OpenError;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
+use crate::runtime::progress_line;
 use crate::service::write::startup::STARTUP_FILE;
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
@@ -135,7 +136,11 @@ pub(crate) fn verify(
     save: Option<PathBuf>,
 ) -> anyhow::Result<VerificationReport> {
     let settings = Settings::load(overrides)?;
+
+    progress_line::step("Loading the models");
     let schema = models::load(&settings, Compiler::ChildProcess)?.schema;
+
+    progress_line::step("Opening the data");
     let mut report = VerificationReport {
         directory: directory.display().to_string(),
         is_backup: directory.is_file(),
@@ -203,6 +208,8 @@ impl Verification<'_> {
                 .push("the next start deletes all data for a factory reset".to_owned());
             return Ok(());
         }
+
+        progress_line::counted_step("Checking the files", None);
         match verify_events(&*self.disk) {
             Ok(files) => self.report.notes.extend(files.iter().map(|file| {
                 format!(
@@ -219,6 +226,8 @@ impl Verification<'_> {
             self.credentials(&identity, &stored);
             self.next_start(&identity);
         }
+
+        progress_line::counted_step("Loading the snapshot and the log", None);
         if directory::old_identity(&*self.disk)?.is_some() {
             return self.old_format(&identity, &stored);
         }
@@ -277,6 +286,8 @@ impl Verification<'_> {
     /// left out.
     fn save(&mut self, state: &State, own: Incarnation) -> anyhow::Result<()> {
         let Some(file) = &self.save else { return Ok(()) };
+        progress_line::step("Saving the configuration");
+
         let running = state.confirmed.as_ref().map_or(&state.running, |pending| &pending.base);
         let text =
             write_document(&state.shared_models(&self.schema), &running.view(state.name_of(own)));
@@ -407,6 +418,8 @@ impl Verification<'_> {
 
     /// Checks the state that results from the snapshot and the log against the models.
     fn state(&mut self, state: &State) {
+        progress_line::step("Validating the configuration");
+
         self.report.revision = Some(state.revision.0);
         self.report.running_bytes = state.measure_memory();
         if let (Some(member), Some(cluster_identity)) =

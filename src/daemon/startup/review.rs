@@ -4,6 +4,7 @@ use super::recipe::ModelRecipe;
 use super::{check, models, trial};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::ModuleChoice;
+use crate::runtime::progress_line;
 use anyhow::{Context, ensure};
 use quorate_cluster::misfits::misfits_of_text;
 use quorate_model::yang::libyang::CompileError;
@@ -42,7 +43,10 @@ pub(crate) fn review(
         );
         settings.modules.push(ModuleChoice { name: "*".to_owned(), revision: None });
     }
+    progress_line::step("Looking for the modules");
     let options = ModelRecipe::of(&settings)?.options(None)?;
+
+    progress_line::step(&format!("Compiling {} modules and their imports", options.modules.len()));
     // This error also names the features that would resolve it.
     let first = trial::try_models(&options)
         .err()
@@ -72,6 +76,7 @@ pub(crate) fn review(
         findings.entry(FindingKind::Secret).or_default().push(line);
     }
     if let Some(data) = data {
+        progress_line::step("Checking the data");
         findings.insert(
             FindingKind::Misfit,
             misfits_in(&settings, data, &Arc::new(schema))

@@ -3,7 +3,7 @@
 
 use super::backup::{BackupContents, contents};
 use super::{LOCK, OpenError, names, take_lock};
-use crate::runtime::pace;
+use crate::runtime::{pace, progress_line};
 use quorate_cluster::storage::{Cipher, Disk, DiskError};
 use rustix::fs::FlockOperation;
 use std::fs::File;
@@ -127,6 +127,7 @@ impl Disk for ReadOnlyDisk {
             }
             let mut bytes = vec![0; length];
             opened.read_exact_at(&mut bytes, start)?;
+            progress_line::count(length);
             Ok(bytes)
         };
         read().map_err(|error| DiskError::of("reading", file, error))

@@ -19,6 +19,7 @@ mod notifications;
 mod operational;
 mod operations;
 mod order;
+mod pages;
 mod plant;
 mod ported;
 mod protocol;

@@ -80,7 +80,8 @@ fn check_answer(input: &[u8], _: &mut Chance) -> bool {
     let root = JsonParser::new(&schema, seed, ParsedContent::Configuration)
         .object(None, CORPUS[2])
         .unwrap();
-    let mut answer = ProviderAnswer::new(root.iter().next().unwrap().0, Default::default(), seed);
+    let mut answer =
+        ProviderAnswer::new(root.iter().next().unwrap().0, Default::default(), seed, None);
     let added = answer.add(&schema, &format!("{{\"data\":{}}}", String::from_utf8_lossy(input)));
     let Ok(reports) = added.and_then(|()| answer.finish(&schema)).map(|it| [it.report]) else {
         return false;

@@ -19,6 +19,7 @@ pub(crate) mod later_paths;
 pub(crate) mod masking;
 pub(crate) mod message;
 pub(crate) mod offers;
+pub(crate) mod pieces;
 mod planted;
 pub(crate) mod requests;
 pub(crate) mod state;

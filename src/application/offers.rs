@@ -68,6 +68,8 @@ pub(crate) struct ProviderOffer {
     pub(crate) deadline_ms: u64,
     pub(crate) parallel: u64,
     pub(crate) cache_ms: u64,
+    /// True if it returns the entries of its list in a fixed order, and takes `after` and `limit`.
+    pub(crate) is_ordered: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -89,6 +91,7 @@ struct PathParameters {
     deadline_ms: Option<u64>,
     parallel: Option<u64>,
     cache_ms: Option<u64>,
+    ordered: Option<bool>,
 }
 
 impl Offers {
@@ -101,10 +104,20 @@ impl Offers {
         let linger_ms = within("linger-ms", given.linger_ms, 0, 0..=STATE_AGE_MS_MAX)?;
         let logins = given.logins.then_some(given.deadline_ms.unwrap_or(PARTICIPANT_DEADLINE_MS));
         let mut offers = Self { linger_ms, logins, ..Self::default() };
-        for PathParameters { path, deadline_ms, parallel, cache_ms } in given.providers {
+        for PathParameters { path, deadline_ms, parallel, cache_ms, ordered } in given.providers {
+            let path = state_path(schema, &path)?;
+            let is_ordered = ordered == Some(true);
+            if is_ordered && schema.keys(path.node).is_empty() {
+                let path = printable(&path.text);
+                return Err(invalid(format!(
+                    "{path} is no list with keys, so it cannot be ordered"
+                )));
+            }
+
             let deadlines = 1..=APPLICATION_DEADLINE_MS_MAX;
             offers.providers.push(ProviderOffer {
-                path: state_path(schema, &path)?,
+                path,
+                is_ordered,
                 deadline_ms: within("deadline-ms", deadline_ms, PROVIDER_DEADLINE_MS, deadlines)?,
                 parallel: within("parallel", parallel, 1, 1..=PROVIDER_PARALLEL_MAX)?,
                 cache_ms: within("cache-ms", cache_ms, 0, 0..=STATE_AGE_MS_MAX)?,

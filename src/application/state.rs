@@ -3,6 +3,7 @@
 use super::edits::parse_edits;
 use super::message::{invalid, parameters, printable};
 use super::offers::Offers;
+use super::pieces::{ListPiece, PieceExtent};
 use super::state_tree::StateTree;
 use super::xml_data::state_json;
 use quorate_model::datastore::edit::EditOperation;
@@ -39,6 +40,9 @@ pub(crate) struct ProviderAnswer {
     /// The positions in `instances`, which keeps the order of the provider.
     positions: BTreeMap<InstancePath, usize>,
     notes: StateNotes,
+    /// `None` if the provider was asked for all entries.
+    piece: Option<ListPiece>,
+    extent: PieceExtent,
 }
 
 /// The valid part of the answer of a provider.
@@ -47,6 +51,8 @@ pub(crate) struct ProvidedState {
     pub(crate) report: DeviceReport,
     /// The reason why something is left out.
     pub(crate) loss: Option<String>,
+    /// Empty unless the provider was asked for a piece.
+    pub(crate) extent: PieceExtent,
 }
 
 /// A provider whose state is missing from a reply.
@@ -55,6 +61,8 @@ pub(crate) struct FailedProvider {
     pub(crate) path: KeyedPath,
     pub(crate) application: String,
     pub(crate) reason: String,
+    /// True if the reason is the size of the answer. Then it contains no data.
+    pub(crate) is_too_large: bool,
 }
 
 #[derive(Deserialize)]
@@ -74,7 +82,7 @@ struct KeyedValue<'a> {
 
 impl ProviderAnswer {
     /// Returns an answer without data for the provider of `node`.
-    pub(crate) fn new(node: NodeId, keys: PathKeys, seed: Seed) -> Self {
+    pub(crate) fn new(node: NodeId, keys: PathKeys, seed: Seed, piece: Option<ListPiece>) -> Self {
         Self {
             node,
             keys,
@@ -82,6 +90,8 @@ impl ProviderAnswer {
             instances: Vec::new(),
             positions: BTreeMap::new(),
             notes: StateNotes::default(),
+            piece,
+            extent: PieceExtent::default(),
         }
     }
 
@@ -114,6 +124,11 @@ impl ProviderAnswer {
                 }
             };
             let json = value.map(|it| state_json(schema, self.node, it.get())).transpose()?;
+            if let Some((piece, json)) = self.piece.as_ref().zip(json.as_deref())
+                && piece.parent == parent
+            {
+                piece.count((schema, &parser), &self.keys, json, &mut self.extent)?;
+            }
             let value =
                 json.as_deref().map(|it| self.own_entries(schema, &parser, it)).transpose()?;
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
@@ -199,7 +214,7 @@ impl ProviderAnswer {
     /// Returns the state as a tree from the root.
     ///
     /// # Errors
-    /// An entry is repeated, or all data are invalid.
+    /// An entry is repeated, or all data are invalid. A piece can be followed by valid ones.
     pub(crate) fn finish(self, schema: &Schema) -> Result<ProvidedState, String> {
         let mut tree = StateTree::default();
         for (parent, data) in self.instances {
@@ -220,10 +235,10 @@ impl ProviderAnswer {
         let marks =
             self.notes.marks.iter().map(|(path, mark)| (key_path(schema, path), *mark)).collect();
         match loss {
-            Some(reason) if tree.root.is_empty() => Err(reason),
+            Some(reason) if tree.root.is_empty() && self.piece.is_none() => Err(reason),
             loss => {
                 let report = DeviceReport { root: tree.root, marks, nodes: vec![self.node] };
-                Ok(ProvidedState { report, loss })
+                Ok(ProvidedState { report, loss, extent: self.extent })
             }
         }
     }
@@ -232,7 +247,7 @@ impl ProviderAnswer {
 impl FailedProvider {
     /// Returns the error for a request that cannot do without this provider.
     pub(crate) fn error(&self, schema: &Schema) -> RequestError {
-        let Self { path: KeyedPath { node, text: path, .. }, application, reason } = self;
+        let Self { path: KeyedPath { node, text: path, .. }, application, reason, .. } = self;
         let message = format!("the application {application} has not provided {path}: {reason}");
         let info = |element: &'static str, text: &String| ErrorInfo::Quorate {
             element: element.into(),
@@ -251,6 +266,7 @@ pub(crate) fn read_parameters(
     schema: &Schema,
     path: &KeyedPath,
     keys: &KeyValues,
+    piece: Option<&ListPiece>,
     deadline_ms: u128,
 ) -> String {
     let (node, path) = (path.node, json!(path.text));
@@ -258,6 +274,7 @@ pub(crate) fn read_parameters(
     if !keys.is_empty() {
         text += &format!(",\"keys\":{}", keys_text(schema, node, keys));
     }
+    text.extend(piece.map(|piece| piece.parameters(schema)));
     text + "}"
 }
 
@@ -412,7 +429,8 @@ fn invalid_data(schema: &Schema, error: &DataError) -> String {
     format!("it sent invalid data: {}", describe(schema, error))
 }
 
-fn schema_path(schema: &Schema, node: NodeId) -> InstancePath {
+/// Returns the path of a node without any keys.
+pub(crate) fn schema_path(schema: &Schema, node: NodeId) -> InstancePath {
     let way: Vec<NodeId> = [node].into_iter().chain(schema.ancestors(node)).collect();
     way.iter().rev().fold(InstancePath::default(), |path, node| path.child(*node, Selector::None))
 }

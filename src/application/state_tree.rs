@@ -149,7 +149,7 @@ fn remove(schema: &Schema, own: &mut Container, path: &[InstanceStep], bytes: &m
 }
 
 /// Returns the memory of a node, roughly.
-pub(super) fn size(child: ChildRef<'_>) -> usize {
+pub(crate) fn size(child: ChildRef<'_>) -> usize {
     match child {
         ChildRef::Leaf(value) => BYTES_PER_LEAF + value.len(),
         ChildRef::Any(xml) => BYTES_PER_NODE + xml.len(),

@@ -1,12 +1,13 @@
 //! Collects the state that a request needs from all sources.
 
-use super::provider::Provider;
+use super::pages::PageEnd;
+use super::provider::{Provider, ProviderQuestion};
 use super::{Device, StateWorker, lock};
 use crate::application::state::{FailedProvider, ProvidedState};
-use quorate_model::management::filter::demand::Demand;
+use quorate_model::management::filter::demand::{Demand, KeyValues};
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::management::operational::device::DeviceReport;
-use quorate_model::yang::schema::NodeId;
+use quorate_model::yang::schema::{NodeId, Schema};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -23,6 +24,8 @@ pub(crate) struct GatheredState {
     pub(crate) failed: Vec<FailedProvider>,
     /// The nodes for which sources were consulted.
     pub(crate) sources: Vec<NodeId>,
+    /// Set if the reports have only the wanted page of the selected list.
+    pub(crate) page_end: Option<PageEnd>,
 }
 
 impl Device {
@@ -59,7 +62,8 @@ impl Device {
         providers.iter().any(|provider| provider.link.name() == application && provider.has_keys())
     }
 
-    async fn gather_from(
+    /// Does the same as `gather`, with only the providers that `is_asked` accepts.
+    pub(super) async fn gather_from(
         &self,
         user: &str,
         demand: &Demand,
@@ -104,22 +108,24 @@ impl Device {
         let mut reads = Vec::new();
         for provider in lock(&self.table).providers.iter().filter(|provider| is_asked(provider)) {
             let path = provider.offer.path.clone();
-            let mut keys = demand.keys_at(&self.worker.schema, path.node);
-            if !path.keys.agree_with(&keys) {
-                continue;
-            }
-            keys.extend(path.keys.0.clone());
+            let Some(keys) = keys_for(&self.worker.schema, &path, demand) else { continue };
+            let question = ProviderQuestion { keys, piece: None };
 
             let user = Arc::from(user);
             let provider = Arc::clone(provider);
-            reads.push((path, async move { provider.read(user, keys).await }));
+            reads.push((path, async move { provider.read(user, question).await }));
         }
         reads
     }
 }
 
 impl GatheredState {
-    fn add_answer(&mut self, path: KeyedPath, answer: Result<ProvidedState, FailedProvider>) {
+    /// Adds the answer of the provider of `path`.
+    pub(super) fn add_answer(
+        &mut self,
+        path: KeyedPath,
+        answer: Result<ProvidedState, FailedProvider>,
+    ) {
         self.sources.push(path.node);
         match answer {
             Ok(provided) => {
@@ -132,6 +138,16 @@ impl GatheredState {
             Err(failed) => self.failed.push(failed),
         }
     }
+}
+
+/// Returns the keys with which the provider of `path` is asked, or `None` if `demand` needs others.
+pub(super) fn keys_for(schema: &Schema, path: &KeyedPath, demand: &Demand) -> Option<KeyValues> {
+    let mut keys = demand.keys_at(schema, path.node);
+    if !path.keys.agree_with(&keys) {
+        return None;
+    }
+    keys.extend(path.keys.0.clone());
+    Some(keys)
 }
 
 /// Runs the futures at the same time in this task, and returns their outputs in their order.

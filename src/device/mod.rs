@@ -11,6 +11,7 @@ pub(crate) mod mailbox;
 mod offered;
 pub(crate) mod order;
 pub(crate) mod output;
+pub(crate) mod pages;
 mod provider;
 pub(crate) mod receipts;
 pub(crate) mod record;

@@ -4,8 +4,9 @@ use super::link::ApplicationLink;
 use super::{StateWorker, lock};
 use crate::application::message::ResponsePiece;
 use crate::application::offers::ProviderOffer;
+use crate::application::pieces::ListPiece;
 use crate::application::state::{FailedProvider, ProvidedState, ProviderAnswer, read_parameters};
-use crate::limits::PROVIDER_FAILURES_LOGGED;
+use crate::limits::{PROVIDER_FAILURES_LOGGED, PROVIDER_PIECES_MAX};
 use crate::runtime::clock;
 use crate::runtime::fair_queue::{FairQueue, QueuePermit};
 use crate::runtime::memory;
@@ -43,12 +44,20 @@ pub(super) struct Provider {
     /// The reads that the application may have open. The users take turns.
     turns: FairQueue,
     is_gone: AtomicBool,
-    open: Mutex<BTreeMap<KeyValues, Weak<SharedAnswer>>>,
+    open: Mutex<BTreeMap<ProviderQuestion, Weak<SharedAnswer>>>,
     cache: Mutex<Option<CachedAnswer>>,
     log: Mutex<RareLine>,
 }
 
-/// The last answer of a provider with `cache-ms`.
+/// The state that a provider is asked for.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ProviderQuestion {
+    pub(super) keys: KeyValues,
+    /// `None` stands for all entries with these keys.
+    pub(super) piece: Option<ListPiece>,
+}
+
+/// The last answer of a provider with `cache-ms`. Pieces are not cached.
 struct CachedAnswer {
     keys: KeyValues,
     expires: Instant,
@@ -57,7 +66,7 @@ struct CachedAnswer {
 
 /// The reason why a provider has returned no state.
 #[derive(Debug, Clone, thiserror::Error)]
-enum ReadError {
+pub(super) enum ReadError {
     #[error("it is not connected")]
     NotConnected,
     #[error("it has disconnected")]
@@ -66,14 +75,24 @@ enum ReadError {
     Busy { deadline_ms: u64 },
     #[error("it has not answered within {deadline_ms} ms")]
     Timeout { deadline_ms: u64 },
-    #[error("its answer has more than {} MiB", memory::shares().state() >> 20)]
-    TooLong,
+    /// It has advice for the reader.
+    #[error("its answer has more than {mib} MiB: {0}", mib = memory::shares().state() >> 20)]
+    TooLong(&'static str),
+    #[error("it is ordered, but has not continued after the entry in `after`")]
+    Stuck,
+    #[error("the page is not complete after {PROVIDER_PIECES_MAX} reads")]
+    TooManyPieces,
     /// The application has answered with this error.
     #[error("{0}")]
     Failed(String),
     /// Its data do not fit the models.
     #[error("{0}")]
     Invalid(String),
+}
+
+impl ReadError {
+    /// The advice for a page that is too large.
+    pub(super) const SMALLER_PAGES: &str = "ask for fewer entries, with `?limit=100` in RESTCONF";
 }
 
 impl Provider {
@@ -96,6 +115,12 @@ impl Provider {
         !self.offer.path.keys.0.is_empty()
     }
 
+    /// Returns whether its list can be read in pages. A list of configuration cannot, because the
+    /// entries of running have no place in the order of the provider.
+    pub(super) fn has_pages(&self) -> bool {
+        self.offer.is_ordered && !self.worker.schema.node(self.offer.path.node).config
+    }
+
     pub(super) fn is_connected(&self) -> bool {
         !self.is_gone.load(Ordering::Relaxed)
     }
@@ -106,24 +131,24 @@ impl Provider {
         drop(self.worker.computations.with_deferred_drop(lock(&self.cache).take()));
     }
 
-    /// Returns a tree from the root that has at least the state of the entries with `keys`.
+    /// Returns a tree from the root that has at least the state that is asked for.
     pub(super) async fn read(
         &self,
         user: Arc<str>,
-        keys: KeyValues,
+        question: ProviderQuestion,
     ) -> Result<ProvidedState, FailedProvider> {
-        if let Some(tree) = self.cached(&keys) {
+        if let Some(tree) = self.cached(&question) {
             return Ok(tree);
         }
 
         let deadline_ms = self.offer.deadline_ms;
         let deadline = Instant::now() + Duration::from_millis(deadline_ms);
-        let shared = self.shared_answer(&keys);
+        let shared = self.shared_answer(&question);
         let answer = async {
             tokio::select! {
                 biased;
                 _ = shared.answer.wait() => {}
-                () = self.answer_in_turn(&user, &keys, deadline, &shared) => {}
+                () = self.answer_in_turn(&user, &question, deadline, &shared) => {}
             }
             shared.answer.wait().await
         };
@@ -138,13 +163,34 @@ impl Provider {
             }
         };
 
+        Err(self.failure(&error))
+    }
+
+    /// Logs an error, and returns it in the form for a reply.
+    pub(super) fn failure(&self, error: &ReadError) -> FailedProvider {
         let reason = error.to_string();
         self.note_failure(&reason);
-        Err(FailedProvider {
+        FailedProvider {
             path: self.offer.path.clone(),
             application: self.link.name().to_owned(),
             reason,
-        })
+            is_too_large: matches!(error, ReadError::TooLong(_)),
+        }
+    }
+
+    /// Returns how to read less than the answer to `question`.
+    fn advice(&self, question: &ProviderQuestion) -> &'static str {
+        let (schema, node) = (&self.worker.schema, self.offer.path.node);
+        if question.piece.is_some() {
+            ReadError::SMALLER_PAGES
+        } else if self.has_pages() {
+            "read this list in pages, with `?limit=1000` in RESTCONF or as a table at the command \
+             line, and name one entry of each list above it"
+        } else if schema.keys(node).is_empty() || schema.node(node).config {
+            "only a state list with keys and an `ordered` provider of its own can be read in pages"
+        } else {
+            "the application must declare this provider `ordered`, so that it can be read in pages"
+        }
     }
 
     /// Tells the application that the agent has not taken all of an answer.
@@ -166,10 +212,10 @@ impl Provider {
         }
     }
 
-    fn shared_answer(&self, keys: &KeyValues) -> Arc<SharedAnswer> {
+    fn shared_answer(&self, question: &ProviderQuestion) -> Arc<SharedAnswer> {
         let mut open = lock(&self.open);
         open.retain(|_, answer| answer.strong_count() > 0);
-        if let Some(shared) = open.get(keys).and_then(Weak::upgrade)
+        if let Some(shared) = open.get(question).and_then(Weak::upgrade)
             && !shared.answer.initialized()
         {
             return shared;
@@ -180,11 +226,12 @@ impl Provider {
             asker: Semaphore::new(1),
             was_asked: AtomicBool::new(false),
         });
-        open.insert(keys.clone(), Arc::downgrade(&shared));
+        open.insert(question.clone(), Arc::downgrade(&shared));
         shared
     }
 
-    fn cached(&self, keys: &KeyValues) -> Option<ProvidedState> {
+    fn cached(&self, question: &ProviderQuestion) -> Option<ProvidedState> {
+        let ProviderQuestion { keys, piece: None } = question else { return None };
         let cache = lock(&self.cache);
         let cached = cache.as_ref()?;
 
@@ -197,7 +244,7 @@ impl Provider {
     async fn answer_in_turn(
         &self,
         user: &Arc<str>,
-        keys: &KeyValues,
+        question: &ProviderQuestion,
         deadline: Instant,
         shared: &SharedAnswer,
     ) {
@@ -209,7 +256,7 @@ impl Provider {
                 if !shared.answer.initialized() {
                     shared.was_asked.store(true, Ordering::Relaxed);
                     // Only the holder of the permit sets the answer.
-                    drop(shared.answer.set(self.fetch(keys, deadline, &turn).await));
+                    drop(shared.answer.set(self.fetch(question, deadline, &turn).await));
                 }
                 return;
             }
@@ -222,7 +269,7 @@ impl Provider {
 
     async fn fetch(
         &self,
-        keys: &KeyValues,
+        question: &ProviderQuestion,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, ReadError> {
@@ -230,14 +277,14 @@ impl Provider {
             return Err(ReadError::NotConnected);
         }
         // The read that had the turn before may cover this one.
-        if let Some(tree) = self.cached(keys) {
+        if let Some(tree) = self.cached(question) {
             return Ok(tree);
         }
 
-        let tree = self.ask(keys, deadline, turn).await?;
-        if self.offer.cache_ms > 0 && self.is_connected() {
+        let tree = self.ask(question, deadline, turn).await?;
+        if self.offer.cache_ms > 0 && question.piece.is_none() && self.is_connected() {
             let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
-            let cached = CachedAnswer { keys: keys.clone(), expires, state: tree.clone() };
+            let cached = CachedAnswer { keys: question.keys.clone(), expires, state: tree.clone() };
             let old = lock(&self.cache).replace(cached);
             drop(self.worker.computations.with_deferred_drop(old));
         }
@@ -246,7 +293,7 @@ impl Provider {
 
     async fn ask(
         &self,
-        keys: &KeyValues,
+        question: &ProviderQuestion,
         deadline: Instant,
         turn: &Arc<QueuePermit>,
     ) -> Result<ProvidedState, ReadError> {
@@ -255,13 +302,15 @@ impl Provider {
         let path = &self.offer.path;
 
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-        let params = read_parameters(&worker.schema, path, keys, left_ms);
+        let ProviderQuestion { keys, piece } = question;
+        let params = read_parameters(&worker.schema, path, keys, piece.as_ref(), left_ms);
         let mut asking = self.link.ask("read", params);
         // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
         // more of them.
         asking.keep(Arc::clone(turn));
 
-        let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed);
+        let mut answer =
+            ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, piece.clone());
         let mut total_bytes = 0;
         let mut is_complete = false;
         while !is_complete {
@@ -276,7 +325,7 @@ impl Provider {
             let bytes = text.len();
             total_bytes += bytes;
             if total_bytes > memory::shares().state() {
-                return Err(ReadError::TooLong);
+                return Err(ReadError::TooLong(self.advice(question)));
             }
 
             let add = move |schema: &Schema| answer.add(schema, &text).map(|()| answer);

@@ -3,6 +3,7 @@
 use super::exchange::{Exchange, reply_encoding};
 use super::preconditions::Preconditions;
 use super::reply::HttpReply;
+use crate::device::pages::{PageEnd, PageRequest, WantedPages};
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::limits::SHORT_FILTER_ELEMENTS;
@@ -12,9 +13,9 @@ use quorate_model::management::instances::{content_at, instance_steps, part_of};
 use quorate_model::management::path_edit::{key_of, key_path};
 use quorate_model::management::read::{DataSource, ReadOutput};
 use quorate_model::management::request::ViewScope;
-use quorate_model::yang::path::{InstancePath, InstanceStep};
-use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
-use quorate_model::yang::tree::{Child, Container, ContainerRef};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
+use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
+use quorate_model::yang::tree::{Child, Container, ContainerRef, Entries, Seed};
 use quorate_model::yang::xpath::Origins;
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::page::{
@@ -39,8 +40,10 @@ struct FoundData {
     is_stale: bool,
     /// The `Link` to the next page, if the target is a page and not the last one.
     next_page: Option<String>,
-    /// The number of entries in the whole list, if the target is a page.
+    /// The number of entries in the whole list, if the target is a page and it is known.
     entry_count: Option<usize>,
+    /// Set if an ordered provider has returned only the page.
+    page_end: Option<PageEnd>,
 }
 
 impl FoundData {
@@ -163,7 +166,7 @@ impl Exchange<'_> {
             None => selection.read(schema, None),
         };
 
-        let Answered { output, cluster, incomplete, is_stale, version, .. } =
+        let Answered { output, cluster, incomplete, is_stale, version, page_end, .. } =
             self.session.read(read, options).await?;
         let ReadOutput::Data(tree, late, origins, provenance) = output else {
             unreachable!("this read returns data")
@@ -186,6 +189,7 @@ impl Exchange<'_> {
             is_stale,
             next_page: None,
             entry_count: None,
+            page_end,
         })
     }
 
@@ -210,6 +214,7 @@ impl Exchange<'_> {
             // Only state contains URLs of this server, such as those of the streams.
             web_origin: if is_configuration { None } else { Some(self.origin()) },
             resource: has_version.then(|| key_path(schema, path)),
+            pages: wanted_pages(selection),
             ..ReadOptions::default()
         }
     }
@@ -250,7 +255,17 @@ impl Exchange<'_> {
     ) -> Result<FoundData, HttpFault> {
         let schema = Arc::clone(self.session.schema());
         let whole_entries = selection.with_whole_entries(&schema);
-        let mut found = self.find(whole_entries.as_ref().unwrap_or(selection), scope, None).await?;
+        let has_pages = self.session.has_pages(node);
+        let first = whole_entries.as_ref().filter(|_| !has_pages).unwrap_or(selection);
+        let mut found = self.find(first, scope, None).await?;
+        if let Some(end) = found.page_end.take() {
+            return Ok(self.provided_page(found, &page, node, end));
+        }
+
+        // The list has other sources beside its ordered provider, so the page is cut here.
+        if let Some(whole_entries) = whole_entries.as_ref().filter(|_| has_pages) {
+            found = self.find(whole_entries, scope, None).await?;
+        }
         let Some(list) = found.target.clone() else { return Ok(found) };
 
         let end = page.end();
@@ -285,6 +300,24 @@ impl Exchange<'_> {
         Ok(FoundData { next_page, entry_count: Some(count), ..found })
     }
 
+    /// Completes a page that came from an ordered provider.
+    fn provided_page(
+        &self,
+        mut found: FoundData,
+        page: &ListPage,
+        node: NodeId,
+        PageEnd { next_after, count }: PageEnd,
+    ) -> FoundData {
+        // A list that exists can have an empty page.
+        if found.target.is_none() && count != Some(0) {
+            found.target = Some(Child::List(Entries::new(OrderedBy::User, Seed::default())));
+        }
+
+        let last = next_after.map(|keys| InstanceStep { node, selector: Selector::Keys(keys) });
+        let next_page = last.map(|last| self.next_page(Some(&last), page.end()));
+        FoundData { next_page, entry_count: count, ..found }
+    }
+
     /// Returns the link to the page that begins at position `end`, after the entry `last`.
     fn next_page(&self, last: Option<&InstanceStep>, end: usize) -> String {
         let schema = self.session.schema();
@@ -297,7 +330,8 @@ impl Exchange<'_> {
         let step = resource_path(schema, &InstancePath(Vec::from_iter(last.cloned())));
         let start = match step.split_once('=') {
             Some((_, keys)) => {
-                parameters.retain(|parameter| !parameter.starts_with("after="));
+                // An ordered provider has only one order, and `after` excludes that parameter.
+                parameters.retain(|it| !it.starts_with("after=") && !it.starts_with("order="));
                 // The value is decoded twice: as a parameter, and then key by key.
                 format!("after={}", keys.replace('%', "%25"))
             }
@@ -305,6 +339,24 @@ impl Exchange<'_> {
         };
 
         format!("<{}?{}&{start}>; rel=\"next\"", uri.path(), parameters.join("&"))
+    }
+}
+
+/// Returns the parts of lists that the reply needs. A search needs all entries.
+fn wanted_pages(selection: &DataSelection) -> WantedPages {
+    if selection.search.is_some() {
+        return WantedPages::default();
+    }
+
+    let request = |page: &ListPage| PageRequest {
+        after: page.after_keys.clone(),
+        offset: page.offset,
+        limit: page.limit,
+    };
+    let list = last_node(&selection.path);
+    WantedPages {
+        target: list.map(|list| (list, selection.page.as_ref().map(request))),
+        sublist_limit: selection.sublist_limit,
     }
 }
 

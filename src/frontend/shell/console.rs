@@ -415,7 +415,7 @@ impl<'a> Console<'a> {
 
     /// Waits for a key if the line does not fit below the `rows` that are new on the screen. Returns
     /// false if the user wants no more.
-    async fn make_room(&mut self, line: &str, rows: &mut usize) -> Result<bool, Ending> {
+    pub(super) async fn make_room(&mut self, line: &str, rows: &mut usize) -> Result<bool, Ending> {
         let Some(page) = self.screen.and_then(ScreenSize::rows) else { return Ok(true) };
         let needed = width(&printable(line)).div_ceil(self.columns()).max(1);
         // Commands that were pasted or typed ahead must not be taken for answers.

@@ -5,6 +5,7 @@ mod configure;
 mod console;
 mod load;
 pub(crate) mod local;
+mod paged_table;
 mod print;
 mod questions;
 pub(super) mod relayed;

@@ -2,7 +2,7 @@
 
 use super::{ShellResult, ShellSession};
 use crate::policy::startup::Save;
-use crate::service::read::reads::ReadOptions;
+use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::candidate::Extent;
 use crate::service::write::requests::{Accepted, RequestOptions};
 use quorate_model::base::steps::Steps;
@@ -46,6 +46,10 @@ impl ShellSession<'_> {
         printed: OutputSource,
         pipes: &Pipes,
     ) -> ShellResult<Lines> {
+        if let Some(table) = self.paged_table(&printed, pipes)? {
+            return Box::pin(self.first_lines(table)).await;
+        }
+
         let schema = self.schema;
         let format = pipes.format;
         Ok(match printed {
@@ -173,6 +177,11 @@ impl ShellSession<'_> {
     async fn read(&mut self, read: Read, scope: ViewScope) -> ShellResult<Container> {
         let answered =
             self.session.read(read, ReadOptions { scope, ..ReadOptions::default() }).await?;
+        Ok(self.data_of(answered).await)
+    }
+
+    /// Returns the data of an answer, and shows its warnings.
+    pub(super) async fn data_of(&mut self, answered: Answered) -> Container {
         if answered.is_stale {
             self.complain(STALE_WARNING.to_owned());
         }
@@ -183,9 +192,9 @@ impl ShellSession<'_> {
         // The defaults in use are part of the operational datastore.
         if let ReadOutput::Data(tree, late, ..) = answered.output {
             let fill = move || late.filled(tree, &Steps::only(u64::MAX));
-            return Ok(self.session.work(fill).await.unwrap_or_default().root);
+            return self.session.work(fill).await.unwrap_or_default().root;
         }
-        Ok(tree_of(answered.output).root)
+        tree_of(answered.output).root
     }
 
     /// Returns the filter for a path. An empty one means everything.

@@ -35,8 +35,7 @@ impl ShellSession<'_> {
                 timeout(limit, Box::pin(self.repeat(printed, pipes, seconds))).await
             }
             (printed, None) => {
-                let lines = self.lines(printed, &pipes).await?;
-                self.console.page(lines, pipes).await?;
+                self.page_output(printed, pipes).await?;
                 return Ok(());
             }
         };
@@ -57,8 +56,7 @@ impl ShellSession<'_> {
             let time = clock::wall().date_and_time();
             self.console.print(&format!("# {time}, every {seconds} s until Ctrl-C"));
 
-            let lines = self.lines(printed.clone(), &pipes).await?;
-            if !self.console.page(lines, pipes.clone()).await? {
+            if !self.page_output(printed.clone(), pipes.clone()).await? {
                 return Ok(());
             }
 

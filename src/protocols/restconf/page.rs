@@ -5,11 +5,11 @@ use super::query::Query;
 use super::uri::selector_of;
 use quorate_model::management::instances::in_natural_order;
 use quorate_model::management::path_edit::key_of;
-use quorate_model::yang::path::InstanceStep;
+use quorate_model::yang::path::{InstanceStep, Selector};
 use quorate_model::yang::print::LateDefaults;
 use quorate_model::yang::schema::{NodeId, OrderedBy, Schema};
 use quorate_model::yang::tree::{
-    Child, ChildRef, Container, ContainerRef, Entries, EntriesBuilder, EntriesRef, Key, Seed,
+    Child, ChildRef, Container, ContainerRef, Entries, EntriesBuilder, EntriesRef, Key, Seed, Text,
     TreeValue,
 };
 use std::num::NonZero;
@@ -18,8 +18,10 @@ use std::num::NonZero;
 #[derive(Debug, Clone)]
 pub struct ListPage {
     after: Option<Key>,
-    offset: usize,
-    limit: usize,
+    /// The values of the keys in `after`, if the entries have keys.
+    pub after_keys: Option<Vec<Text>>,
+    pub offset: usize,
+    pub limit: usize,
     /// True if numbers inside keys are sorted by their value.
     pub is_natural: bool,
 }
@@ -39,13 +41,15 @@ impl ListPage {
         node: NodeId,
         query: &mut Query,
     ) -> Result<Option<Self>, HttpFault> {
-        let after = match query.text("after") {
-            Some(keys) => {
-                let selector = selector_of(schema, node, &keys)?;
-                key_of(schema, &InstanceStep { node, selector })
-            }
-            None => None,
+        let selector = match query.text("after") {
+            Some(keys) => selector_of(schema, node, &keys)?,
+            None => Selector::None,
         };
+        let step = InstanceStep { node, selector };
+        let after = key_of(schema, &step);
+        let after_keys =
+            if let Selector::Keys(values) = step.selector { Some(values) } else { None };
+
         let offset = query.number::<usize>("offset")?;
         let limit = query.number("limit")?.map(NonZero::<usize>::get);
 
@@ -58,7 +62,7 @@ impl ListPage {
         }
 
         let offset = offset.unwrap_or(0);
-        Ok(Some(Self { after, offset, limit: limit.unwrap_or(usize::MAX), is_natural }))
+        Ok(Some(Self { after, after_keys, offset, limit: limit.unwrap_or(usize::MAX), is_natural }))
     }
 
     /// Returns the offset of the next page.

@@ -32,8 +32,8 @@ pub struct Table {
 /// An entry of the list.
 pub struct TableRow {
     /// The cells for the keys that are `*` in the path.
-    pub outer: Vec<String>,
-    pub entry: Container,
+    outer: Vec<String>,
+    entry: Container,
 }
 
 /// A leaf, leaf-list or list in the entries, or a key of an outer list.
@@ -67,8 +67,7 @@ pub fn table_lines(
     screen_columns: usize,
 ) -> Result<Lines, ShellFault> {
     let Some(list) = listed_path(schema, path) else { return Ok(Box::new(std::iter::empty())) };
-    let mut rows = Vec::new();
-    collect_rows(schema, root, &list.0, &[], &mut rows);
+    let rows = rows_of(schema, root, &list);
     if rows.is_empty() {
         return Ok(Box::new(std::iter::empty()));
     }
@@ -92,8 +91,14 @@ pub(super) fn is_whole_list(schema: &Schema, step: &InstanceStep) -> bool {
     step.selector == Selector::None && schema.node(step.node).list().is_some()
 }
 
-/// Adds the entries of all instances of the list at the end of `path`. The recursion is as deep as
-/// the path.
+/// Returns the entries of all instances of the list at the end of `list`.
+pub fn rows_of(schema: &Schema, root: ContainerRef<'_>, list: &InstancePath) -> Vec<TableRow> {
+    let mut rows = Vec::new();
+    collect_rows(schema, root, &list.0, &[], &mut rows);
+    rows
+}
+
+/// The recursion is as deep as the path.
 fn collect_rows(
     schema: &Schema,
     content: ContainerRef<'_>,

@@ -3,6 +3,7 @@
 use crate::application::requests::ChangeSide;
 use crate::application::state::FailedProvider;
 use crate::device::link::ApplicationLink;
+use crate::device::pages::{PageEnd, PageReader, WantedPages};
 use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
@@ -21,6 +22,7 @@ use quorate_model::nacm::configuration::nacm_node;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::origin::Provenance;
 use quorate_model::yang::print::LateDefaults;
+use quorate_model::yang::schema::NodeId;
 use quorate_model::yang::tree::{KeyPath, Tree};
 use quorate_model::yang::xpath::Origins;
 use std::sync::Arc;
@@ -42,6 +44,7 @@ pub(crate) struct ReadOptions {
     pub(crate) resource: Option<KeyPath>,
     /// True for alarms, which are needed most when there is no majority.
     pub(crate) needs_no_majority: bool,
+    pub(crate) pages: WantedPages,
 }
 
 /// The answer to a read.
@@ -58,6 +61,8 @@ pub(crate) struct Answered {
     /// The etag of the root, if the client has asked for it.
     pub(crate) etag: Option<String>,
     pub(crate) version: Option<ResourceVersion>,
+    /// Set if the output has only the wanted page of the selected list.
+    pub(crate) page_end: Option<PageEnd>,
 }
 
 impl ClientSession {
@@ -81,6 +86,11 @@ impl ClientSession {
         result
     }
 
+    /// Returns whether a read can get a page of `list` without the other entries.
+    pub(crate) fn has_pages(&self, list: NodeId) -> bool {
+        self.service.device.has_pages(list)
+    }
+
     async fn read_newest(
         &self,
         read: Read,
@@ -94,6 +104,7 @@ impl ClientSession {
             web_origin,
             resource,
             needs_no_majority,
+            pages,
         } = options;
         let consistency = self.consistency_for(&read, stated).filter(|_| !needs_no_majority);
 
@@ -129,13 +140,13 @@ impl ClientSession {
             && let Some(datastore) = read.datastore()
         {
             let version = Box::pin(self.version_of(&access, &view, datastore, path)).await?;
-            let answered = self.answer(access, read, view).await?;
+            let answered = self.answer(access, read, view, &pages).await?;
             return Ok(Answered { version: Some(version), is_stale, is_partial, ..answered });
         }
 
         // Only `<get-config>` and `<get-data>` have etags, and state has none.
         let answered = if etags.is_empty() || read.has_state() || read.datastore().is_none() {
-            self.answer(access, read, view).await?
+            self.answer(access, read, view, &pages).await?
         } else {
             Box::pin(self.answer_changed(access, read, view, etags)).await?
         };
@@ -226,10 +237,11 @@ impl ClientSession {
                 is_partial: false,
                 etag,
                 version: None,
+                page_end: None,
             });
         }
 
-        let mut answered = self.answer(access, read, view).await?;
+        let mut answered = self.answer(access, read, view, &WantedPages::default()).await?;
         if let ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..) = &mut answered.output {
             conditional.mark(tree);
         }
@@ -251,7 +263,7 @@ impl ClientSession {
         let running = if side == ChangeSide::Before { before } else { after };
 
         let view = Arc::new(View { running, ..View::clone(&self.service.agent.view()) });
-        self.answer(access, read, view).await
+        self.answer(access, read, view, &WantedPages::default()).await
     }
 
     /// Answers an authorized read from `view`.
@@ -260,6 +272,7 @@ impl ClientSession {
         access: Authorized,
         read: Read,
         mut view: Arc<View>,
+        pages: &WantedPages,
     ) -> Result<Answered, RequestError> {
         if access.rights().is_some()
             && let Some(datastore) = read.datastore()
@@ -287,9 +300,11 @@ impl ClientSession {
             device: Vec::new(),
         };
         let mut incomplete = Vec::new();
+        let mut page_end = None;
         if reading.read.has_state() && self.service.device.has_state() {
             // Other reads do not pay for the size of this future.
-            (reading, incomplete) = Box::pin(self.with_device_state(reading)).await?;
+            (reading, incomplete, page_end) =
+                Box::pin(self.with_device_state(reading, pages)).await?;
         }
 
         if reading.read.is_operational() {
@@ -315,15 +330,17 @@ impl ClientSession {
             is_partial: false,
             etag: None,
             version: None,
+            page_end,
         })
     }
 
     /// Adds the state of the device. Also returns the paths of the providers whose state is
-    /// missing.
+    /// missing, and the end of the page.
     async fn with_device_state(
         &self,
         reading: Reading,
-    ) -> Result<(Reading, Vec<String>), RequestError> {
+        pages: &WantedPages,
+    ) -> Result<(Reading, Vec<String>, Option<PageEnd>), RequestError> {
         let schema = &*self.service.server.schema;
         let is_short = reading.is_short();
         let analyse = move || (reading.demand(), reading);
@@ -339,7 +356,8 @@ impl ClientSession {
                 && (schema.node(node).config || !omits_state)
                 && (reading.read.is_operational() || schema.has_state(node))
         };
-        let state = self.service.device.gather(&self.user, &demand, is_wanted).await;
+        let reader = PageReader { user: &self.user, rights };
+        let state = self.service.device.gather_pages(reader, &demand, is_wanted, pages).await;
 
         // A read fails only if it asks for nothing but the state of failed providers.
         let missing: Vec<_> = state
@@ -364,7 +382,7 @@ impl ClientSession {
         incomplete.dedup();
 
         reading.device = state.reports;
-        Ok((reading, incomplete))
+        Ok((reading, incomplete, state.page_end))
     }
 
     /// Returns the error of the first failed provider. Its reason can contain data.
@@ -376,7 +394,9 @@ impl ClientSession {
         let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
         if hides_data(rights, &failed.path) {
             failed.path = KeyedPath::of(self.schema(), failed.path.node);
-            "`quorate applications` shows the reason".clone_into(&mut failed.reason);
+            if !failed.is_too_large {
+                "`quorate applications` shows the reason".clone_into(&mut failed.reason);
+            }
         }
         Err(failed.error(&self.service.server.schema))
     }

@@ -139,6 +139,7 @@ pub(crate) const MODULES: &[Module] = &[
             "base",
             "yang",
             "datastore",
+            "nacm",
             "management",
             "replication",
             "storage",

@@ -26,7 +26,8 @@ export async function readPage(list, node, offset) {
   const { value = [], count = 0, revision } = await found;
   /** @type {(data: any) => Entry} */
   const entry = (data) => ({ path: entryOf(list, node.kind === "list" ? node.keys.map((key) => data[key]) : [data]), data });
-  return { entries: value.map(entry), count, revision };
+  // A list that the device reads in pieces has a count only on its last page.
+  return { entries: value.map(entry), count: count || (value.length && Infinity), revision };
 }
 
 /**

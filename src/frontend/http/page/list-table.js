@@ -96,7 +96,8 @@ export class ListTable {
 
     const { entries, count } = page;
     const end = offset + entries.length;
-    fill(this.#range, entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()} of ${count.toLocaleString()}`);
+    const total = count < Infinity ? ` of ${count.toLocaleString()}` : "";
+    fill(this.#range, entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`);
     this.#previous.disabled = offset === 0;
     this.#next.disabled = end >= count;
     this.#show();

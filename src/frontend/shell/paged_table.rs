@@ -1,0 +1,186 @@
+//! The table of a list with an ordered provider. Its pages are read while the table is printed.
+
+use super::{ShellResult, ShellSession};
+use crate::device::pages::{PageRequest, WantedPages};
+use crate::limits::{PROVIDER_PIECE_ENTRIES_MAX, PROVIDER_PIECES_MAX};
+use crate::service::read::reads::ReadOptions;
+use quorate_model::management::read::{DataSource, Read};
+use quorate_model::yang::path::InstancePath;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, Text};
+use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
+use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
+use quorate_protocols::shell::ShellFault;
+use quorate_protocols::shell::command::OutputSource;
+use quorate_protocols::shell::pipes::Pipes;
+use quorate_protocols::shell::show::Lines;
+use quorate_protocols::shell::table::{Table, listed_path, rows_of};
+use std::sync::Arc;
+
+/// A page and the entry after it are one piece of the provider.
+const PAGE_ENTRIES: usize = PROVIDER_PIECE_ENTRIES_MAX - 1;
+
+/// A table between two of its pages.
+pub(super) struct PagedTable {
+    read: Read,
+    list: InstancePath,
+    node: NodeId,
+    wanted: Vec<String>,
+    screen_columns: usize,
+    /// The first page decides it.
+    layout: Option<Table>,
+    after: Option<Vec<Text>>,
+    pages: usize,
+    has_ended: bool,
+}
+
+impl PagedTable {
+    /// Returns the lines of the page in `root`.
+    fn lines(&mut self, schema: &Arc<Schema>, root: &Container) -> Result<Vec<String>, ShellFault> {
+        let rows = rows_of(schema, root.as_ref(), &self.list);
+        let mut lines = Vec::new();
+        if self.layout.is_none() && !rows.is_empty() {
+            let layout = Table::new(schema, &self.list, &rows, &self.wanted, self.screen_columns)?;
+            lines.push(layout.heading());
+            self.layout = Some(layout);
+        }
+
+        if let Some(layout) = &self.layout {
+            lines.extend(rows.iter().map(|row| layout.line(row)));
+            lines.extend(layout.note.clone().filter(|_| self.has_ended));
+        }
+        Ok(lines)
+    }
+}
+
+impl ShellSession<'_> {
+    /// Prints an output through its pipes. Returns false if the user has stopped it.
+    pub(super) async fn page_output(
+        &mut self,
+        printed: OutputSource,
+        pipes: Pipes,
+    ) -> ShellResult<bool> {
+        if let Some(table) = self.paged_table(&printed, &pipes)? {
+            return Box::pin(self.print_table(table, pipes)).await;
+        }
+        let lines = self.lines(printed, &pipes).await?;
+        Ok(self.console.page(lines, pipes).await?)
+    }
+
+    /// Returns the table for an output, if it has one that can be read in pages.
+    pub(super) fn paged_table(
+        &self,
+        printed: &OutputSource,
+        pipes: &Pipes,
+    ) -> ShellResult<Option<PagedTable>> {
+        let (OutputSource::State(path) | OutputSource::Operational(path)) = printed else {
+            return Ok(None);
+        };
+        let Some((wanted, list)) = pipes.table.clone().zip(listed_path(self.schema, path)) else {
+            return Ok(None);
+        };
+        let node = list.0.last().map(|step| step.node);
+        let Some(node) = node.filter(|node| self.session.has_pages(*node)) else { return Ok(None) };
+
+        let filter = self.filter(&path_text::print(self.schema, &list))?;
+        let mode = RetrievalMode::Explicit;
+        let read = if matches!(printed, OutputSource::State(_)) {
+            Read::Get { filter, mode }
+        } else {
+            let source = DataSource::Operational(Origins::Hidden);
+            Read::GetData { source, filter, mode, narrowing: Narrowing::default() }
+        };
+
+        Ok(Some(PagedTable {
+            read,
+            list,
+            node,
+            wanted,
+            screen_columns: self.console.columns(),
+            layout: None,
+            after: None,
+            pages: 0,
+            has_ended: false,
+        }))
+    }
+
+    /// Returns the first lines of a table, as many as members pass on to each other.
+    pub(super) async fn first_lines(&mut self, mut table: PagedTable) -> ShellResult<Lines> {
+        let mut lines = Vec::new();
+        let mut bytes = 0;
+        while !table.has_ended && bytes < RELAYED_REPLY_BYTES_MAX / 3 {
+            let Some((next, page)) = self.next_page(table).await? else {
+                return Err(ShellFault::new("cancelled").into());
+            };
+            table = next;
+            bytes += page.iter().map(|line| line.len() + 1).sum::<usize>();
+            lines.extend(page);
+        }
+
+        if !table.has_ended {
+            let count = lines.len();
+            self.complain(format!(
+                "warning: `on` reads only the first {count} lines of this table: log in there"
+            ));
+        }
+        Ok(Box::new(lines.into_iter()))
+    }
+
+    async fn print_table(&mut self, mut table: PagedTable, mut pipes: Pipes) -> ShellResult<bool> {
+        let mut rows = 0;
+        while !table.has_ended {
+            let Some((next, page)) = self.next_page(table).await? else { return Ok(false) };
+            table = next;
+
+            // The filters must not see an end of the lines before the last page.
+            let page_bytes = page.iter().map(|line| line.len() + 1).sum();
+            let bytes = if table.has_ended { usize::MAX } else { page_bytes };
+            let mut lines: Lines = Box::new(page.into_iter());
+            let filter = move || (pipes.take(&mut lines, bytes).0, pipes);
+            let passed;
+            (passed, pipes) = self.session.work(filter).await;
+
+            for line in passed {
+                if !pipes.is_unpaged && !self.console.make_room(&line, &mut rows).await? {
+                    return Ok(false);
+                }
+                self.console.print(&line);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the table with the lines of its next page, or `None` after Ctrl-C.
+    async fn next_page(
+        &mut self,
+        mut table: PagedTable,
+    ) -> ShellResult<Option<(PagedTable, Vec<String>)>> {
+        if table.pages == PROVIDER_PIECES_MAX {
+            let message = format!("a table can have at most {} rows", table.pages * PAGE_ENTRIES);
+            return Err(ShellFault::new(message).into());
+        }
+        table.pages += 1;
+
+        let request = PageRequest { after: table.after.take(), offset: 0, limit: PAGE_ENTRIES };
+        let pages = WantedPages { target: Some((table.node, Some(request))), sublist_limit: None };
+        let options = ReadOptions { pages, ..ReadOptions::default() };
+        let session = self.session;
+        let read = Box::pin(session.read(table.read.clone(), options));
+        let Some(answered) = self.console.unless_cancelled(read).await? else { return Ok(None) };
+        let mut answered = answered?;
+
+        // Without the end of a page, the answer has the whole list.
+        let end = answered.page_end.take();
+        if end.is_none() && table.pages > 1 {
+            return Err(ShellFault::new("the sources of the list have changed: try again").into());
+        }
+        table.after = end.and_then(|end| end.next_after);
+        table.has_ended = table.after.is_none();
+
+        let root = self.data_of(answered).await;
+        let schema = Arc::clone(self.schema);
+        let print = move || table.lines(&schema, &root).map(|lines| (table, lines));
+        Ok(Some(session.work(print).await?))
+    }
+}

@@ -59,6 +59,16 @@ fn generated_rust_works() {
 }
 
 #[test]
+fn generated_code_invents_no_values_during_a_model_upgrade() {
+    check("test_upgrades.py", "not rust");
+}
+
+#[test]
+fn generated_rust_invents_no_values_during_a_model_upgrade() {
+    check("test_upgrades.py", "rust");
+}
+
+#[test]
 fn the_tutorial_works_as_printed() {
     check("test_tutorial.py", "");
 }

@@ -56,6 +56,8 @@ pub(crate) struct Attach {
     pub(crate) notifications: Vec<String>,
     /// The paths and streams about whose subscribers it is told.
     pub(crate) subscribers: Vec<String>,
+    /// The reason why its subscriptions wait for the switch of models.
+    pub(crate) withheld: Option<String>,
 }
 
 /// The way in which a device loses the nodes that were deleted while its application was away.
@@ -236,6 +238,7 @@ impl Attach {
                 checks_logins: given.logins,
                 notifications: given.notifications,
                 subscribers: given.subscribers,
+                withheld: None,
             });
         };
         Err(invalid(fault))
@@ -243,7 +246,8 @@ impl Attach {
 
     /// Returns whether the application does more than a user does.
     pub(crate) fn takes_part(&self) -> bool {
-        self.has_offers || self.checks_logins || !self.subscriptions.is_empty()
+        let follows = !self.subscriptions.is_empty() || self.withheld.is_some();
+        self.has_offers || self.checks_logins || follows
     }
 
     /// Finds the data that decide about the defaults in its subscriptions. That takes time with large
@@ -341,6 +345,15 @@ pub(crate) fn name_in(params: &str) -> Result<String, RequestError> {
     let NameParameters { application } = parameters(params)?;
     check_name(&application).map_err(invalid)?;
     Ok(application)
+}
+
+/// Returns whether the parameters have a subscription, even one that the models lack.
+pub(crate) fn has_subscriptions(params: &str) -> bool {
+    #[derive(Deserialize)]
+    struct SubscriptionList {
+        subscriptions: Vec<IgnoredAny>,
+    }
+    parameters(params).is_ok_and(|it: SubscriptionList| !it.subscriptions.is_empty())
 }
 
 /// Checks the name of an application.

@@ -1,5 +1,6 @@
 //! Lets an application for new models attach while its cluster still serves the earlier ones.
 
+use super::types::Withheld;
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
 use serde_json::{Map, Value};
@@ -8,9 +9,17 @@ use serde_json::{Map, Value};
 const LISTS: [&str; 5] =
     ["subscriptions", "providers", "operations", "states", "replicated-states"];
 
-/// Returns the parameters of `attach` without the paths that only the offered models have. The application attaches
-/// again after the switch. Parameters that are wrong stay as they are, and are refused as usual.
-pub(crate) fn without_later_paths(params: &str, served: &Schema, offered: &Schema) -> String {
+/// The parameters that need a subscription.
+const OF_SUBSCRIPTIONS: [&str; 4] = ["phases", "wait", "after", "merge-ms"];
+
+/// Returns the parameters of `attach` without the paths that only the offered models have, or that are withheld. The
+/// application attaches again after the switch. Parameters that are wrong stay as they are, and are refused as usual.
+pub(crate) fn without_later_paths(
+    params: &str,
+    served: &Schema,
+    offered: &Schema,
+    withheld: &Withheld,
+) -> String {
     let Ok(mut given) = serde_json::from_str::<Map<String, Value>>(params) else {
         return params.to_owned();
     };
@@ -27,13 +36,18 @@ pub(crate) fn without_later_paths(params: &str, served: &Schema, offered: &Schem
                 subscription.insert("index".to_owned(), index.into());
             }
         }
+        let is_withheld = |path: &str| match name {
+            "subscriptions" => withheld.changes.is_some(),
+            _ => withheld.operations.contains_key(path),
+        };
+        let is_later = |path: &str| !has(served, path) && has(offered, path);
         let kept = |it: &&Value| {
             let path = it.get("path").unwrap_or(it).as_str();
-            path.is_none_or(|path| has(served, path) || !has(offered, path))
+            path.is_none_or(|path| !is_withheld(path) && !is_later(path))
         };
         *list = list.iter().filter(kept).cloned().collect();
         if list.is_empty() && name == "subscriptions" {
-            given.retain(|name, _| !["phases", "wait", "after"].contains(&name.as_str()));
+            given.retain(|name, _| !OF_SUBSCRIPTIONS.contains(&name.as_str()));
         }
     }
     Value::Object(given).to_string()
@@ -53,9 +67,9 @@ mod tests {
                 &format!("module m {{ namespace urn:m; prefix m; container a; {more} }}"),
             )])
         });
-        let found: Value =
-            serde_json::from_str(&without_later_paths(&given.to_string(), &served, &offered))
-                .unwrap();
+        let fitted =
+            without_later_paths(&given.to_string(), &served, &offered, &Withheld::default());
+        let found: Value = serde_json::from_str(&fitted).unwrap();
         assert_eq!(found, *expected);
     }
 

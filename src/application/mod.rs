@@ -21,6 +21,7 @@ pub(crate) mod message;
 pub(crate) mod offers;
 pub(crate) mod pieces;
 mod planted;
+mod replacements;
 pub(crate) mod requests;
 pub(crate) mod state;
 pub(crate) mod state_tree;

@@ -1,7 +1,9 @@
 //! The types of generated code, and the check in `attach` whether they fit the models.
 
 use super::message::{invalid, parameters, printable};
+use super::replacements::{self, Replacements};
 use super::state::key_name;
+use crate::limits::NAMED_REPLACEMENTS_MAX;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::{IdentityId, NodeId, NodeKind, Schema, Type, TypeId};
@@ -41,6 +43,16 @@ struct Expectation {
     /// The state, the input, or the content of a notification.
     content: Option<Shape>,
     output: Option<Shape>,
+}
+
+/// The parts of an application that must wait for the switch of models, because its generated code
+/// would read defaults in place of the given values. Each text names the nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Withheld {
+    /// Set if it gets no changes. With only some of them, it could remove the rest from the device.
+    pub(crate) changes: Option<String>,
+    /// The operations that it does not serve, by their paths.
+    pub(crate) operations: BTreeMap<String, String>,
 }
 
 impl Shape {
@@ -131,11 +143,12 @@ pub(crate) fn keys_around(schema: &Schema, node: NodeId) -> Vec<(String, NodeId)
     keys.map(|key| (key_name(schema, *key, node), *key)).collect()
 }
 
-/// Checks the parameter `types` of `attach`. Code for the offered models passes, too.
+/// Checks the parameter `types` of `attach`. Code for the offered models passes, too, but may have
+/// to wait for them.
 ///
 /// # Errors
 /// The message names the first node that does not fit.
-pub(crate) fn check_types(schema: &Schema, params: &str) -> Result<(), RequestError> {
+pub(crate) fn check_types(schema: &Schema, params: &str) -> Result<Withheld, RequestError> {
     #[derive(Deserialize)]
     struct TypeParameters {
         #[serde(default)]
@@ -144,19 +157,78 @@ pub(crate) fn check_types(schema: &Schema, params: &str) -> Result<(), RequestEr
     let TypeParameters { types } = parameters(params)?;
     let check = |schema| types.iter().try_for_each(|expectation| expectation.check(schema));
 
-    match check(schema) {
-        Err(reason) if schema.offered.get().is_none_or(|offered| check(offered).is_err()) => {
-            Err(invalid(format!(
-                "its generated code does not fit the models: {}. Run `quorate models generate` \
-                 with the models and features of this agent",
-                printable(&reason)
-            )))
-        }
-        _ => Ok(()),
+    let Err(reason) = check(schema) else { return Ok(Withheld::default()) };
+    match schema.offered.get() {
+        Some(offered) if check(offered).is_ok() => Ok(Withheld::of(&types, schema, offered)),
+        _ => Err(invalid(format!(
+            "its generated code does not fit the models: {}. Run `quorate models generate` \
+             with the models and features of this agent",
+            printable(&reason)
+        ))),
     }
 }
 
+impl Withheld {
+    /// The types must fit the offered models.
+    fn of(types: &[Expectation], served: &Schema, offered: &Schema) -> Self {
+        let in_configuration = replacements::in_configuration(served, offered);
+        let mut followed = BTreeSet::new();
+        let mut operations = BTreeMap::new();
+
+        for expectation in types {
+            let Some(node) = expectation.node_in(offered) else { continue };
+            if let Some(shape) = &expectation.configuration {
+                followed.extend(nodes_read(offered, node, shape));
+            }
+
+            let kind = &offered.node(node).kind;
+            if matches!(kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
+                && let Some(shape) = &expectation.content
+                && let Some(old) = expectation.node_in(served)
+            {
+                let read = nodes_read(offered, node, shape);
+                let in_input = replacements::in_input(served, offered, [old, node]);
+                let reason = named(&in_input, &read).or_else(|| named(&in_configuration, &read));
+                operations.extend(reason.map(|reason| (expectation.path.clone(), reason)));
+            }
+        }
+        Self { changes: named(&in_configuration, &followed), operations }
+    }
+}
+
+/// Returns the nodes that code with this shape reads: those in `top`, and the keys around it.
+fn nodes_read(schema: &Schema, top: NodeId, shape: &Shape) -> BTreeSet<NodeId> {
+    let mut read = BTreeSet::from_iter(schema.path_to(Some(top)));
+    read.extend(keys_around(schema, top).into_iter().map(|(_, key)| key));
+
+    let mut pending = vec![(top, shape)];
+    while let Some((id, shape)) = pending.pop() {
+        read.insert(id);
+        if let Shape::Many(inner) | Shape::Optional(inner) = shape {
+            pending.push((id, inner));
+        } else if let Shape::Nodes(members) = shape {
+            let member = |child: &NodeId| Some((*child, members.get(&schema.member_name(*child))?));
+            pending.extend(schema.node(id).children.iter().filter_map(member));
+        }
+    }
+    read
+}
+
+/// Names the first replacements among these nodes, if there is one.
+fn named(replacements: &Replacements, nodes: &BTreeSet<NodeId>) -> Option<String> {
+    let all = nodes.iter().filter_map(|id| replacements.get(id));
+    let mut first = Vec::from_iter(all.map(String::as_str).take(NAMED_REPLACEMENTS_MAX + 1));
+    if let Some(further) = first.get_mut(NAMED_REPLACEMENTS_MAX) {
+        *further = "and more";
+    }
+    (!first.is_empty()).then(|| first.join(", "))
+}
+
 impl Expectation {
+    fn node_in(&self, schema: &Schema) -> Option<NodeId> {
+        Some(KeyedPath::parse(schema, &self.path).ok()??.node)
+    }
+
     fn check(&self, schema: &Schema) -> Result<(), String> {
         let path = &self.path;
         let found = KeyedPath::parse(schema, path)?;
@@ -274,7 +346,7 @@ mod tests {
 
     fn check(old: &str, new: &str) -> Result<(), String> {
         let schema = compile_for_test(&[("m", &MODEL.replace(old, new))]);
-        check_types(&schema, TYPES).map_err(|error| error.message)
+        check_types(&schema, TYPES).map(drop).map_err(|error| error.message)
     }
 
     #[test]
@@ -304,6 +376,6 @@ mod tests {
     fn code_for_the_offered_models_passes() {
         let served = compile_for_test(&[("m", &MODEL.replace("enum off;", ""))]);
         served.offered.get_or_init(|| compile_for_test(&[("m", MODEL)]));
-        assert!(check_types(&served, TYPES).is_ok());
+        assert_eq!(check_types(&served, TYPES).unwrap().changes, None);
     }
 }

@@ -54,6 +54,11 @@ impl ApplicationRecord {
         shown
     }
 
+    /// Returns whether the application is neither connected nor linked.
+    pub(super) fn is_absent(&self) -> bool {
+        self.update(|it| it.presence == ApplicationPresence::Absent)
+    }
+
     /// Reads or changes the parts of that state which are not about revisions.
     pub(crate) fn update<T>(&self, change: impl FnOnce(&mut ApplicationState) -> T) -> T {
         change(&mut lock(&self.state).shown)

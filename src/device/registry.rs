@@ -61,6 +61,7 @@ pub(super) struct KnownApplication {
     pub(super) record: Arc<ApplicationRecord>,
     /// The last registration, if there was one.
     pub(super) attach: Option<Arc<Attach>>,
+    /// `None` while it is absent, or its changes are withheld.
     mailbox: Option<Arc<Mailbox>>,
 }
 
@@ -134,8 +135,19 @@ impl Registry {
         }
     }
 
-    /// Adds a connected application. Its first task is the whole configuration. `process` names its
-    /// process, unless that is unknown.
+    /// Raises an alarm for an application that would follow the configuration, if its generated code
+    /// fitted. The node may have forgotten it, because the new models lack its paths.
+    pub(crate) fn note_misfit(&self, name: &str, reason: &str) {
+        let mut state = lock(&self.state);
+        if !state.records().any(|it| it.name == name && !it.is_absent()) {
+            state.make_room();
+            state.know(name, &self.signals).record.with(|it, _| it.refuse(reason));
+            self.signals.news.notify_one();
+        }
+    }
+
+    /// Adds a connected application. Its first task is the whole configuration, unless that is withheld.
+    /// `process` names its process, unless that is unknown.
     ///
     /// # Errors
     /// Another connection or a linked participant has this name, or the application would wait for itself.
@@ -166,13 +178,21 @@ impl Registry {
         let id = state.next_id();
         let (mailbox, newest) = (Arc::new(Mailbox::new(&attach)), state.newest.clone());
         let known = state.know(name, &self.signals);
-        let earlier = known.attach.replace(Arc::clone(&attach));
-        known.mailbox = Some(Arc::clone(&mailbox));
+        let earlier = known.attach.clone();
         let record = Arc::clone(&known.record);
         record.becomes(ApplicationPresence::Starting);
-        let instance = attach.instance.clone().or(process);
-        record.with(|convergence, _| convergence.connected(Terms::of(&attach), instance));
-        newest.iter().for_each(|content| known.start(Some(content), content));
+
+        if let Some(reason) = &attach.withheld {
+            // The earlier registration stays, so that the node knows what the device misses.
+            record.with(|convergence, _| convergence.withhold(reason));
+        } else {
+            known.attach = Some(Arc::clone(&attach));
+            known.mailbox = Some(Arc::clone(&mailbox));
+            let instance = attach.instance.clone().or(process);
+            record.with(|convergence, _| convergence.connected(Terms::of(&attach), instance));
+            newest.iter().for_each(|content| known.start(Some(content), content));
+        }
+
         state.connected.insert(id, Arc::clone(&mailbox));
         let is_known_to_agent = attach.votes() || record.update(|it| it.is_required);
         Ok(Enrolment {
@@ -313,7 +333,7 @@ impl KnownApplication {
 
     /// Returns whether an operator or the lack of room can remove it from the list.
     pub(super) fn is_removable(&self) -> bool {
-        self.mailbox.is_none() && self.record.update(|it| !it.is_required && !it.checks_logins)
+        self.record.is_absent() && self.record.update(|it| !it.is_required && !it.checks_logins)
     }
 }
 
@@ -492,6 +512,10 @@ impl RegistryState {
 impl Enrolment {
     /// Lets the node remember the application, because its `attach` is accepted.
     pub(crate) fn confirm(&self) {
+        if self.attach.withheld.is_some() {
+            return;
+        }
+
         self.record.update(|it| {
             it.is_remembered = !self.attach.subscriptions.is_empty();
             it.votes = self.attach.votes();

@@ -68,6 +68,8 @@ pub(crate) const LOGIN_NAME_BYTES_MAX: usize = 255;
 pub(crate) const UNAPPLIED_PATHS_MAX: usize = 1000;
 /// Those of them that the other members get.
 pub(crate) const REPORTED_PATHS_MAX: usize = 32;
+/// The renamed or moved nodes that the alarm about generated code names.
+pub(crate) const NAMED_REPLACEMENTS_MAX: usize = 8;
 /// Bytes of the deletions that the agent keeps for one application, to send them again.
 pub(crate) const RESENT_BYTES_MAX: usize = 1 << 20;
 /// Versions of the configuration that an application may have applied without saying so.

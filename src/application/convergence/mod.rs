@@ -69,6 +69,16 @@ pub(crate) struct Convergence {
     owes_removal: bool,
     repairs: RepairSchedule,
     fitness: FitnessWatch,
+    misfit: Option<Misfit>,
+}
+
+/// The reason why the generated code of an application gets no changes. Each text names the nodes.
+#[derive(Debug)]
+enum Misfit {
+    /// It is attached, and waits for the switch of models.
+    Withheld(String),
+    /// Its last `attach` was refused.
+    Refused(String),
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -147,9 +157,25 @@ impl Convergence {
         self.terms = terms;
         self.instance = instance;
         self.link = Link::Starting;
+        self.misfit = None;
+    }
+
+    /// Begins a connection that gets no changes. For the device, the application stays absent.
+    pub(crate) fn withhold(&mut self, reason: &str) {
+        let text = format!(
+            "gets and checks no configuration until the switch of models, because its generated \
+             code is for the new ones, in which {reason}"
+        );
+        self.misfit = Some(Misfit::Withheld(text));
+    }
+
+    /// Notes that the generated code of the absent application does not fit the models.
+    pub(crate) fn refuse(&mut self, reason: &str) {
+        self.misfit = Some(Misfit::Refused(format!("cannot attach, because {reason}")));
     }
 
     pub(crate) fn disconnected(&mut self) {
+        self.misfit = None;
         self.link = Link::Absent;
         self.pending = None;
         self.versions.interrupt();
@@ -452,6 +478,7 @@ impl Convergence {
     /// Ends the alarms that no repair can end, because an operator has corrected the device.
     pub(crate) fn forget(&mut self) {
         self.unapplied.clear_missed();
+        self.misfit.take_if(|it| matches!(it, Misfit::Refused(_)));
         if !self.can_be_repaired() {
             self.end_failure();
         }

@@ -3,7 +3,7 @@
 use super::fitness::Condition;
 use super::unapplied::UnappliedList;
 use super::versions::{DeviceVersions, StoredVersions};
-use super::{CommitKind, Convergence, Failure, Link, Occasion, OpenCommit, Version};
+use super::{CommitKind, Convergence, Failure, Link, Misfit, Occasion, OpenCommit, Version};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::planted::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
@@ -13,6 +13,9 @@ use quorate_model::management::alarms::duration;
 use quorate_model::management::view::{ApplicationPresence, ApplicationState, Repairs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+
+const MISFIT_REMEDY: &str =
+    "switch to the models of its code, or run a build for the served models";
 
 /// The part of the state that outlasts a restart of the agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +90,7 @@ impl Convergence {
 
     /// Returns whether the application is known not to use the newest revision that concerns it.
     pub(crate) fn is_out_of_step(&self, now: Timestamp) -> bool {
-        self.has_failed() || self.is_held_up(now)
+        self.has_failed() || self.is_held_up(now) || self.misfit.is_some()
     }
 
     /// Returns whether a repair could end an alarm.
@@ -168,7 +171,12 @@ impl Convergence {
     /// Returns the application's own words for its alarm.
     pub(crate) fn reason(&self) -> Option<&str> {
         let of_deletion = || self.unapplied.failed_deletion().map(|(_, reason)| reason);
-        self.failure.as_ref().map(|it| &*it.reason).or_else(of_deletion)
+        let of_failure = self.failure.as_ref().map(|it| &*it.reason);
+        self.misfit_text().or(of_failure).or_else(of_deletion)
+    }
+
+    fn misfit_text(&self) -> Option<&str> {
+        self.misfit.as_ref().map(|(Misfit::Withheld(text) | Misfit::Refused(text))| text.as_str())
     }
 
     /// Fills in the state for operators.
@@ -193,6 +201,13 @@ impl Convergence {
             Some(_) => self.terms.repairs,
             None => Repairs::Never,
         };
+
+        // Its text names only nodes of the models, so every user may read it.
+        if let Some(text) = self.misfit_text() {
+            shown.alarm = Some(text.to_owned());
+            shown.alarm_reason = Some(MISFIT_REMEDY.to_owned());
+            shown.repairs = Repairs::ByApplication;
+        }
 
         let mut seen = BTreeSet::new();
         let all = self.unapplied.shown().chain(self.pending_paths(now));

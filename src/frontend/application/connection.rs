@@ -5,11 +5,11 @@ use super::input::MessageReader;
 use super::listening::{Listening, notification_nodes, tell_of_subscribers};
 use super::requests::{ApplicationUser, is_for_agent, restate};
 use super::trace;
-use crate::application::attach::{Attach, ChangePhase, name_in, welcome};
+use crate::application::attach::{Attach, ChangePhase, has_subscriptions, name_in, welcome};
 use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
-use crate::application::types::check_types;
+use crate::application::types::{Withheld, check_types};
 use crate::device::link::ApplicationLink;
 use crate::device::output::QueuedMessage;
 use crate::device::record::ApplicationRecord;
@@ -197,10 +197,11 @@ impl ApplicationConnection<'_> {
         let ApplicationService { sessions, rules, .. } = self.service;
         let mut session = ClientSession::new(sessions, self.client.clone());
         let (served, offered) = (&sessions.server().schema, sessions.server().offered());
-        self.check_generated_code(&session, params).await?;
-        let fitted = offered.map(|offered| without_later_paths(params, served, offered));
+        let withheld = self.check_generated_code(&session, params).await?;
+        let fitted = offered.map(|offered| without_later_paths(params, served, offered, &withheld));
         let params = fitted.as_deref().unwrap_or(params);
         let mut attach = Attach::parse(&sessions.server().schema, params)?;
+        attach.withheld = withheld.changes;
         let (name, account) = (attach.name.clone(), &self.client.identity.user);
         let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
         session.follows_changes = !attach.subscriptions.is_empty();
@@ -261,16 +262,34 @@ impl ApplicationConnection<'_> {
         &self,
         session: &ClientSession,
         params: &str,
-    ) -> Result<(), RequestError> {
+    ) -> Result<Withheld, RequestError> {
         if !params.contains("\"types\"") {
-            return Ok(());
+            return Ok(Withheld::default());
         }
 
         let schema = Arc::clone(session.schema());
         let text = params.to_owned();
         let checked = session.work(move || check_types(&schema, &text)).await;
-        if let (Err(error), Ok(name)) = (&checked, name_in(params)) {
-            self.service.sessions.applications().note_refused_attach(&name, &error.message);
+        let Ok(application) = name_in(params) else { return checked };
+
+        match &checked {
+            Ok(withheld) => {
+                for (operation, reason) in &withheld.operations {
+                    tracing::warn!(
+                        application,
+                        operation,
+                        reason,
+                        "an operation waits for the switch of models"
+                    );
+                }
+            }
+            Err(error) => {
+                let applications = self.service.sessions.applications();
+                if has_subscriptions(params) && self.service.rules.trusts(&self.client.identity) {
+                    applications.note_misfit(&application, &error.message);
+                }
+                applications.note_refused_attach(&application, &error.message);
+            }
         }
         checked
     }

@@ -170,6 +170,10 @@ impl<'a> Follower<'a> {
         let Self { enrolment, sessions, .. } = self;
         let votes = VoteClock { enrolment, sessions, is_paused: AtomicBool::new(false) };
         let (mailbox, mut is_quick) = (&enrolment.mailbox, false);
+        if enrolment.attach.withheld.is_some() {
+            self.announce().await?;
+        }
+
         while let Some(work) = self.next_work().await {
             let is_commit = matches!(work, Work::Task(ChangeTask::Commit(_)));
             let Some(first) = self.begin_work(work, &votes).await? else { continue };

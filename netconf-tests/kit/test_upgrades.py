@@ -1,0 +1,221 @@
+"""Generated code while its agent serves other models than those from which it was generated."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+import quorate
+from quorate_pytest import Device, Mock
+from test_generate import FAN, HERE, Project, revise
+from units import command, eventually
+
+REQUIRED = '[[applications.required]]\nname = "rack"\npaths = ["/rack:shelf"]\n'
+OLD_PROGRAM = (HERE / "programs/main.py").read_text()
+
+
+class Upgrade:
+    """Two revisions of the model `rack`, each with a build of the program `main`.
+
+    The hook of that program doubles `max-rpm`, and reports the result as `rpm`.
+    """
+
+    def __init__(self, folder: Path, project: Project, old: str, new: str) -> None:
+        self.folder = folder
+        self.old_models = shutil.copytree(HERE / "models", folder / "old")
+        self.new_models = shutil.copytree(HERE / "models", folder / "new")
+        revise(self.new_models, old, new)
+
+        self.old = Project("python", folder / "old-build")
+        self.old.folder.mkdir()
+        self.old.generate(self.old_models)
+        self.old.main.write_text(OLD_PROGRAM)
+        self.new = project
+        self.new.generate(self.new_models, "--project")
+
+    def install(self, device: Device, conversion: str = "") -> None:
+        """Restarts an agent with the new models, and a converter with this script for sed."""
+        converter = self.folder / "convert"
+        converter.write_text(f"#!/bin/sh\nexec sed -E '{conversion}'\n")
+        converter.chmod(0o755)
+
+        file = device.directory / "quorate.toml"
+        settings = file.read_text().replace(str(self.old_models), str(self.new_models))
+        file.write_text(f'model-switch = "manual"\ndata-converter = "{converter}"\n{settings}')
+        device.restart()
+
+    def start_old(self, device: Device, *, wait: bool = True) -> None:
+        device.start("python3", self.old.main, wait=wait)
+
+    def start_new(self, device: Device) -> None:
+        device.start(*self.new.command)
+
+
+@pytest.fixture(scope="module", params=["c", "python", "rust"])
+def project(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Project:
+    return Project(request.param, tmp_path_factory.mktemp(request.param))
+
+
+@pytest.fixture
+def script(tmp_path: Path) -> Project:
+    (tmp_path / "new-build").mkdir()
+    return Project("python", tmp_path / "new-build")
+
+
+def read(device: Device, path: str) -> object:
+    """Returns None also while the agent starts again."""
+    try:
+        return device.get(path)
+    except (OSError, quorate.AgentError):
+        return None
+
+
+def alarms(device: Device) -> dict[str, str]:
+    """Returns the causes of the alarms of this member about the application, by their ids."""
+    listed = device.status().get("alarm", [])
+    return {it["id"]: it["cause"] for it in listed if it["resource"] == "rack"}
+
+
+def failure(device: Device) -> str:
+    return alarms(device).get("participant-failed", "")
+
+
+def stop_application(device: Device) -> None:
+    """Ends the application, so that a restart of the agent does not start it again."""
+    for _, process in device._applications:
+        process.kill()
+        process.wait()
+
+
+def switch(mock: Mock) -> None:
+    for member in mock.members:
+        eventually(lambda it=member: "being tried" not in str(it.status()))
+    command(mock.leader(), "cluster", "switch-models")
+
+
+def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(project, tmp_path):
+    upgrade = Upgrade(tmp_path, project, "leaf max-rpm", "leaf top-rpm")
+    project.build(project.program("main").replace("max_rpm", "top_rpm"))
+    (upgrade.old_models / "quorate.toml").write_text(REQUIRED)
+
+    with Mock(upgrade.old_models, "--cluster", directory=project.folder) as mock:
+        for member in mock.members:
+            upgrade.start_old(member)
+        mock.leader().edit(FAN, {"max-rpm": "40"})
+
+        for member in mock.members:
+            eventually(lambda it=member: it.get(f"{FAN}/rpm") == "80")
+            stop_application(member)
+            upgrade.install(member, "s/max-rpm/top-rpm/g")
+            upgrade.start_new(member)
+
+            cause = eventually(lambda it=member: failure(it))
+            assert member.get(f"{FAN}/rpm") is None
+            assert "/rack:shelf/fan/top-rpm may replace /rack:shelf/fan/max-rpm" in cause
+
+        switch(mock)
+        for member in mock.members:
+            eventually(lambda it=member: read(it, f"{FAN}/rpm") == "80")
+            eventually(lambda it=member: not alarms(it))
+
+
+def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(script, tmp_path):
+    upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
+    script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
+    (upgrade.old_models / "quorate.toml").write_text(REQUIRED)
+
+    with Mock(upgrade.old_models, "--cluster", directory=script.folder) as mock:
+        for member in mock.members:
+            upgrade.start_old(member)
+        mock.leader().edit(FAN, {"max-rpm": "40"})
+
+        for speed, member in enumerate(mock.members, 41):
+            with pytest.raises(quorate.AgentError, match="too fast"):
+                mock.members[0].client.edit({"path": FAN, "value": {"max-rpm": "101"}})
+            stop_application(member)
+            upgrade.install(member, "s/max-rpm/top-rpm/g")
+            upgrade.start_new(member)
+            member.client.edit({"path": FAN, "value": {"max-rpm": str(speed)}})
+
+        switch(mock)
+        for member in mock.members:
+            eventually(lambda it=member: read(it, f"{FAN}/rpm") == "86")
+            # After a conversion, the agent cannot compare the device with earlier revisions.
+            eventually(lambda it=member: set(alarms(it)) <= {"deletions-missed"})
+
+
+def test_an_added_leaf_holds_nothing_up(project, tmp_path):
+    added = "leaf colour { type string; default red; } leaf rpm"
+    upgrade = Upgrade(tmp_path, project, "leaf rpm", added)
+    project.build(project.program("main"))
+
+    with Mock(upgrade.old_models, directory=project.folder) as mock:
+        (device,) = mock.members
+        device.edit(FAN, {"max-rpm": "40"})
+        upgrade.install(device)
+        upgrade.start_new(device)
+
+        assert not device.client.request("has-node", path="/rack:shelf/fan/colour")["exists"]
+        assert device.get(f"{FAN}/rpm") == "80"
+        assert not alarms(device)
+
+
+def test_a_renamed_list_has_an_alarm_with_new_code_and_then_with_old_code(script, tmp_path):
+    upgrade = Upgrade(tmp_path, script, "list fan", "list blower")
+    script.main.write_text(OLD_PROGRAM.replace("FAN", "BLOWER").replace("Fan", "Blower"))
+
+    with Mock(upgrade.old_models, directory=script.folder) as mock:
+        (device,) = mock.members
+        device.edit(FAN, {"max-rpm": "40"})
+        upgrade.install(device, "s/fan>/blower>/g")
+        upgrade.start_new(device)
+        cause = eventually(lambda: failure(device))
+        assert "/rack:shelf/blower/max-rpm may replace /rack:shelf/fan/max-rpm" in cause
+
+        stop_application(device)
+        switch(mock)
+        blower = FAN.replace("fan", "blower")
+        eventually(lambda: read(device, f"{blower}/max-rpm"))
+        upgrade.start_old(device, wait=False)
+        eventually(lambda: "/rack:shelf/fan/tested does not exist" in failure(device))
+
+        upgrade.start_new(device)
+        assert device.get(f"{blower}/rpm") == "80"
+        eventually(lambda: not alarms(device))
+
+
+def test_the_earlier_build_ends_the_alarm_and_learns_of_missed_deletions(script, tmp_path):
+    upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
+    script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
+
+    with Mock(upgrade.old_models, directory=script.folder) as mock:
+        (device,) = mock.members
+        device.edit(FAN, {"max-rpm": "40"})
+        upgrade.install(device, "s/max-rpm/top-rpm/g")
+        upgrade.start_old(device)
+        stop_application(device)
+
+        upgrade.start_new(device)
+        device.client.edit({"path": FAN, "op": "delete"})
+        eventually(lambda: "top-rpm" in failure(device))
+
+        stop_application(device)
+        upgrade.start_old(device)
+        eventually(lambda: set(alarms(device)) == {"deletions-missed"})
+        assert "has missed" in alarms(device)["deletions-missed"]
+
+
+def test_an_operation_with_renamed_input_waits_for_the_switch(script, tmp_path, capfd):
+    upgrade = Upgrade(tmp_path, script, "input { leaf seconds", "input { leaf time")
+    script.main.write_text(OLD_PROGRAM.replace("input.seconds", "input.time"))
+
+    with Mock(upgrade.old_models, directory=script.folder) as mock:
+        (device,) = mock.members
+        device.edit(FAN, {"max-rpm": "40"})
+        upgrade.install(device)
+        upgrade.start_new(device)
+
+        assert device.get(f"{FAN}/rpm") == "80"
+        with pytest.raises(quorate.AgentError, match="no application"):
+            device.call(f"{FAN}/test", {"seconds": 7})
+        log = capfd.readouterr().err
+        assert "/rack:shelf/fan/test/time may replace /rack:shelf/fan/test/seconds" in log

@@ -1,5 +1,6 @@
 """Generated code while its agent serves other models than those from which it was generated."""
 
+import json
 import shutil
 from pathlib import Path
 
@@ -86,13 +87,29 @@ def stop_application(device: Device) -> None:
         process.wait()
 
 
+def remembered(device: Device) -> str:
+    """Returns what the agent knows about its applications after a restart."""
+    file = device.directory / "data/applications.json"
+    return file.read_text() if file.exists() else ""
+
+
+def has_outlines(device: Device) -> bool:
+    """Returns whether the agent has noted what the device holds, which takes up to a second."""
+    listed = device.status().get("application", [])
+    is_behind = any(int(it.get("revisions-behind", 0)) for it in listed)
+    return is_behind or not remembered(device) or '"outline"' in remembered(device)
+
+
 def switch(mock: Mock) -> None:
     for member in mock.members:
         eventually(lambda it=member: "being tried" not in str(it.status()))
+        eventually(lambda it=member: has_outlines(it))
     command(mock.leader(), "cluster", "switch-models")
 
 
-def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(project, tmp_path):
+def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(
+    project: Project, tmp_path: Path
+) -> None:
     upgrade = Upgrade(tmp_path, project, "leaf max-rpm", "leaf top-rpm")
     project.build(project.program("main").replace("max_rpm", "top_rpm"))
     (upgrade.old_models / "quorate.toml").write_text(REQUIRED)
@@ -104,6 +121,7 @@ def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(project, tmp_pat
 
         for member in mock.members:
             eventually(lambda it=member: it.get(f"{FAN}/rpm") == "80")
+            eventually(lambda it=member: '"first":1' in remembered(it))
             stop_application(member)
             upgrade.install(member, "s/max-rpm/top-rpm/g")
             upgrade.start_new(member)
@@ -118,7 +136,9 @@ def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(project, tmp_pat
             eventually(lambda it=member: not alarms(it))
 
 
-def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(script, tmp_path):
+def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(
+    script: Project, tmp_path: Path
+) -> None:
     upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
     script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
     (upgrade.old_models / "quorate.toml").write_text(REQUIRED)
@@ -143,7 +163,31 @@ def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(script,
             eventually(lambda it=member: set(alarms(it)) <= {"deletions-missed"})
 
 
-def test_an_added_leaf_holds_nothing_up(project, tmp_path):
+@pytest.mark.parametrize(
+    ("conversion", "expected"),
+    [("s/max-rpm/top-rpm/g", set()), ("s/max-rpm/top-rpm/g; s/>1</>2</", {"deletions-missed"})],
+)
+def test_only_a_converter_that_removes_entries_leaves_an_alarm(
+    script: Project, tmp_path: Path, conversion: str, expected: set[str]
+) -> None:
+    upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
+    script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
+
+    with Mock(upgrade.old_models, directory=script.folder) as mock:
+        (device,) = mock.members
+        upgrade.start_old(device)
+        device.edit(FAN, {"max-rpm": "40"})
+        eventually(lambda: '"first":1' in remembered(device))
+        stop_application(device)
+        upgrade.install(device, conversion)
+        upgrade.start_new(device)
+
+        switch(mock)
+        eventually(lambda: '"rpm": "80"' in json.dumps(read(device, FAN.rpartition("/")[0])))
+        eventually(lambda: set(alarms(device)) == expected)
+
+
+def test_an_added_leaf_holds_nothing_up(project: Project, tmp_path: Path) -> None:
     added = "leaf colour { type string; default red; } leaf rpm"
     upgrade = Upgrade(tmp_path, project, "leaf rpm", added)
     project.build(project.program("main"))
@@ -159,7 +203,9 @@ def test_an_added_leaf_holds_nothing_up(project, tmp_path):
         assert not alarms(device)
 
 
-def test_a_renamed_list_has_an_alarm_with_new_code_and_then_with_old_code(script, tmp_path):
+def test_a_renamed_list_has_an_alarm_with_new_code_and_then_with_old_code(
+    script: Project, tmp_path: Path
+) -> None:
     upgrade = Upgrade(tmp_path, script, "list fan", "list blower")
     script.main.write_text(OLD_PROGRAM.replace("FAN", "BLOWER").replace("Fan", "Blower"))
 
@@ -183,7 +229,9 @@ def test_a_renamed_list_has_an_alarm_with_new_code_and_then_with_old_code(script
         eventually(lambda: not alarms(device))
 
 
-def test_the_earlier_build_ends_the_alarm_and_learns_of_missed_deletions(script, tmp_path):
+def test_the_earlier_build_ends_the_alarm_and_learns_of_missed_deletions(
+    script: Project, tmp_path: Path
+) -> None:
     upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
     script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
 
@@ -204,7 +252,9 @@ def test_the_earlier_build_ends_the_alarm_and_learns_of_missed_deletions(script,
         assert "has missed" in alarms(device)["deletions-missed"]
 
 
-def test_an_operation_with_renamed_input_waits_for_the_switch(script, tmp_path, capfd):
+def test_an_operation_with_renamed_input_waits_for_the_switch(
+    script: Project, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     upgrade = Upgrade(tmp_path, script, "input { leaf seconds", "input { leaf time")
     script.main.write_text(OLD_PROGRAM.replace("input.seconds", "input.time"))
 

@@ -19,6 +19,7 @@ pub(crate) mod later_paths;
 pub(crate) mod masking;
 pub(crate) mod message;
 pub(crate) mod offers;
+pub(crate) mod outline;
 pub(crate) mod pieces;
 mod planted;
 mod replacements;

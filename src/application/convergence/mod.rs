@@ -26,6 +26,7 @@ use self::versions::DeviceVersions;
 use super::attach::Leftovers;
 use super::changed_paths::{ChangedPaths, PathQuery};
 use super::changes::MissedDeletions;
+use super::outline::Outline;
 use super::planted::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
@@ -207,6 +208,24 @@ impl Convergence {
         self.versions.to_recall()
     }
 
+    /// Returns whether the absent application has applied running, whose outline is not noted yet.
+    pub(crate) fn needs_outline(&self) -> bool {
+        let is_in_step = self.wanted.is_none() && self.versions.are_settled();
+        self.link == Link::Absent && is_in_step && self.versions.outline.is_none()
+    }
+
+    /// Notes the outline of running, unless something has happened since `needs_outline`.
+    pub(crate) fn set_outline(&mut self, outline: Outline) {
+        if self.needs_outline() {
+            self.versions.outline = Some(outline);
+        }
+    }
+
+    /// Returns the outline of the configuration in the device, if it is noted.
+    pub(crate) fn outline(&self) -> Option<Outline> {
+        self.versions.outline
+    }
+
     /// Takes those of these revisions that matter. `newest` is set if it differs from one of them.
     pub(crate) fn recalled(
         &mut self,
@@ -235,6 +254,7 @@ impl Convergence {
         let repair = self.repairs.take().filter(|_| self.wanted.is_none());
         let is_stale = freshness == Freshness::Stale;
         self.versions.interrupt();
+        self.versions.outline = None;
 
         let mut missed = MissedDeletions::default();
         if !is_stale {

@@ -1,6 +1,7 @@
 //! The versions of the configuration that a device may hold. They show which deletions its application
 //! has missed.
 
+use crate::application::outline::Outline;
 use crate::limits::DEVICE_VERSIONS_MAX;
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;
@@ -29,6 +30,8 @@ pub(super) struct DeviceVersions {
     is_inherited: bool,
     /// The bytes of the changes during the absence of the application.
     outlasted_bytes: u64,
+    /// The outline of the only version, if the application was away while a switch of models was near.
+    pub(super) outline: Option<Outline>,
 }
 
 /// The revisions of which a device may hold parts.
@@ -47,6 +50,8 @@ pub(super) struct StoredVersions {
     revisions: Option<RevisionSpan>,
     has_gap: bool,
     is_inherited: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    outline: Option<Outline>,
 }
 
 impl Version {
@@ -58,8 +63,8 @@ impl Version {
 
 impl DeviceVersions {
     pub(super) fn of_stored(stored: StoredVersions) -> Self {
-        let StoredVersions { revisions, has_gap, is_inherited } = stored;
-        Self { stored: revisions, has_gap, is_inherited, ..Self::default() }
+        let StoredVersions { revisions, has_gap, is_inherited, outline } = stored;
+        Self { stored: revisions, has_gap, is_inherited, outline, ..Self::default() }
     }
 
     /// Returns the form for the disk. Without versions of its own, the device has `newest`.
@@ -73,7 +78,17 @@ impl DeviceVersions {
         };
 
         let revisions = first.map(|first| RevisionSpan { first, last });
-        StoredVersions { revisions, has_gap: self.has_gap, is_inherited: self.is_inherited }
+        StoredVersions {
+            revisions,
+            has_gap: self.has_gap,
+            is_inherited: self.is_inherited,
+            outline: self.outline,
+        }
+    }
+
+    /// Returns whether the device has no other version than running.
+    pub(super) fn are_settled(&self) -> bool {
+        self.stored.is_none() && !self.has_gap && self.held().next().is_none()
     }
 
     pub(super) fn to_recall(&self) -> Option<RevisionSpan> {

@@ -3,6 +3,7 @@
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::convergence::{RevisionSpan, Version};
+use crate::application::outline::Outline;
 use crate::device::record::ApplicationRecord;
 use crate::service::SessionService;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
@@ -38,6 +39,11 @@ impl SessionService {
             return record.with(|it, _| it.recalled(Vec::new(), true, None));
         }
 
+        let (first, last) = match self.renamed_revision(record, attach, first).await {
+            Some(renamed) => (renamed, Some(renamed)),
+            None => (first, last),
+        };
+
         // A version matters only if the next one lacks some of its nodes.
         let (mut found, mut later, mut is_complete) = (Vec::new(), newest.clone(), true);
         for revision in (first.0..=last.unwrap_or(newest.revision).min(newest.revision).0).rev() {
@@ -61,6 +67,41 @@ impl SessionService {
         found.reverse();
         let is_behind = !is_complete || !found.is_empty();
         record.with(|it, _| it.recalled(found, is_complete, is_behind.then_some(newest)));
+    }
+
+    /// Notes the outline of what the device of an absent application holds, if a switch of models is
+    /// near. That switch can make the earlier revisions unreadable.
+    pub(super) async fn note_outline(&self, record: &ApplicationRecord, attach: &Arc<Attach>) {
+        if self.server.offered().is_some()
+            && let Some(newest) = self.applications.newest()
+            && record.with(|it, _| it.needs_outline())
+        {
+            let outline = self.outline(attach, newest.version()).await;
+            record.with(|it, _| it.set_outline(outline));
+        }
+    }
+
+    /// Returns the revision after `held`, if a switch of models has made it without any deletion.
+    async fn renamed_revision(
+        &self,
+        record: &ApplicationRecord,
+        attach: &Arc<Attach>,
+        held: Revision,
+    ) -> Option<Revision> {
+        let outline = record.with(|it, _| it.outline())?;
+        if self.version_at(held, &attach.name).await.is_some() {
+            return None;
+        }
+
+        let next = Revision(held.0.checked_add(1)?);
+        let converted = self.version_at(next, &attach.name).await?;
+        (self.outline(attach, converted).await == outline).then_some(next)
+    }
+
+    async fn outline(&self, attach: &Arc<Attach>, version: Version) -> Outline {
+        let own = Arc::clone(attach);
+        let compute = move || Outline::of(&own, &version.tree);
+        self.computations.work(&Arc::from(&*attach.name), compute).await
     }
 
     /// Returns the view of this member at a revision, if the history has it.

@@ -63,6 +63,7 @@ async fn keep_records(sessions: &SessionService) {
 
         for (record, attach) in applications.registered() {
             sessions.recall_versions(&record, &attach).await;
+            sessions.note_outline(&record, &attach).await;
             if let Some((version, query)) = record.with(|it, now| it.pending_needed(now)) {
                 let paths = sessions.changed_paths(&attach, query).await;
                 record.with(|it, _| it.set_pending(version, paths));

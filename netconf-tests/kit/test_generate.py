@@ -115,6 +115,23 @@ def test_learned_entries_have_their_configurable_leafs(project, models):
         assert mock.members[0].get("/rack:shelf[name='found']/spare") == "found"
 
 
+def test_an_ordered_provider_is_read_in_pages(project, lab):
+    leafs = "leaf number { type uint64; } leaf metric { type uint8; }"
+    route = f"list route {{ config false; key number; {leafs} }}"
+    model = lab.models / "table.yang"
+    model.write_text(f'module table {{ namespace "urn:table"; prefix t; {route} }}')
+    project.generate(lab.models, "--project", "--path", "/table:route")
+    project.build(project.program("ordered"))
+
+    device = lab.device()
+    *interpreter, program = project.command
+    device.start(*interpreter, project.folder / program)
+
+    page = lab.restconf(device, "GET", "data/table:route?limit=2&after=10")
+    routes = [{"number": number, "metric": 7} for number in ("11", "12")]
+    assert json.load(page) == {"table:route": routes}
+
+
 def test_one_build_serves_a_compatible_revision_and_is_refused_by_another(rack, models):
     revise(models, "identity mode;", "identity mode; identity eco { base mode; }")
     revise(models, "leaf rpm", "leaf colour { type string; default red; } leaf rpm")

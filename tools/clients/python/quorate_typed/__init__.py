@@ -248,6 +248,20 @@ class State(_AnyState, Generic[T]):
 
         return self._provide(app, read, options)
 
+    def provide_ordered(
+        self: "State[Iterable[_Record]]", app: Application, **options: int
+    ) -> Decorator[Callable[[_Record | None, int | None], Iterable[_Record]]]:
+        """Registers `function(after, limit)` for a list that the agent can read in pieces.
+
+        It returns or yields the entries in the order of their keys, behind the keys in `after`.
+        """
+        convert = optional(self._content).from_json
+
+        def read(function: Callable[..., Any], after: object, limit: int | None) -> object:
+            return map(self._content.to_json, function(convert(after), limit))
+
+        return self._provide(app, read, {**options, "ordered": True})
+
     def pusher(self, app: Application, *, replicated: bool = False) -> Callable[[T | None], None]:
         """Returns a function that replaces the state. Get it before the application connects."""
         return functools.partial(self._pusher(app, replicated), None)

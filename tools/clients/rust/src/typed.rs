@@ -149,6 +149,24 @@ impl Application {
         self.provide(place.path, move |_| Ok(read()?.to_json()))
     }
 
+    /// Provides a list outside of lists, which the agent can read in pieces. `read` gets an entry
+    /// with only its keys, and a limit. It returns the entries behind these keys, in their order.
+    #[must_use]
+    pub fn on_read_ordered<T: Data, Entries: IntoIterator<Item = T>>(
+        mut self,
+        place: State<Vec<T>>,
+        read: impl Fn(Option<T>, Option<u64>) -> Result<Entries, Failure> + Send + Sync + 'static,
+    ) -> Self {
+        self.expect::<Vec<T>, ()>(place.path, "content");
+        self.provide_ordered(place.path, json!({}), move |request, rows| {
+            let limit = request.get("limit").and_then(Value::as_u64);
+            for entry in read(member(request, "after", &[])?, limit)? {
+                rows.add(&entry.to_json())?;
+            }
+            Ok(())
+        })
+    }
+
     /// Provides state inside of lists. `read` returns each instance with the keys of these lists.
     #[must_use]
     pub fn on_read_each<T: Data, K: Data>(

@@ -51,8 +51,8 @@ impl Terminal {
         self
     }
 
-    fn pastes(&self, text: &str) -> &Self {
-        self.tmux(&["set-buffer", text, ";", "paste-buffer", "-p"]);
+    pub(super) fn pastes(&self, text: &str) -> &Self {
+        self.tmux(&["set-buffer", "--", text, ";", "paste-buffer", "-p"]);
         self
     }
 

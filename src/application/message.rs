@@ -25,6 +25,8 @@ pub(crate) enum ReceivedMessage {
     Request(ApplicationRequest),
     /// A part of the response to the agent's request with this id, or its end.
     Response(u64, ResponsePiece),
+    /// A piece of text about the running `call` with this id.
+    Progress(u64, String),
     /// A notification that the agent does not know, or a response to no request of the agent.
     Ignored,
 }
@@ -130,6 +132,12 @@ struct PartOf {
     response: Option<u64>,
 }
 
+#[derive(Deserialize)]
+struct ProgressOf {
+    question: u64,
+    text: String,
+}
+
 fn even_if_null<'a, D: Deserializer<'a>>(from: D) -> Result<Option<&'a RawValue>, D::Error> {
     <&RawValue>::deserialize(from).map(Some)
 }
@@ -185,6 +193,10 @@ fn with_method(id: Option<&str>, method: String, params: &str) -> Result<Receive
             }
             Ok(_) | Err(_) => Err("only a response can be sent in parts".to_owned()),
         },
+        None if method == "progress" => Ok(match serde_json::from_str(&params) {
+            Ok(ProgressOf { question, text }) => ReceivedMessage::Progress(question, text),
+            Err(_) => ReceivedMessage::Ignored,
+        }),
         None => Ok(ReceivedMessage::Ignored),
     }
 }

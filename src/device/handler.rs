@@ -1,11 +1,13 @@
 //! The application that executes an rpc or action.
 
 use super::link::ApplicationLink;
+use super::progress::Progress;
 use crate::application::calls::refusal;
 use crate::application::message::ResponsePiece;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -21,9 +23,18 @@ pub(crate) struct Handler {
     pub(crate) deadline_ms: u64,
 }
 
+/// The client that waits for an operation.
+pub(crate) struct WaitingClient {
+    /// Its sender ends when the client's reply is written.
+    pub(crate) reply: watch::Receiver<()>,
+    /// The newest subscription on this node. The application learns of it before the call.
+    pub(crate) last_subscription: u64,
+    /// `None` if the client gets only the reply.
+    pub(crate) progress: Option<Arc<Progress>>,
+}
+
 impl Handler {
-    /// Sends the request `call`, and returns its result. Dropping the future sends `cancel`. The
-    /// sender of `reply` ends when the client's reply is written.
+    /// Sends the request `call`, and returns its result. Dropping the future sends `cancel`.
     ///
     /// # Errors
     /// The error of the application, or one that says whether it may have executed the operation.
@@ -31,11 +42,14 @@ impl Handler {
         &self,
         schema: &Schema,
         params: String,
-        reply: watch::Receiver<()>,
-        last_subscription: u64,
+        WaitingClient { reply, last_subscription, progress }: WaitingClient,
     ) -> Result<String, RequestError> {
         let mut asking = self.link.ask("call", params);
         self.link.note_reply(asking.id(), reply);
+        if let Some(progress) = progress {
+            asking.report_to(progress);
+        }
+
         let answer = async {
             // A manager subscribes, and at once calls an rpc that needs its subscription.
             self.link.await_told_subscription(last_subscription).await;

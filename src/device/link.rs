@@ -1,6 +1,7 @@
 //! The way to one connected application: sends it requests, and hands out their responses.
 
 use super::output::QueuedMessage;
+use super::progress::Progress;
 use super::record::ApplicationRecord;
 use crate::application::message::{self, ResponsePiece};
 use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
@@ -42,6 +43,8 @@ struct Responses {
     cancelled: BTreeMap<u64, Arc<QueuePermit>>,
     /// The calls whose clients may not have their reply yet. Each sender ends when it is written.
     replies: BTreeMap<u64, watch::Receiver<()>>,
+    /// The open calls whose clients show their progress.
+    watched: BTreeMap<u64, Arc<Progress>>,
     is_closed: bool,
 }
 
@@ -187,6 +190,14 @@ impl ApplicationLink {
         }
     }
 
+    /// Hands the text about a call to its client, if that shows such text.
+    pub(crate) fn progressed(&self, id: u64, text: &str) {
+        let progress = lock(&self.0.responses).watched.get(&id).cloned();
+        if let Some(progress) = progress {
+            progress.add(text);
+        }
+    }
+
     /// Ends all open and all later requests.
     pub(crate) fn close(&self) {
         let mut responses = lock(&self.0.responses);
@@ -223,6 +234,11 @@ impl Asking {
         self.turn = Some(turn);
     }
 
+    /// Lets the text that the application sends about this request go to `progress`.
+    pub(crate) fn report_to(&self, progress: Arc<Progress>) {
+        lock(&self.link.0.responses).watched.insert(self.id, progress);
+    }
+
     /// Returns whether the application may have got the request.
     pub(crate) fn is_sent(&self) -> bool {
         self.unsent.is_none()
@@ -242,6 +258,7 @@ impl Asking {
 impl Drop for Asking {
     fn drop(&mut self) {
         let mut responses = lock(&self.link.0.responses);
+        responses.watched.remove(&self.id);
         if responses.expected.remove(&self.id).is_some() && self.is_cancellable {
             responses.cancelled.extend(self.turn.take().map(|turn| (self.id, turn)));
             // If the application does not read, it will not miss this hint.

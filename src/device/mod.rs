@@ -12,6 +12,7 @@ mod offered;
 pub(crate) mod order;
 pub(crate) mod output;
 pub(crate) mod pages;
+pub(crate) mod progress;
 mod provider;
 pub(crate) mod receipts;
 pub(crate) mod record;

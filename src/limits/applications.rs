@@ -57,6 +57,10 @@ pub(crate) const OPERATION_DEADLINE_MS: u64 = 30_000;
 pub(crate) const OPERATION_DEADLINE_MS_MAX: u64 = 3_600_000;
 /// Open rpcs and actions of the device for one user, unless the session is a recovery session.
 pub(crate) const OPERATION_CALLS_MAX: usize = 8;
+/// Bytes of the text of a running operation that wait for its client. Further text is left out.
+pub(crate) const PROGRESS_BYTES_MAX: usize = 1 << 20;
+/// Milliseconds after which a member says that an operation for another member is still running.
+pub(crate) const PROGRESS_POLL_MS: u64 = 5_000;
 /// Logins that an application has not answered.
 pub(crate) const APPLICATION_LOGINS_MAX: usize = 16;
 /// Groups that an application can give to a user.

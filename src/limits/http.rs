@@ -29,3 +29,5 @@ pub(crate) const MONITOR_REQUEST_BYTES_MAX: usize = 8 << 10;
 /// Milliseconds that the agent may be busy with one step. After that, it does not count as
 /// alive.
 pub(crate) const MONITOR_ALIVE_MS: u64 = 10_000;
+/// Bytes of the logo of a product.
+pub(crate) const LOGO_BYTES_MAX: usize = 256 << 10;

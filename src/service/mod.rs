@@ -17,6 +17,7 @@ mod own_password;
 pub(crate) mod password_leaf;
 mod passwords;
 mod process_metrics;
+pub(crate) mod product;
 pub(crate) mod publisher;
 pub(crate) mod read;
 pub(crate) mod relay;
@@ -27,6 +28,7 @@ pub(crate) mod subscribers;
 pub(crate) mod subscription;
 pub(crate) mod support;
 pub(crate) mod trusted;
+pub(crate) mod watched_relay;
 mod web_logins;
 pub(crate) mod write;
 
@@ -39,6 +41,7 @@ use self::auth::accounts::Accounts;
 use self::auth::system_users::SystemUsers;
 use self::events::EventStream;
 use self::home_targets::HomeTargets;
+use self::product::Product;
 use self::publisher::Publisher;
 use self::write::startup::Startup;
 use crate::application::home_target::HomeTransport;
@@ -150,6 +153,7 @@ pub(crate) struct ServiceSettings {
     pub(crate) trusted_proxies: Vec<IpNet>,
     /// The transports with which applications may call home.
     pub(crate) home_transports: Vec<HomeTransport>,
+    pub(crate) product: Product,
 }
 
 /// The parts of a node that all sessions share.
@@ -180,6 +184,7 @@ pub(crate) struct SessionService {
     home_targets: Arc<HomeTargets>,
     node_files: Arc<NodeFiles>,
     trusted_proxies: Arc<[IpNet]>,
+    product: Arc<Product>,
     pub(crate) web_requests: Arc<WebRequests>,
     /// The connections of clients, by the address at which they have arrived.
     pub(crate) addresses: MovingAddresses,
@@ -203,6 +208,7 @@ impl SessionService {
             files: settings.url_files.map(Arc::new),
             node_files: Arc::new(settings.node_files),
             trusted_proxies: settings.trusted_proxies.into(),
+            product: Arc::new(settings.product),
             home_targets: Arc::new(HomeTargets::new(settings.home_transports)),
             shutdown: parts.shutdown,
             admission: parts.admission,
@@ -233,6 +239,11 @@ impl SessionService {
     /// Returns whether a proxy at this address may name the address of its client.
     pub(crate) fn is_trusted_proxy(&self, address: IpAddr) -> bool {
         self.trusted_proxies.iter().any(|network| network.contains(&address.to_canonical()))
+    }
+
+    /// Returns the name, the logo and the commands that users see.
+    pub(crate) fn product(&self) -> &Product {
+        &self.product
     }
 
     /// Returns the managers that applications want this node to call.

@@ -4,7 +4,8 @@ use super::ClientSession;
 use crate::application::calls::{
     Caller, call_parameters, is_stored, missing_instance, output_of, stored_part,
 };
-use crate::device::handler::no_handler;
+use crate::device::handler::{WaitingClient, no_handler};
+use crate::device::progress::Progress;
 use crate::runtime::lock;
 use crate::service::read::get_changes;
 use crate::service::{own_password, support};
@@ -65,6 +66,17 @@ impl ClientSession {
         guard
     }
 
+    /// Lets the text of this session's operations go to `progress`, as long as that exists. It does
+    /// so on other members, too.
+    pub(crate) fn report_to(&self, progress: &Arc<Progress>) {
+        *lock(&self.progress) = Arc::downgrade(progress);
+    }
+
+    /// Returns the place for the text of an operation, if the client shows such text.
+    pub(crate) fn progress(&self) -> Option<Arc<Progress>> {
+        lock(&self.progress).upgrade()
+    }
+
     async fn execute(&self, call: Call) -> Result<Container, RequestError> {
         if support::is_called(self.schema(), &call) {
             return Box::pin(self.support_archive(call)).await;
@@ -120,9 +132,12 @@ impl ClientSession {
         };
         let parameters = self.check_constraints(view, &call, tree.clone(), check_input).await?;
 
-        let reply = self.guard_reply().subscribe();
-        let last_subscription = self.service.subscribers.last_number();
-        let result = match handler.call(self.schema(), parameters, reply, last_subscription).await {
+        let client = WaitingClient {
+            reply: self.guard_reply().subscribe(),
+            last_subscription: self.service.subscribers.last_number(),
+            progress: self.progress(),
+        };
+        let result = match handler.call(self.schema(), parameters, client).await {
             Ok(result) => result,
             Err(mut error) => {
                 if let Some(rights) = rights {

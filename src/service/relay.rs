@@ -85,27 +85,53 @@ impl ClientSession {
         self.check_login(None).await?;
         let _permit = self.admit_call()?;
 
+        match self.progress().filter(|_| kind == RelayKind::Operation) {
+            Some(progress) => Box::pin(self.watch_on(member, message, &progress)).await,
+            None => self.exchange_with(member, message, kind).await,
+        }
+    }
+
+    /// Returns the event that sends a message of this client to a member.
+    pub(super) fn relay_event(
+        &self,
+        member: &str,
+        message: Vec<u8>,
+        kind: RelayKind,
+    ) -> SessionEvent {
         let AuthenticatedClient { identity, source_host, admin, .. } = self.client.clone();
         let session = self.id();
         let is_read = kind == RelayKind::Read;
         let request = RelayedRequest { identity, admin, source_host, session, is_read, message };
-        let event = SessionEvent::Share(ShareRequest::Relay(member.into(), request));
+        SessionEvent::Share(ShareRequest::Relay(member.into(), request))
+    }
 
+    /// Sends one message to a member, and returns its reply.
+    pub(super) async fn exchange_with(
+        &self,
+        member: &str,
+        message: Vec<u8>,
+        kind: RelayKind,
+    ) -> Result<RelayedMessage, RequestError> {
+        let event = self.relay_event(member, message, kind);
         match timeout(REPLY_TIMEOUT, self.service.agent.ask(event)).await.ok().flatten() {
             Some(Answer::Shared(ShareAnswer::Replied { bytes, is_error })) => {
                 Ok(RelayedMessage { bytes, is_error })
             }
             Some(Answer::Errors(mut errors)) if !errors.is_empty() => Err(errors.remove(0)),
             Some(Answer::Refused(why)) => Err(not_ready(why)),
-            _ if is_read => Err(not_ready("this member has stopped working".to_owned())),
-            _ => {
-                let message =
-                    "this member has stopped working: the operation may have been executed";
-                Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
-                    .tagged("quorate:outcome-unknown"))
+            _ if kind == RelayKind::Read => {
+                Err(not_ready("this member has stopped working".to_owned()))
             }
+            _ => Err(outcome_unknown("this member has stopped working")),
         }
     }
+}
+
+/// Returns the error for an operation whose reply is lost.
+pub(super) fn outcome_unknown(reason: &str) -> RequestError {
+    let message = format!("{reason}: the operation may have been executed");
+    RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
+        .tagged("quorate:outcome-unknown")
 }
 
 impl SessionService {

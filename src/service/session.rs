@@ -2,6 +2,7 @@
 
 use super::SessionService;
 use super::revocation::AccessWatch;
+use crate::device::progress::Progress;
 use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::admission::{MemoryAccount, MemoryReservation};
 use crate::runtime::clock;
@@ -59,6 +60,8 @@ pub(crate) struct ClientSession {
     pub(super) stale_reads: AtomicU32,
     /// The guard of the replies that are not written yet.
     pub(super) unwritten: Mutex<Weak<watch::Sender<()>>>,
+    /// The place for the text of the running operation, while the front end shows it.
+    pub(super) progress: Mutex<Weak<Progress>>,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -90,6 +93,7 @@ impl ClientSession {
             stale_reads: AtomicU32::new(0),
             access_watch: Mutex::default(),
             unwritten: Mutex::default(),
+            progress: Mutex::default(),
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::NotOpened),
         }

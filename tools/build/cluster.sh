@@ -177,6 +177,9 @@ run_cluster() {
     [[ -L $data/quorate ]] || configure_cluster
     # This link is made last: without it, the next run creates everything again.
     ln --symbolic --force "$(realpath "$binary")" "$data/quorate"
+    for member in n1 n2 n3; do
+        add_product "$data/$member"
+    done
     explain_cluster
     [[ $1 == yes ]] || return 0
 

@@ -6,6 +6,8 @@ import quorate
 
 INTERFACE = "/example-device:interfaces/interface"
 MANAGEMENT = "mgmt0"
+# The host at the other end of each cable. Further interfaces have no cable.
+CABLES = {MANAGEMENT: "192.0.2.1", "eth1": "198.51.100.1"}
 
 
 class Link:
@@ -32,7 +34,7 @@ class Link:
 
 
 # Providers and operations run in threads of their own.
-links, lock = {}, threading.Lock()
+links, unplugged_since, lock = {}, {}, threading.Lock()
 # With `wait`, a client reads ok only when the link has its new setting. The links start empty.
 app = quorate.Application("device", wait=True, leftovers="none")
 
@@ -47,14 +49,20 @@ def keep_the_management_link(before, after):
 @app.commit(INTERFACE)
 def apply(before, after):
     name = (after or before)["name"]
+    is_up = bool(after and after["enabled"] and name in CABLES)
     with lock:
         if after:
-            links.setdefault(name, Link()).set(after["enabled"])
+            links.setdefault(name, Link()).set(is_up)
         else:
             del links[name]
-    print(f"device: {name} is", "removed" if not after else "up" if after["enabled"] else "down", flush=True)
-    if before and after and before["enabled"] != after["enabled"]:
-        app.notify({"link-changed": {"up": after["enabled"]}}, app.current.entry["path"])
+
+        if after and after["enabled"] and not is_up:
+            unplugged_since.setdefault(name, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+        else:
+            unplugged_since.pop(name, None)
+    print(f"device: {name} is", "removed" if not after else "up" if is_up else "down", flush=True)
+    if before and after and name in CABLES and before["enabled"] != after["enabled"]:
+        app.notify({"link-changed": {"up": is_up}}, app.current.entry["path"])
 
 
 @app.provide(INTERFACE + "/state")
@@ -79,6 +87,38 @@ def reset(keys, input):
         packets = links[name].reset()
     print(f"device: {name} was reset", flush=True)
     return {"packets": str(packets)}
+
+
+@app.provide("/example-device:neighbors/neighbor")
+def neighbors() -> list[dict[str, str]]:
+    with lock:
+        return [{"address": CABLES[name], "interface": name} for name, link in links.items() if link.is_up]
+
+
+@app.provide("/ietf-alarms:alarms/alarm-list")
+def alarms() -> dict[str, object]:
+    with lock:
+        raised = [{"resource": name, "alarm-type-id": "example-device:no-carrier", "alarm-type-qualifier": "",
+                   "time-created": since, "last-raised": since, "last-changed": since, "is-cleared": False,
+                   "perceived-severity": "minor", "alarm-text": f"{name} has no cable."}
+                  for name, since in unplugged_since.items()]
+    return {"number-of-alarms": len(raised), "alarm": raised}
+
+
+@app.operation("/example-device:ping", deadline_ms=120_000)
+def ping(keys: dict[str, str], input: dict) -> dict[str, str]:
+    call, host, text = app.current.call, input["host"], ""
+    for number in range(1, input["count"] + 1):
+        answers = any(neighbor["address"] == host for neighbor in neighbors())
+        line = f"{'reply' if answers else 'no reply'} from {host}: seq={number}\n"
+        call.progress(line)
+        text += line
+
+        if number < input["count"] and call.wait(1):
+            print(f"device: the ping of {host} was cancelled", flush=True)
+            break
+    # Clients such as ncclient get only this. The CLI and the page do not show it again.
+    return {"text": text}
 
 
 app.run()

@@ -130,7 +130,7 @@ fn the_device_answers_as_the_manual_shows() {
     let agent = Agent::start_with(Settings {
         file: read("tools/device/required.toml") + &user,
         arguments: arguments.to_vec(),
-        modules: Some(vec!["example-device".to_owned()]),
+        modules: Some(vec!["example-device".to_owned(), "ietf-alarms".to_owned()]),
         ssh: Ssh::On,
         ..Settings::default()
     });

@@ -179,7 +179,7 @@ impl Program {
 
     /// Waits for a line, and skips those before it.
     #[track_caller]
-    pub(super) fn prints_sometime(&self, expected: &str) {
+    pub(crate) fn prints_sometime(&self, expected: &str) {
         while self.lines.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("{}", self.errors()))
             != expected
         {}

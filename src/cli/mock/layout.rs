@@ -95,6 +95,11 @@ fn common_settings(folder: &Path, models: &Settings, password: &str) -> anyhow::
         merge(&mut settings, toml::from_str(&operator_file::read(file)?)?);
     }
 
+    // The settings are written to another directory.
+    if let Some(Value::String(logo)) = settings.pointer_mut("/product/logo") {
+        *logo = std::path::absolute(folder.join(&*logo))?.to_string_lossy().into_owned();
+    }
+
     let mut users = settings.get("users").and_then(Value::as_array).cloned().unwrap_or_default();
     users.retain(|user| user.get("name").is_none_or(|name| name != USER));
     users.push(json!({ "name": USER, "password-hash": hashing::new_hash(password)?.as_str(), "admin": true }));

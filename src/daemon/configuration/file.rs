@@ -32,6 +32,8 @@ pub(super) struct ConfigurationFile {
     pub(super) mounts: Vec<MountTable>,
     #[serde(default)]
     pub(super) streams: Vec<super::streams::StreamTable>,
+    #[serde(default)]
+    pub(super) commands: Vec<super::product::CommandTable>,
     pub(super) initial_config: Option<FileList>,
     pub(super) data_converter: Option<PathBuf>,
     pub(super) data_converter_timeout_s: Option<Bounded<1, 3600>>,
@@ -75,6 +77,8 @@ pub(super) struct ConfigurationFile {
     pub(super) log: LogTable,
     #[serde(default)]
     pub(super) audit: super::audit::AuditTable,
+    #[serde(default)]
+    pub(super) product: super::product::ProductTable,
 }
 
 /// One `[[mounts]]` table.
@@ -299,6 +303,7 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<ConfigurationFile, String
     file.cluster.secret_file.iter_mut().for_each(rebase);
     file.yang_dirs.iter_mut().flatten().for_each(rebase);
     file.initial_config.iter_mut().flat_map(FileList::paths).for_each(rebase);
+    file.product.logo.iter_mut().for_each(rebase);
     file.audit.paths().for_each(rebase);
     file.yang_library.iter_mut().for_each(rebase);
     file.tls.paths().chain(file.http.paths()).for_each(rebase);

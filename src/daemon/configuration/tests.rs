@@ -50,6 +50,8 @@ fn all_keys() -> BTreeSet<String> {
         secret_paths: _,
         mounts: _,
         streams: _,
+        commands: _,
+        product: _,
         initial_config: _,
         data_converter: _,
         data_converter_timeout_s: _,
@@ -99,6 +101,8 @@ fn all_keys() -> BTreeSet<String> {
     } = user();
     KEYS.split_whitespace()
         .chain(["yang-library", "streams.name", "streams.description", "streams.notifications"])
+        .chain(["commands.words", "commands.help", "commands.run"])
+        .chain(["product.name", "product.version", "product.logo"])
         .chain(["mounts.module", "mounts.label", "mounts.modules", "mounts.parent-references"])
         .chain(ssh_keys(&ssh))
         .chain(application_keys(&applications))
@@ -406,10 +410,10 @@ fn errors_are_reported_in_one_line() {
     check_refused(
         "data-dri = 'x'",
         "/etc/q/q.toml:1: data-dri: unknown field `data-dri`, expected one of `data-dir`, \
-         `yang-dirs`, `modules`, `features`, `yang-library`, `secret-paths`, `mounts`, `streams`, `initial-config`, `data-converter`, \
+         `yang-dirs`, `modules`, `features`, `yang-library`, `secret-paths`, `mounts`, `streams`, `commands`, `initial-config`, `data-converter`, \
          `data-converter-timeout-s`, `model-switch`, `memory-mib`, `netconf-server`, `dialect`, `yang-push`, `ssh`, `tls`, \
          `http`, `call-home`, `unix`, `tcp`, `applications`, `users`, `logins`, `datastores`, `sessions`, `cluster`, \
-         `storage`, `monitor`, `log`, `audit`",
+         `storage`, `monitor`, `log`, `audit`, `product`",
     );
     check_refused(
         "[ssh]\n\nlisten = 'localhost'\n",

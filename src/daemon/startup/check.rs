@@ -35,6 +35,7 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(settings.audit.check().err());
     problems.extend(settings.streams_in(&schema).err());
+    problems.extend(settings.product_in(&schema).1);
     problems.extend(listeners::check_ssh(settings).err());
     problems.extend(listeners::check_tls(settings).err());
     problems.extend(settings.cluster.seeds.as_ref().and_then(|it| it.secret().err()));

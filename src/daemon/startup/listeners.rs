@@ -64,6 +64,11 @@ pub(crate) fn sessions(settings: &Settings, parts: NodeParts) -> anyhow::Result<
     let ssh = ssh_settings(settings).map(|_| HomeTransport::Ssh);
     let tls = settings.tls.as_ref().map(|_| HomeTransport::Tls);
 
+    let (product, problems) = settings.product_in(&parts.server.schema);
+    for problem in problems {
+        tracing::warn!(reason = format!("{problem:#}"), "a setting of the product has a problem");
+    }
+
     let own = ServiceSettings {
         limits: SessionLimits::new(hello_timeout_s, idle_timeout_s, reads),
         filter_budget: Duration::from_millis(filter_budget_ms),
@@ -76,6 +81,7 @@ pub(crate) fn sessions(settings: &Settings, parts: NodeParts) -> anyhow::Result<
         },
         trusted_proxies: settings.audit.trusted_proxies.clone(),
         home_transports: ssh.into_iter().chain(tls).collect(),
+        product,
     };
     Ok(SessionService::new(parts, own))
 }

@@ -313,6 +313,10 @@ impl ApplicationConnection<'_> {
                     user.link.received(id, piece).await;
                     continue;
                 }
+                Ok(Some(ReceivedMessage::Progress(id, text))) => {
+                    user.link.progressed(id, &text);
+                    continue;
+                }
                 Ok(Some(ReceivedMessage::Ignored)) => continue,
                 Ok(None) => {
                     // Let the follower take the last answer, which the agent would otherwise miss.

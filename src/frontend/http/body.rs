@@ -49,8 +49,12 @@ pub(super) struct ClientGone;
 impl ReplyBody {
     /// Returns a body that a task fills.
     pub(super) fn channel(session: &ClientSession) -> (BodySender, Self) {
+        Self::channel_within(session.service().limits().write_stall_timeout)
+    }
+
+    /// Does the same, for a client that may stop reading for so long.
+    pub(super) fn channel_within(stall_timeout: Duration) -> (BodySender, Self) {
         let (pieces, receiver) = mpsc::channel(1);
-        let stall_timeout = session.service().limits().write_stall_timeout;
         (BodySender { pieces, stall_timeout }, Self::Streamed(receiver))
     }
 

@@ -11,6 +11,7 @@ mod login;
 mod operations;
 mod page;
 mod preconditions;
+mod progress;
 mod proxies;
 mod reads;
 pub(super) mod relayed;
@@ -113,7 +114,7 @@ async fn serve(server: WebServer, connection: WebConnection) {
     let respond = service_fn(move |request| {
         let client = Arc::clone(&shared);
         *lock(&client.last_request_at) = Some(clock::now());
-        Box::pin(async move { Ok::<_, Infallible>(routes::respond(&client, request).await) })
+        Box::pin(async move { Ok::<_, Infallible>(progress::respond(client, request).await) })
     });
 
     if is_http2 {

@@ -5,8 +5,10 @@ use super::exchange::{Exchange, header, request_target};
 use super::reply::{HttpReply, ReplyEvents};
 use super::sessions::SessionLease;
 use super::{WebClient, login, page, streams};
+use crate::device::progress::Progress;
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 use crate::service::ClientSession;
+use crate::service::product::Product;
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use hyper::header::{
@@ -21,11 +23,16 @@ use quorate_protocols::limits::MESSAGE_BYTES_MAX;
 use quorate_protocols::restconf::ROOT;
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::uri::Resource;
+use serde_json::json;
+use std::sync::Arc;
 
 /// The `Content-Security-Policy` of the web page.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
                            connect-src 'self'; img-src 'self' data:; \
                            frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
+
+/// The same for the logo of a product. Drawing programs put styles and pictures into an SVG file.
+const LOGO_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox";
 
 /// Answers a request.
 pub(super) async fn respond(client: &WebClient, request: Request<Incoming>) -> Response<ReplyBody> {
@@ -82,7 +89,7 @@ async fn open_events(source: ReplyEvents, session: SessionLease) -> Result<Reply
 }
 
 /// Builds a response, with the header fields that all responses have.
-fn response(
+pub(super) fn response(
     method: &Method,
     status: StatusCode,
     mut headers: HeaderMap,
@@ -134,7 +141,17 @@ async fn route(
     {
         let user = client.authenticate(head).await?.client;
         let session = session.insert(client.sessions.lease(user)?);
-        return answer_restconf(client, session, head, resource, body).await;
+        let answer = answer_restconf(client, session, head, resource, body);
+        let Some(progress) = head.extensions.get::<Arc<Progress>>() else { return answer.await };
+
+        session.report_to(progress);
+        return tokio::select! {
+            reply = Box::pin(answer) => reply,
+            () = session.closed() => {
+                let message = "the login has ended: the operation may have taken effect";
+                Err(HttpFault::new(ErrorTag::AccessDenied, message))
+            }
+        };
     }
 
     match (&head.method, path) {
@@ -142,10 +159,10 @@ async fn route(
         (&Method::DELETE, "/session") => client.log_out(head).await,
         (&Method::GET, "/banner") => Ok(client.banner()),
         (_, "/session") => Ok(HttpReply::empty(405).with("allow", "POST, DELETE")),
-        (&Method::GET | &Method::HEAD, _) => public_file(head),
+        (&Method::GET | &Method::HEAD, _) => public_file(client.service.product(), head),
         (method, _) => {
             // A missing file has the status 404 for every method.
-            public_file(head)?;
+            public_file(client.service.product(), head)?;
             let status = if method == Method::OPTIONS { 200 } else { 405 };
             Ok(HttpReply::empty(status).with("allow", "OPTIONS, HEAD, GET"))
         }
@@ -211,7 +228,7 @@ fn check_length(head: &Parts) -> Result<(), HttpFault> {
 }
 
 /// Returns a file of the page, or the link to the API resource (RFC 8040, 3.1).
-fn public_file(head: &Parts) -> Result<HttpReply, HttpFault> {
+fn public_file(product: &Product, head: &Parts) -> Result<HttpReply, HttpFault> {
     let path = head.uri.path();
     if path == "/.well-known/host-meta" {
         let links = format!(
@@ -221,17 +238,24 @@ fn public_file(head: &Parts) -> Result<HttpReply, HttpFault> {
         return Ok(HttpReply::text("application/xrd+xml", links));
     }
 
-    let Some(file) = page::FILES.iter().find(|file| file.path == path) else {
-        let message = format!("there is no such resource: RESTCONF is at {ROOT}");
-        return Err(HttpFault::not_found(message));
+    let facts;
+    let file = page::FILES.iter().find(|file| file.path == path);
+    let (media_type, content, policy) = match (path, &product.logo, file) {
+        ("/page/product.json", ..) => {
+            facts = json!({ "name": product.name, "version": product.short_version() }).to_string();
+            ("application/json", facts.as_bytes(), PAGE_POLICY)
+        }
+        ("/page/logo.svg", Some(logo), _) => (logo.media_type, &*logo.bytes, LOGO_POLICY),
+        (_, _, Some(file)) => (file.media_type, file.content.as_bytes(), PAGE_POLICY),
+        (_, _, None) => {
+            let message = format!("there is no such resource: RESTCONF is at {ROOT}");
+            return Err(HttpFault::not_found(message));
+        }
     };
 
-    let tag = format!("\"{:08x}\"", crc32fast::hash(file.content.as_bytes()));
+    let tag = format!("\"{:08x}\"", crc32fast::hash(content));
     let is_cached = header(head, "if-none-match").is_some_and(|tags| tags.contains(&tag));
-    let reply = if is_cached {
-        HttpReply::empty(304)
-    } else {
-        HttpReply::text(file.media_type, file.content)
-    };
-    Ok(reply.with("etag", tag).with("content-security-policy", PAGE_POLICY))
+    let reply =
+        if is_cached { HttpReply::empty(304) } else { HttpReply::text(media_type, content) };
+    Ok(reply.with("etag", tag).with("content-security-policy", policy))
 }

@@ -503,6 +503,7 @@ fn service(
         node_files: Default::default(),
         trusted_proxies: Vec::new(),
         home_transports: Vec::new(),
+        product: Default::default(),
     };
     SessionService::new(parts, settings)
 }

@@ -48,6 +48,8 @@ pub(super) struct Console<'a> {
     has_begun: bool,
     /// True if the client has stopped sending.
     pub(super) has_ended: bool,
+    /// The number of lines that a script has sent.
+    pub(super) lines_read: u64,
     output: String,
     /// `None` for a script.
     pub(super) screen: Option<ScreenSize>,
@@ -96,6 +98,7 @@ impl<'a> Console<'a> {
             input,
             has_begun: false,
             has_ended: false,
+            lines_read: 0,
             output,
             screen,
             screen_elsewhere: None,
@@ -109,6 +112,14 @@ impl<'a> Console<'a> {
     pub(super) fn print(&mut self, line: &str) {
         self.output += &printable(line);
         self.output += if self.screen.is_some() { "\r\n" } else { "\n" };
+    }
+
+    /// Adds a text whose last line can go on later. No character of it can control the terminal.
+    pub(super) fn print_piece(&mut self, text: &str) {
+        let mut lines = text.split('\n');
+        let unfinished = lines.next_back().unwrap_or_default();
+        lines.for_each(|line| self.print(line));
+        self.output += &printable(unfinished);
     }
 
     /// Gives the terminal its usual state back, and sends the last output, followed by `trailer`.
@@ -199,6 +210,7 @@ impl<'a> Console<'a> {
 
     async fn script_line(&mut self, limit: usize, held: usize) -> Result<Typed, Ending> {
         let mut line = Vec::new();
+        self.lines_read += 1;
         loop {
             match self.next_byte().await? {
                 None if line.is_empty() => return Ok(Typed::End),
@@ -296,10 +308,17 @@ impl<'a> Console<'a> {
     }
 
     fn secrets(&self) -> Vec<Range<usize>> {
-        let line = self.editor.text();
+        self.secrets_in(self.editor.text())
+    }
+
+    /// Returns the bytes of a line that appear as stars.
+    pub(super) fn secrets_in(&self, line: &str) -> Vec<Range<usize>> {
         match &self.unseen {
             Unseen::Nothing => Vec::new(),
-            Unseen::Secrets(level) => secrets_in(self.session.schema(), level.as_ref(), line),
+            Unseen::Secrets(level) => {
+                let own = &self.session.service().product().commands;
+                secrets_in(self.session.schema(), own, level.as_ref(), line)
+            }
             Unseen::Everything => Vec::from_iter(std::iter::once(0..line.len())),
         }
     }
@@ -318,6 +337,11 @@ impl<'a> Console<'a> {
         let ahead = String::from_utf8_lossy(&Vec::from(self.input.clone())).into_owned();
         let (line, _) = ahead.trim_start().split_once(['\r', '\n'])?;
         line.split(' ').next().map(str::to_owned)
+    }
+
+    /// Returns whether the output appears on a screen, here or at another member.
+    pub(super) fn has_screen(&self) -> bool {
+        self.columns() < usize::from(u16::MAX)
     }
 
     pub(super) fn columns(&self) -> usize {
@@ -445,6 +469,6 @@ impl<'a> Console<'a> {
     }
 }
 
-fn too_long(limit: usize) -> Typed {
+pub(super) fn too_long(limit: usize) -> Typed {
     Typed::Unusable(format!("a line can have at most {limit} bytes"))
 }

@@ -5,6 +5,8 @@ mod configure;
 mod console;
 mod load;
 pub(crate) mod local;
+mod long_values;
+mod operations;
 mod paged_table;
 mod print;
 mod questions;
@@ -34,8 +36,9 @@ use quorate_protocols::shell::complete::{Completing, Completions};
 use quorate_protocols::shell::junos;
 use quorate_protocols::shell::line::width;
 use quorate_protocols::shell::names::{fault_of, path_text};
+use quorate_protocols::shell::own_commands::OwnCommands;
 use quorate_protocols::shell::pipes::Pipes;
-use quorate_protocols::shell::words::{printable, split};
+use quorate_protocols::shell::words::{joined_lines, printable, split};
 use std::sync::Arc;
 
 /// The reason why a command is not carried out to its end.
@@ -99,6 +102,7 @@ pub(super) async fn serve(
 struct ShellSession<'a> {
     session: &'a ClientSession,
     schema: &'a Arc<Schema>,
+    own: &'a OwnCommands,
     console: Console<'a>,
     /// It outlasts the configuration mode.
     candidate: PrivateCandidate<'a>,
@@ -119,6 +123,7 @@ impl<'a> ShellSession<'a> {
         Self {
             session,
             schema: session.schema(),
+            own: &session.service().product().commands,
             console,
             candidate: session.candidate(SHELL_EDITS_BYTES_MAX).for_session(),
             configuring: None,
@@ -207,7 +212,8 @@ impl<'a> ShellSession<'a> {
         if self.console.screen.is_some() {
             self.greet();
         }
-        for number in 1_u64.. {
+        loop {
+            let number = self.console.lines_read + 1;
             let (prompt, mut line) = (self.prompt(), String::new());
             let Err(stop) = self.take_turn(&prompt, &mut line).await else { continue };
             let mut fault = self.fault_of(stop)?;
@@ -224,7 +230,6 @@ impl<'a> ShellSession<'a> {
                 self.console.print("The rest of the pasted text was not carried out.");
             }
         }
-        Ok(())
     }
 
     /// Reads one line into `line`, and carries it out.
@@ -243,6 +248,9 @@ impl<'a> ShellSession<'a> {
         loop {
             match self.console.read_line(prompt, true).await? {
                 Typed::Line(text) => {
+                    let Some(text) = Box::pin(self.with_further_lines(text)).await? else {
+                        return Ok(());
+                    };
                     self.console.editor.remember(&text);
                     *line = text;
                     return self.run_lines(line).await;
@@ -263,7 +271,8 @@ impl<'a> ShellSession<'a> {
     }
 
     fn greet(&mut self) {
-        let (version, cluster) = (env!("CARGO_PKG_VERSION"), self.session.service().cluster());
+        let product = self.session.service().product().title();
+        let cluster = self.session.service().cluster();
         let place = match &*cluster.cluster_name {
             "" => String::new(),
             name if cluster.role == "leader" => format!(", the leader of cluster {name}"),
@@ -271,7 +280,7 @@ impl<'a> ShellSession<'a> {
         };
         let (node, revision) = (&cluster.node_name, cluster.revision);
         self.console.print(&format!(
-            "Quorate {version} on {node}{place}, at revision {revision}. Type ? for help."
+            "{product} on {node}{place}, at revision {revision}. Type ? for help."
         ));
         if cluster.leader.is_none() {
             self.console.print("This node has no contact with a leader: see `show cluster`.");
@@ -307,12 +316,13 @@ impl<'a> ShellSession<'a> {
 
     /// Carries out commands, up to the first one that fails.
     async fn run_lines(&mut self, text: &str) -> ShellResult {
-        for line in text.lines() {
+        for (_, line) in Vec::from_iter(joined_lines(text.lines())) {
+            let line = &*line;
             // An export can be pasted as commands, without `load`.
             self.candidate.announce(ExportMarks { member: marked_member(line), partial: None })?;
             let words = split(line).inspect_err(|_| self.note_wrong_syntax())?;
             for words in words.split(|word| word.is(";")).filter(|words| !words.is_empty()) {
-                let command = command::parse(self.schema, self.level(), words);
+                let command = command::parse(self.schema, self.own, self.level(), words);
                 let command = command.inspect_err(|_| self.note_wrong_syntax())?;
                 let held = self.candidate.bytes();
                 // A script that cancels its commit can leave without a `discard`.
@@ -344,7 +354,12 @@ impl<'a> ShellSession<'a> {
                 self.print(printed, pipes).await
             }
             ShellCommand::Help => {
-                self.list_words(&Completing::new(self.schema, self.level(), "")?, false, "").await
+                self.list_words(
+                    &Completing::new(self.schema, self.own, self.level(), "")?,
+                    false,
+                    "",
+                )
+                .await
             }
             ShellCommand::Configure { is_exclusive, member } => {
                 self.configure(is_exclusive, member).await
@@ -381,7 +396,7 @@ impl<'a> ShellSession<'a> {
     /// Answers a tab or a `?`.
     async fn complete(&mut self, prompt: &str, inserts: bool) -> ShellResult {
         let line = self.console.editor.before_cursor().to_owned();
-        match Completing::new(self.schema, self.level(), &line) {
+        match Completing::new(self.schema, self.own, self.level(), &line) {
             Ok(completing) => self.list_words(&completing, inserts, prompt).await,
             Err(fault) => {
                 self.console.leave_row(prompt);

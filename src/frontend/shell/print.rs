@@ -1,10 +1,8 @@
 //! The commands that print something. They read under the same access rules as NETCONF.
 
 use super::{ShellResult, ShellSession};
-use crate::policy::startup::Save;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::candidate::Extent;
-use crate::service::write::requests::{Accepted, RequestOptions};
 use quorate_model::base::steps::Steps;
 use quorate_model::management::export_mark::{ExportMarks, PARTIAL};
 use quorate_model::management::filter::Filter;
@@ -21,7 +19,7 @@ use quorate_protocols::shell::changes::change_lines;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::{DataFormat, Pipes};
 use quorate_protocols::shell::reports::schema_lines;
-use quorate_protocols::shell::request::{call_of, output_lines};
+use quorate_protocols::shell::request::call_of;
 use quorate_protocols::shell::show::{Lines, data_lines, with_export_marks};
 use quorate_protocols::shell::table::table_lines;
 use std::sync::Arc;
@@ -79,12 +77,7 @@ impl ShellSession<'_> {
             OutputSource::LiveEvents(_) => {
                 return Err(ShellFault::new("live events need a session of their own").into());
             }
-            OutputSource::Version => {
-                let name = &self.session.service().cluster().node_name;
-                let lines =
-                    [format!("Hostname: {name}"), format!("Quorate: {}", env!("QUORATE_VERSION"))];
-                Box::new(lines.into_iter())
-            }
+            OutputSource::Version => self.version_lines(),
             OutputSource::OnMember(command) => Box::pin(self.lines_of_member(*command)).await?,
             OutputSource::Schema(node) => schema_lines(schema, node),
             OutputSource::Cluster => Box::pin(self.cluster_report(format)).await?,
@@ -96,13 +89,19 @@ impl ShellSession<'_> {
             }
             OutputSource::Revision(revision) => self.revision_lines(revision, format).await?,
             OutputSource::Request(path, input) => {
-                self.operate(Invocation::of(
-                    self.session.service().server(),
-                    call_of(schema, &path, input)?,
-                )?)
-                .await?
+                let call = call_of(schema, &path, input)?;
+                self.operate(Invocation::of(self.session.service().server(), call)?, pipes).await?
             }
         })
+    }
+
+    fn version_lines(&self) -> Lines {
+        let service = self.session.service();
+        let software = match (&service.product().name, &service.product().version) {
+            (name, Some(version)) => format!("{name}: {version}"),
+            (name, None) => name.clone(),
+        };
+        Box::new([format!("Hostname: {}", service.cluster().node_name), software].into_iter())
     }
 
     /// Returns the lines for running, in the view of this member or of another one.
@@ -219,28 +218,5 @@ impl ShellSession<'_> {
                 Ok(tree_of(answered.output))
             }
         }
-    }
-
-    async fn operate(&mut self, operation: Invocation) -> ShellResult<Lines> {
-        let Accepted { output, .. } = match operation {
-            Invocation::Call(call) => {
-                self.console.flush().await?;
-                let called = Box::pin(self.session.call(call));
-                return tokio::select! {
-                    output = called => Ok(output_lines(self.schema, output?.as_ref())),
-                    cancelled = self.console.cancelled() => {
-                        cancelled?;
-                        Err(ShellFault::new("cancelled: the operation may have taken effect").into())
-                    }
-                };
-            }
-            Invocation::Cluster(request) => {
-                self.console.flush().await?;
-                let result = self.session.cluster(request, RequestOptions::new(Save::Yes)).await;
-                self.accepted(result)?
-            }
-            Invocation::Request(request) => self.request(request).await?,
-        };
-        Ok(Box::new(output.into_iter().flatten().map(|(name, value)| format!("{name} {value};"))))
     }
 }

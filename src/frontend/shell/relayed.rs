@@ -11,6 +11,7 @@ use quorate_model::management::input::decoded::Invocation;
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{self, MemberCommand, OutputSource, ShellCommand};
+use quorate_protocols::shell::own_commands::OwnCommands;
 use quorate_protocols::shell::pipes::Pipes;
 use quorate_protocols::shell::request::call_of;
 use quorate_protocols::shell::show::Lines;
@@ -161,7 +162,11 @@ impl ShellSession<'_> {
         let columns = u16::try_from(self.console.columns()).unwrap_or(u16::MAX);
         let request = encode(&RelayedCommand { line, columns, revision: None });
         self.console.flush().await?;
-        let reply = self.session.relay(member, request, kind).await?;
+        let relayed = Box::pin(self.session.relay(member, request, kind));
+        let reply = match kind {
+            RelayKind::Read => relayed.await?,
+            RelayKind::Operation => self.watch_member(relayed).await?,
+        };
 
         // An earlier version takes the request for one of NETCONF.
         let Some(RelayedOutput { lines, warnings, errors }) = decode(&reply.bytes) else {
@@ -207,8 +212,9 @@ impl ShellSession<'_> {
     fn relayed_output(&self, line: &str) -> ShellResult<(OutputSource, Pipes)> {
         let refusal =
             || ShellFault::new("members pass on only reads, and the operations of the device");
-        let ShellCommand::Print(printed, pipes) = command::parse(self.schema, None, &split(line)?)?
-        else {
+        // The other member has replaced the commands of the product.
+        let parsed = command::parse(self.schema, &OwnCommands::default(), None, &split(line)?)?;
+        let ShellCommand::Print(printed, pipes) = parsed else {
             return Err(refusal().into());
         };
 

@@ -2,6 +2,7 @@
 
 use super::junos::{self, TerminalSetting};
 use super::names::Reach;
+use super::own_commands::{Expanded, OwnCommands};
 use super::parser::{Keyword, WordParser, WordResult};
 use super::pipe_grammar::piped;
 use super::pipes::Pipes;
@@ -198,10 +199,12 @@ const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
 /// Parses the words of one command. `level` is `None` outside the configuration mode.
 pub fn parse(
     schema: &Schema,
+    own: &OwnCommands,
     level: Option<&InstancePath>,
     words: &[Word],
 ) -> WordResult<ShellCommand> {
-    read(&mut WordParser::new(schema, words), level)
+    let Expanded { words, fault, .. } = own.expand(schema, level, words);
+    fault.map_or_else(|| read(&mut WordParser::new(schema, &words), level), Err)
 }
 
 pub(super) fn read(
@@ -306,7 +309,7 @@ fn show(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellComm
         Keyword("state", "The state, together with the configuration.", |parser, top| {
             parser.path(top, Reach::Everything).map(OutputSource::State)
         }),
-        Keyword("version", "The version of the agent.", |_, _| Ok(OutputSource::Version)),
+        Keyword("version", "The version of the software.", |_, _| Ok(OutputSource::Version)),
     ];
     let printed = parser.keyword(&keywords)?(parser, top)?;
     piped(parser, printed)

@@ -4,6 +4,7 @@ use super::ShellFault;
 use super::command;
 use super::line::{fitting_bytes, width};
 use super::names::{Reach, children, full_name, name};
+use super::own_commands::{Expanded, OwnCommands};
 use super::parser::{NextWord, WordParser, last_node};
 use super::reports::summary;
 use super::words::{printable, quoted, split_unfinished};
@@ -46,6 +47,7 @@ impl Completing {
     /// An earlier word is wrong.
     pub fn new(
         schema: &Schema,
+        own: &OwnCommands,
         level: Option<&InstancePath>,
         line: &str,
     ) -> Result<Self, ShellFault> {
@@ -53,13 +55,18 @@ impl Completing {
         let last = words.pop_if(|last| last.end == line.len() && !last.is_separator());
         let (typed, start) =
             last.map_or((String::new(), line.len()), |last| (last.text, last.start));
-        let mut parser =
-            WordParser::new(schema, words.rsplit(|word| word.is(";")).next().unwrap_or_default());
-        match command::read(&mut parser, level) {
-            Err(fault) if parser.expected.is_empty() => Err(fault),
-            Ok(_) | Err(_) => {
-                Ok(Self { expected: parser.expected, place: parser.place, typed, start })
-            }
+
+        let words = words.rsplit(|word| word.is(";")).next().unwrap_or_default();
+        let Expanded { words: replaced, fault, next: mut expected } =
+            own.expand(schema, level, words);
+        let mut parser = WordParser::new(schema, if fault.is_some() { words } else { &replaced });
+        let result = command::read(&mut parser, level);
+
+        // The words of the product come first.
+        expected.append(&mut parser.expected);
+        match fault.or(result.err()) {
+            Some(fault) if expected.is_empty() => Err(fault),
+            Some(_) | None => Ok(Self { expected, place: parser.place, typed, start }),
         }
     }
 
@@ -95,6 +102,7 @@ impl Completing {
         for expected in &self.expected {
             match expected {
                 NextWord::Keyword(word, help) => search.offer(word, help),
+                NextWord::Own(word, help) => search.offer(word, help),
                 NextWord::Free(name, help) => {
                     search.found.hints.push(((*name).to_owned(), (*help).to_owned()))
                 }

@@ -4,7 +4,7 @@ use super::ShellFault;
 use super::command::{LoadMode, parse_change};
 use super::names::{Reach, fault_of};
 use super::parser::{WordParser, WordResult, last_node};
-use super::words::{Word, split};
+use super::words::{Word, ends_in_quotes, joined_lines, split};
 use quorate_model::base::growth;
 use quorate_model::base::text::line_at;
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
@@ -85,8 +85,10 @@ fn without_block_comments(text: &str) -> WordResult<Cow<'_, str>> {
         return Ok(Cow::Borrowed(text));
     }
     let (mut kept, mut rest) = (String::new(), text);
+    let mut is_in_quotes = false;
     while !rest.is_empty() {
-        if let Some(open) = rest.trim_start_matches([' ', '\t']).strip_prefix("/*") {
+        let comment = rest.trim_start_matches([' ', '\t']).strip_prefix("/*");
+        if let Some(open) = comment.filter(|_| !is_in_quotes) {
             let (comment, after) = open.split_once("*/").ok_or_else(|| {
                 let line = line_at(text, text.len() - open.len());
                 ShellFault::new(format!("line {line}: this comment has no */"))
@@ -97,6 +99,7 @@ fn without_block_comments(text: &str) -> WordResult<Cow<'_, str>> {
             let (line, after) =
                 rest.split_at(rest.find(['\n', '\r']).map_or(rest.len(), |at| at + 1));
             kept.push_str(line);
+            is_in_quotes = ends_in_quotes(line.trim_end(), is_in_quotes);
             rest = after;
         }
     }
@@ -158,8 +161,8 @@ fn parse_lines(
         edits: Vec::new(),
     };
     // A carriage return alone ends a line, too. Otherwise a comment would hide the rest of the text.
-    for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
-        reader.line(line).map_err(|fault| {
+    for (number, line) in joined_lines(text.lines().flat_map(|line| line.split('\r'))) {
+        reader.line(&line).map_err(|fault| {
             ShellFault::new(format!("line {number}: {}", fault.messages.concat()))
         })?;
         growth::take(line.len() + reader.edits.last().map_or(0, PathEdit::bytes))

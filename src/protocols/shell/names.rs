@@ -13,6 +13,18 @@ use std::borrow::Cow;
 const PROTOCOL_MODULES: [&str; 4] =
     ["ietf-netconf", "ietf-netconf-monitoring", "ietf-netconf-nmda", "notifications"];
 
+/// The modules with the agent's operations, which help lists after those of the device.
+const AGENT_MODULES: [&str; 8] = [
+    "ietf-netconf",
+    "ietf-netconf-partial-lock",
+    "ietf-netconf-private-candidate",
+    "ietf-nmda-compare",
+    "quorate-cluster",
+    "quorate-netconf",
+    SUBSCRIPTIONS,
+    YANG_PUSH,
+];
+
 /// The operations of the cluster that only the subcommands of `quorate` use safely, with their checks.
 const CONSOLE_OPERATIONS: [&str; 6] =
     ["factory-reset", "fall-back", "get-support-archive", "rejoin", "take-over", "take-snapshot"];
@@ -42,7 +54,12 @@ pub(super) fn children(schema: &Schema, parent: Option<NodeId>, reach: Reach) ->
         (Reach::Configuration | Reach::Everything, _) => &[],
     };
     let operations = operations.iter().copied().filter(|id| is_offered(schema, *id));
-    data.filter(is_reached).chain(operations).collect()
+    let mut nodes = Vec::from_iter(data.filter(is_reached).chain(operations));
+
+    if reach == Reach::Operations {
+        nodes.sort_by_key(|id| AGENT_MODULES.contains(&&*schema.module_of(*id).name));
+    }
+    nodes
 }
 
 /// The recursion is as deep as the schema.

@@ -3,6 +3,7 @@
 
 use super::ShellFault;
 use super::names::{Reach, children, full_name, is_operation, name};
+use super::plain_text::pasted_binary;
 use super::words::{Word, quoted};
 use quorate_model::datastore::edit::EditOperation;
 use quorate_model::management::path_edit::{PathEdit, creation};
@@ -24,6 +25,8 @@ pub(super) struct Keyword<T>(pub(super) &'static str, pub(super) &'static str, p
 pub(super) enum NextWord {
     /// A keyword, with its help.
     Keyword(&'static str, &'static str),
+    /// A word of one of the product's commands, with its help.
+    Own(String, String),
     /// A text that the user chooses: its name, and its help.
     Free(&'static str, &'static str),
     Children(Option<NodeId>, Reach),
@@ -233,7 +236,13 @@ impl<'a> WordParser<'a> {
             self.secrets.push(word.start..word.end);
         }
 
-        let value = parse_value(schema, node, text).map_err(|error| {
+        if self.words.first().is_some_and(|word| word.is_placeholder) {
+            self.advance();
+            return Ok(text.into());
+        }
+
+        let value = parse_value(schema, node, &pasted_binary(schema, node, text));
+        let value = value.map_err(|error| {
             let values = schema.type_of(node).map(|it| type_text(schema, it)).unwrap_or_default();
             let hint = if values.contains("identity") {
                 ", from a module in the setting `modules`"
@@ -504,7 +513,11 @@ pub(super) fn last_node(path: &InstancePath) -> Option<NodeId> {
 }
 
 /// Returns the items with exactly this name or, if there are none, those whose names begin with it.
-fn matching<'i, 'n, T>(items: &'i [T], wanted: &str, name: impl Fn(&T) -> &'n str) -> Vec<&'i T> {
+pub(super) fn matching<'i, 'n, T>(
+    items: &'i [T],
+    wanted: &str,
+    name: impl Fn(&T) -> &'n str,
+) -> Vec<&'i T> {
     let is_exact = wanted.is_empty() || items.iter().any(|item| name(item) == wanted);
     items
         .iter()

@@ -1,6 +1,7 @@
 //! Keeps passwords off the screen.
 
 use super::command;
+use super::own_commands::OwnCommands;
 use super::parser::WordParser;
 use super::words::{Word, split_unfinished};
 use quorate_model::management::path_edit::PathEdit;
@@ -13,17 +14,28 @@ use std::ops::Range;
 const CLEAR_PASSWORD: &str = "$0$";
 
 /// Returns the bytes of a line, which may be unfinished, that are values of secret leafs.
-pub fn secrets_in(schema: &Schema, level: Option<&InstancePath>, line: &str) -> Vec<Range<usize>> {
+pub fn secrets_in(
+    schema: &Schema,
+    own: &OwnCommands,
+    level: Option<&InstancePath>,
+    line: &str,
+) -> Vec<Range<usize>> {
     let words = split_unfinished(line).unwrap_or_default();
     let mut secrets = Vec::new();
     for words in words.split(|word| word.is(";")) {
-        let mut parser = WordParser::new(schema, words);
+        let words = own.expand(schema, level, words).words;
+        let mut parser = WordParser::new(schema, &words);
         // The command reports its errors when it is carried out.
         if command::read(&mut parser, level).is_err() {
             secrets.extend(likely_secrets(schema, parser.unread()));
         }
         secrets.append(&mut parser.secrets);
     }
+
+    // A command of the product can use its arguments in another order, and more than once.
+    secrets.retain(|secret| !secret.is_empty());
+    secrets.sort_by_key(|secret| secret.start);
+    secrets.dedup();
     secrets
 }
 

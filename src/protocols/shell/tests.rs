@@ -95,7 +95,7 @@ fn the_input_of_a_request_can_leave_a_container_but_not_contradict_itself() {
     let schema = quorate_model::yang::libyang::compile_for_test(&[("m", module)]);
     let input = |line| {
         let Ok(ShellCommand::Print(OutputSource::Request(path, edits), _)) =
-            parse(&schema, None, &split(line).unwrap())
+            parse(&schema, &Default::default(), None, &split(line).unwrap())
         else {
             panic!("{line}")
         };

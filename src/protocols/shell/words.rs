@@ -8,6 +8,9 @@ use std::str::CharIndices;
 /// The characters that are a word of their own, even without spaces around them.
 const SEPARATORS: [char; 4] = [';', '|', '{', '}'];
 
+/// The escape for a line break in a quoted word.
+pub const LINE_BREAK: &str = "\\n";
+
 /// A word of a line, without its quotes and escapes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Word {
@@ -19,6 +22,8 @@ pub struct Word {
     pub(super) is_quoted: bool,
     /// True if its closing quote is missing.
     pub(super) is_open: bool,
+    /// True if it stands for an argument that is not known yet, and so fits every type.
+    pub(super) is_placeholder: bool,
 }
 
 impl Word {
@@ -71,6 +76,35 @@ pub(super) fn split_unfinished(line: &str) -> Result<Vec<Word>, ShellFault> {
         words.push(word);
     }
     Ok(words)
+}
+
+/// Returns whether a line ends inside quotes, so that its last word goes on in the next line.
+/// `is_continued` says the same of the line before it.
+pub fn ends_in_quotes(line: &str, is_continued: bool) -> bool {
+    if !line.contains('"') {
+        return is_continued;
+    }
+
+    let line = if is_continued { Cow::Owned(format!("\"{line}")) } else { Cow::Borrowed(line) };
+    split_unfinished(&line).is_ok_and(|words| words.last().is_some_and(|last| last.is_open))
+}
+
+/// Returns the lines with their numbers. Those of a value with line breaks become one line.
+pub fn joined_lines<'a>(
+    lines: impl Iterator<Item = &'a str>,
+) -> impl Iterator<Item = (usize, Cow<'a, str>)> {
+    let mut lines = (1..).zip(lines);
+    std::iter::from_fn(move || {
+        let (number, first) = lines.next()?;
+        let mut joined = Cow::Borrowed(first);
+
+        let mut is_open = ends_in_quotes(first, false);
+        while is_open && let Some((_, next)) = lines.next() {
+            joined.to_mut().extend([LINE_BREAK, next]);
+            is_open = ends_in_quotes(next, true);
+        }
+        Some((number, joined))
+    })
 }
 
 fn ends_word(character: char) -> bool {

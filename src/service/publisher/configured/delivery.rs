@@ -3,7 +3,7 @@
 use super::link::LinkError;
 use super::receiver::Order;
 use crate::application::calls::{Caller, call_parameters};
-use crate::device::handler::Handler;
+use crate::device::handler::{Handler, WaitingClient};
 use crate::limits::SHORT_DELIVERY_BYTES;
 use crate::runtime::memory;
 use crate::service::{ClientSession, SessionService};
@@ -89,7 +89,8 @@ impl Delivery {
 
         // No client waits for a reply, so it counts as written.
         let (_, reply) = watch::channel(());
-        self.handler.call(session.schema(), parameters, reply, 0).await?;
+        let client = WaitingClient { reply, last_subscription: 0, progress: None };
+        self.handler.call(session.schema(), parameters, client).await?;
         Ok(())
     }
 

@@ -1,0 +1,79 @@
+//! Values with line breaks, such as certificates in PEM.
+
+use super::terminal::Terminal;
+use super::{cli, script};
+use crate::support::agent::{Agent, Settings};
+
+const MODULE: &str = "module vault { namespace urn:vault; prefix v;
+    import ietf-netconf-acm { prefix nacm; }
+    container vault {
+        leaf text { type string; }
+        leaf bytes { type binary; }
+        leaf private-key { nacm:default-deny-all; type string; }
+    }
+    rpc report { output { leaf text { type string; } } }
+}";
+
+const PEM: &str = "-----BEGIN CERTIFICATE-----\nQUJD\nREVG\n-----END CERTIFICATE-----\n";
+
+fn agent() -> (Agent, tempfile::TempDir) {
+    let models = tempfile::tempdir().unwrap();
+    std::fs::write(models.path().join("vault.yang"), MODULE).unwrap();
+    let arguments = vec![format!("--yang-dir={}", models.path().display())];
+    let modules = Some(vec!["vault".to_owned()]);
+    (Agent::start_with(Settings { arguments, modules, ..Settings::default() }), models)
+}
+
+#[test]
+fn a_quoted_value_goes_on_in_the_next_lines() {
+    let (agent, _models) = agent();
+    let expected = format!("text {PEM:?};\nbytes QUJDREVG;\n");
+
+    for commands in [
+        format!("set vault text \"{PEM}\" bytes \"{PEM}\""),
+        format!("load merge\nvault {{\ntext \"{PEM}\";\nbytes \"QUJD\n  REVG\";\n}}\n."),
+        format!("load set\nset vault text \"{PEM}\"\nset vault bytes \"{PEM}\"\n."),
+    ] {
+        let lines = format!("configure\n{commands}\nshow vault\ndiscard\n");
+        assert_eq!(script(&agent, &lines).ok(), expected);
+        assert_eq!(script(&agent, &lines.replace('\n', "\r\n")).ok(), expected);
+    }
+
+    let comment =
+        "configure\nload merge\nvault { text \"a\n/* b */\n# c\"; }\n.\nshow vault; discard";
+    assert_eq!(script(&agent, comment).ok(), "text \"a\\n/* b */\\n# c\";\n");
+    script(&agent, "configure\nset vault text \"a\nb\"\nwrong").fails_with("line 4: ");
+    script(&agent, "configure\nset vault text \"a\ncommit\n").fails_with("line 2: the closing");
+}
+
+#[test]
+fn a_pasted_key_stays_off_the_screen() {
+    let (agent, _models) = agent();
+    let terminal = Terminal::open(&cli(&agent), 120, 40);
+
+    terminal.types("configure\rset vault private-key \"").pastes(PEM).types("\"\rcommit\r");
+    let screen = terminal.shows("Committed");
+    assert!(!screen.contains("QUJD"), "{screen}");
+    assert!(agent.session().read("running").contains("QUJD\nREVG\n"));
+
+    terminal.types("set vault text \"unfinished\r").ends_with("\">");
+    terminal.presses("C-c").types("exit\rexit\r").ends_with("status 0");
+}
+
+#[test]
+fn a_terminal_shows_the_lines_of_an_output_and_a_script_gets_one_value() {
+    let (agent, _models) = agent();
+    let offer = serde_json::json!({ "operations": [{ "path": "/vault:report" }] });
+    let mut socket = crate::support::socket::Socket::attach(&agent, "handler", offer);
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for _ in 0..2 {
+                let call = socket.expect("call");
+                socket.answer(&call, serde_json::json!({ "output": { "text": "one\ntwo\n" } }));
+            }
+        });
+        assert_eq!(script(&agent, "request report").ok(), "text \"one\\ntwo\\n\";\n");
+        Terminal::open(&cli(&agent), 120, 40).types("request report\r").shows("report\none\ntwo\n");
+    });
+}

@@ -1,0 +1,91 @@
+//! The settings for the name, the logo and the commands of a product.
+
+use super::Settings;
+use crate::limits::LOGO_BYTES_MAX;
+use crate::service::product::{Logo, Product};
+use anyhow::{Context, anyhow, bail, ensure};
+use quorate_model::yang::schema::Schema;
+use quorate_protocols::shell::own_commands::OwnCommands;
+use serde::Deserialize;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// The table `[product]`.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ProductTable {
+    name: Option<String>,
+    version: Option<String>,
+    pub(super) logo: Option<PathBuf>,
+}
+
+/// One `[[commands]]` table.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CommandTable {
+    words: String,
+    #[serde(default)]
+    help: String,
+    run: String,
+}
+
+impl ProductTable {
+    /// Returns the table if its texts can be shown.
+    pub(super) fn checked(self) -> Result<Self, String> {
+        if self.version.is_some() && self.name.is_none() {
+            return Err("product: version needs name".to_owned());
+        }
+
+        for (key, text) in [("name", &self.name), ("version", &self.version)] {
+            if text.as_ref().is_some_and(|it| it.trim().is_empty() || it.contains(char::is_control))
+            {
+                return Err(format!("product: {key} must be one line of text"));
+            }
+        }
+        Ok(self)
+    }
+}
+
+/// Returns the commands of these tables.
+pub(super) fn commands(tables: &[CommandTable]) -> Result<OwnCommands, String> {
+    let mut commands = OwnCommands::default();
+    for CommandTable { words, help, run } in tables {
+        commands.add(words, help, run).map_err(|why| format!("command {words:?}: {why}"))?;
+    }
+    Ok(commands)
+}
+
+impl Settings {
+    /// Returns the product, and its problems. None of them keeps a device from starting.
+    pub(crate) fn product_in(&self, schema: &Schema) -> (Product, Vec<anyhow::Error>) {
+        let mut product = Product { commands: self.commands.clone(), ..Product::default() };
+        let mut problems = Vec::from_iter(self.commands.problems(schema).map(|it| anyhow!(it)));
+
+        if let Some(name) = &self.product.name {
+            product.name.clone_from(name);
+            product.version.clone_from(&self.product.version);
+        }
+        if let Some(path) = &self.product.logo {
+            match read_logo(path).with_context(|| format!("product.logo {}", path.display())) {
+                Ok(logo) => product.logo = Some(logo),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        (product, problems)
+    }
+}
+
+fn read_logo(path: &Path) -> anyhow::Result<Logo> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(u64::try_from(LOGO_BYTES_MAX + 1)?).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() <= LOGO_BYTES_MAX, "it has more than {} KiB", LOGO_BYTES_MAX >> 10);
+
+    let media_type = match &*bytes {
+        [0x89, b'P', b'N', b'G', ..] => "image/png",
+        [0xff, 0xd8, 0xff, ..] => "image/jpeg",
+        text if memchr::memmem::find(text, b"<svg").is_some() => "image/svg+xml",
+        _ => bail!("it is not an SVG, PNG or JPEG file"),
+    };
+    Ok(Logo { media_type, bytes })
+}

@@ -1,0 +1,48 @@
+//! The product in which the agent is embedded, as its users see it.
+
+use quorate_protocols::shell::own_commands::OwnCommands;
+
+/// The name, the logo and the commands of the product.
+#[derive(Debug)]
+pub(crate) struct Product {
+    pub(crate) name: String,
+    pub(crate) version: Option<String>,
+    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the page shows it"))]
+    pub(crate) logo: Option<Logo>,
+    pub(crate) commands: OwnCommands,
+}
+
+/// A picture for the web page.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the page shows it"))]
+pub(crate) struct Logo {
+    pub(crate) media_type: &'static str,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Default for Product {
+    fn default() -> Self {
+        Self {
+            name: "Quorate".to_owned(),
+            version: Some(env!("QUORATE_VERSION").to_owned()),
+            logo: None,
+            commands: OwnCommands::default(),
+        }
+    }
+}
+
+impl Product {
+    /// Returns the name with the number of the version. The details of a build, which follow in
+    /// parentheses, are left out.
+    pub(crate) fn title(&self) -> String {
+        match self.short_version() {
+            Some(version) => format!("{} {version}", self.name),
+            None => self.name.clone(),
+        }
+    }
+
+    /// Returns the version without the details of its build.
+    pub(crate) fn short_version(&self) -> Option<&str> {
+        self.version.as_deref()?.split(" (").next()
+    }
+}

@@ -72,8 +72,10 @@ pub(crate) fn node_tools() -> String {
 fn an_operator_manages_the_cluster_in_a_browser() {
     let tools = node_tools();
     let directory = root().join("netconf-tests/web_page");
+    let logo = directory.join("logo.svg");
     let shared = format!(
         "netconf-server = true\nsecret-paths = ['/page-vault:vault/site/wifi']\n\
+         [product]\nname = 'Acme <em>Vault</em>'\nversion = '2.1'\nlogo = {logo:?}\n\
          [[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n\
          [[users]]\nname = 'guest'\npassword-hash = '{PASSWORD_HASH}'\n"
     );

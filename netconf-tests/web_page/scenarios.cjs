@@ -188,6 +188,7 @@ const scenarios = {
 
   ...require("./tasks.cjs")(operator),
   ...require("./secrets.cjs")(operator),
+  ...require("./product.cjs")(operator),
 
   // This one is the last, because it kills a member.
   async "a draft stays with its member when another one answers"(page) {

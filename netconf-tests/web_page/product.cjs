@@ -101,11 +101,10 @@ const running = (operator) => ({
       await checkCancels(operator, "node-1", () => operator.press("Stop"));
       await operator.press("Close");
       await operator.press("Run wipe");
+      const answer = page.waitForResponse(/operations.page-vault:wipe/);
       await operator.press("Run");
-      await page
-        .getByRole("alert")
-        .getByText(/denied|may not/)
-        .waitFor();
+      await page.getByRole("alert").waitFor();
+      assert.equal((await answer).status(), 403);
     });
   },
 });

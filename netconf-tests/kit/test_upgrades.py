@@ -130,6 +130,10 @@ def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(
             assert member.get(f"{FAN}/rpm") is None
             assert "/rack:shelf/fan/top-rpm may replace /rack:shelf/fan/max-rpm" in cause
 
+        # The application is required, and cannot check this.
+        with pytest.raises(quorate.AgentError, match="rack"):
+            mock.members[0].client.edit({"path": FAN, "value": {"max-rpm": "101"}})
+
         switch(mock)
         for member in mock.members:
             eventually(lambda it=member: read(it, f"{FAN}/rpm") == "80")
@@ -141,7 +145,6 @@ def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(
 ) -> None:
     upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
     script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
-    (upgrade.old_models / "quorate.toml").write_text(REQUIRED)
 
     with Mock(upgrade.old_models, "--cluster", directory=script.folder) as mock:
         for member in mock.members:

@@ -265,6 +265,12 @@ impl<'a> Follower<'a> {
             ChangeTask::Voting => {
                 self.enrolment.record.becomes(ApplicationPresence::Present);
                 self.link.send(message::notification("voting", "{}")).await?;
+
+                // Its member is ready now, so that the upgrade can go on. But no change may pass a
+                // required application unchecked, so it counts as absent until the switch.
+                if self.enrolment.attach.withheld.is_some() {
+                    self.tell_agent(Input::Voter(self.enrolment.id, VoterEvent::Gone)).await?;
+                }
             }
         }
         Ok(None)

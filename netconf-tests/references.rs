@@ -117,7 +117,7 @@ fn class(key: &str) -> &'static str {
 
 /// Returns comment lines as Markdown. The explanations of single values become a list.
 fn prose(comments: &[&str]) -> String {
-    let value = Regex::new(r#"^#(?:   ("[^"]+") +| ("[^"]+"): )"#).unwrap();
+    let value = Regex::new(r#"^#(?:   ("[^"]+"|true|false) +| ("[^"]+"): )"#).unwrap();
     let mut text = String::new();
     let mut was_indented = false;
     for line in comments {

@@ -65,6 +65,8 @@ fn own_commands_mix_with_the_built_in_ones() {
     let agent = agent();
     assert_eq!(script(&agent, "show port a").ok(), "speed 10;\n");
     assert_eq!(script(&agent, "sh po | count").ok(), "Count: 3 lines\n");
+    script(&agent, "configure; delete ports port a speed; commit").ok();
+    assert_eq!(script(&agent, "show port").ok(), "NAME  SPEED\na     -\nb     -\n");
     assert!(script(&agent, "sh ver; set cli screen-length 0").ok().contains("Quorate: "));
 
     for (line, error) in [
@@ -73,7 +75,8 @@ fn own_commands_mix_with_the_built_in_ones() {
         ("probe big via x", "size: "),
         ("p x", "\"p\" can mean passwd or ping or probe"),
         ("show nothing", "log, operational, port, schema, sessions, speeds, state"),
-        ("configure; ping h", "expected one of: commit"),
+        ("configure; ping h", "write `run ping ...`"),
+        ("show port | display table nope", "the entries have no leaf \"nope\""),
     ] {
         script(&agent, line).fails_with(error);
     }
@@ -136,4 +139,15 @@ fn the_text_of_an_operation_appears_at_once_and_cannot_control_the_terminal() {
 
     socket.answer(&call, json!({ "output": { "sent": 1 } }));
     terminal.shows("[2J!\nsent 1;\n");
+
+    terminal.presses("C-l").types("ping h | match b\r");
+    let call = socket.expect("call");
+    for text in ["a\nb", "c\nd\n"] {
+        socket.send(
+            json!({ "method": "progress", "params": { "question": call["id"], "text": text } }),
+        );
+    }
+    terminal.ends_with("match b\nbc");
+    terminal.presses("C-c").shows("error: cancelled");
+    assert_eq!(socket.expect("cancel")["params"]["question"], call["id"]);
 }

@@ -39,6 +39,10 @@ fn a_quoted_value_goes_on_in_the_next_lines() {
         assert_eq!(script(&agent, &lines.replace('\n', "\r\n")).ok(), expected);
     }
 
+    let explained = format!("configure\nset vault bytes \"subject=a\n{PEM}\"\nshow vault; discard");
+    assert_eq!(script(&agent, &explained).ok(), "bytes QUJDREVG;\n");
+    script(&agent, &format!("configure\nset vault text {PEM}")).fails_with("needs double quotes");
+
     let comment =
         "configure\nload merge\nvault { text \"a\n/* b */\n# c\"; }\n.\nshow vault; discard";
     assert_eq!(script(&agent, comment).ok(), "text \"a\\n/* b */\\n# c\";\n");
@@ -52,8 +56,11 @@ fn a_pasted_key_stays_off_the_screen() {
     let terminal = Terminal::open(&cli(&agent), 120, 40);
 
     terminal.types("configure\rset vault private-key \"").pastes(PEM).types("\"\rcommit\r");
-    let screen = terminal.shows("Committed");
-    assert!(!screen.contains("QUJD"), "{screen}");
+    terminal.shows("Committed");
+    let key = PEM.replace("CERTIFICATE", "PRIVATE KEY");
+    terminal.types("load merge\r").pastes(&format!("vault {{\ntext \"{key}\";\n}}\n"));
+    let screen = terminal.types(".\rcommit\r").shows("revision 2");
+    assert!(!screen.contains("QUJD") && screen.contains("\n}\n"), "{screen}");
     assert!(agent.session().read("running").contains("QUJD\nREVG\n"));
 
     terminal.types("set vault text \"unfinished\r").ends_with("\">");

@@ -205,7 +205,7 @@ fn a_table_has_the_columns_that_fit_or_are_asked_for() {
         script(&agent, &format!("{path} forwarding")).ok(),
         "NAME  FORWARDING\nweb   accept\nall   drop\n"
     );
-    script(&agent, &format!("{path} colour")).fails_with("no entry has data in \"colour\"");
+    script(&agent, &format!("{path} colour")).fails_with("the entries have no leaf \"colour\"");
     script(&agent, "show configuration system | display table").fails_with("expected one of");
 
     let terminal = Terminal::open(&cli(&agent), 30, 20);

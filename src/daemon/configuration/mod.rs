@@ -44,7 +44,6 @@ use quorate_model::base::limits::{
 use quorate_model::base::token::JoinToken;
 use quorate_model::management::read::Consistency;
 use quorate_model::management::server::{Dialect, YangPush};
-use quorate_protocols::shell::own_commands::OwnCommands;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -74,8 +73,7 @@ pub(crate) struct Settings {
     pub(crate) secret_paths: Vec<String>,
     pub(crate) mounts: Vec<file::MountTable>,
     streams: Vec<streams::StreamTable>,
-    product: product::ProductTable,
-    commands: OwnCommands,
+    product: product::ProductSettings,
     /// The files with the configuration for an empty datastore.
     pub(crate) initial_config: Vec<PathBuf>,
     /// The file for a recording of the agent's inputs.
@@ -345,8 +343,7 @@ impl Settings {
             secret_paths: file.secret_paths.unwrap_or_default(),
             mounts: file.mounts,
             streams: file.streams,
-            product: file.product.checked()?,
-            commands: product::commands(&file.commands)?,
+            product: file.product.merge(&file.commands)?,
             initial_config: list(
                 Vec::from_iter(flags.initial_config),
                 file.initial_config.map(|mut it| it.paths().to_vec()),

@@ -11,6 +11,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+/// The settings of the product.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct ProductSettings {
+    table: ProductTable,
+    commands: OwnCommands,
+}
+
 /// The table `[product]`.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,8 +38,8 @@ pub(super) struct CommandTable {
 }
 
 impl ProductTable {
-    /// Returns the table if its texts can be shown.
-    pub(super) fn checked(self) -> Result<Self, String> {
+    /// Checks the texts of this table and of the commands.
+    pub(super) fn merge(self, tables: &[CommandTable]) -> Result<ProductSettings, String> {
         if self.version.is_some() && self.name.is_none() {
             return Err("product: version needs name".to_owned());
         }
@@ -43,30 +50,27 @@ impl ProductTable {
                 return Err(format!("product: {key} must be one line of text"));
             }
         }
-        Ok(self)
-    }
-}
 
-/// Returns the commands of these tables.
-pub(super) fn commands(tables: &[CommandTable]) -> Result<OwnCommands, String> {
-    let mut commands = OwnCommands::default();
-    for CommandTable { words, help, run } in tables {
-        commands.add(words, help, run).map_err(|why| format!("command {words:?}: {why}"))?;
+        let mut commands = OwnCommands::default();
+        for CommandTable { words, help, run } in tables {
+            commands.add(words, help, run).map_err(|why| format!("command {words:?}: {why}"))?;
+        }
+        Ok(ProductSettings { table: self, commands })
     }
-    Ok(commands)
 }
 
 impl Settings {
     /// Returns the product, and its problems. None of them keeps a device from starting.
     pub(crate) fn product_in(&self, schema: &Schema) -> (Product, Vec<anyhow::Error>) {
-        let mut product = Product { commands: self.commands.clone(), ..Product::default() };
-        let mut problems = Vec::from_iter(self.commands.problems(schema).map(|it| anyhow!(it)));
+        let ProductSettings { table, commands } = &self.product;
+        let mut product = Product { commands: commands.clone(), ..Product::default() };
+        let mut problems = Vec::from_iter(commands.problems(schema).map(|it| anyhow!(it)));
 
-        if let Some(name) = &self.product.name {
+        if let Some(name) = &table.name {
             product.name.clone_from(name);
-            product.version.clone_from(&self.product.version);
+            product.version.clone_from(&table.version);
         }
-        if let Some(path) = &self.product.logo {
+        if let Some(path) = &table.logo {
             match read_logo(path).with_context(|| format!("product.logo {}", path.display())) {
                 Ok(logo) => product.logo = Some(logo),
                 Err(problem) => problems.push(problem),

@@ -53,12 +53,13 @@ pub(super) async fn respond(
                 None => ordinary.await,
             };
             drop(done.send(response));
-
-            // The operation ends with this task, when the client has left.
-            sender.closed().await;
+            std::future::pending().await
         };
+
+        // The operation ends with this task.
         tokio::select! {
             () = running => {}
+            () = sender.closed() => {}
             _ = send_lines(&sender, &progress, response) => {}
         }
     });

@@ -5,7 +5,6 @@ use super::{ShellResult, ShellSession};
 use crate::limits::{MEMBER_ANSWER_S, STATUS_ALARMS_MS};
 use crate::runtime::clock;
 use crate::service::read::reads::ReadOptions;
-use crate::service::relay::RelayKind;
 use crate::status::show::{self, status_in};
 use quorate_model::management::operational::ietf_alarms;
 use quorate_model::management::read::Read;
@@ -90,8 +89,7 @@ impl ShellSession<'_> {
             table.add_of_device(self.schema, source, &tree_of(answered.output).root);
             answered.incomplete.is_empty()
         } else {
-            let asked =
-                self.relay_with_warnings(member, SHOW_DEVICE_ALARMS.to_owned(), RelayKind::Read);
+            let asked = self.relay_with_warnings(member, SHOW_DEVICE_ALARMS.to_owned());
             let answer = timeout(Duration::from_secs(MEMBER_ANSWER_S), asked).await;
             let (lines, warnings) =
                 answer.map_err(|_late| ShellFault::new("it does not answer"))??;

@@ -1,13 +1,13 @@
 //! The command `load`: receives a text, and changes the candidate by it.
 
-use super::console::Typed;
+use super::console::{Typed, Unseen};
 use super::{ShellResult, ShellSession};
 use crate::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::runtime::memory;
 use crate::service::write::candidate::LoadedText;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
-use quorate_protocols::shell::words::printable;
+use quorate_protocols::shell::words::{ends_in_quotes, printable};
 
 impl ShellSession<'_> {
     pub(super) async fn load(
@@ -74,8 +74,17 @@ impl ShellSession<'_> {
     /// Reads the text of a `load`. A wrong text is read to its end, so that no line of it becomes a command.
     async fn read_text(&mut self) -> ShellResult<String> {
         let (mut text, mut fault, bytes) = (String::new(), None, self.candidate()?.bytes());
+        // The rule for the lines outside a value, while one goes on in further lines.
+        let mut usual: Option<Unseen> = None;
         while fault.is_none() || self.console.screen.is_some() {
-            match self.console.read_text_line(bytes + text.len()).await? {
+            let typed = self.console.read_text_line(bytes + text.len()).await?;
+            if let Typed::Line(line) = &typed
+                && self.has_person()
+            {
+                self.hide_long_secret(line, &mut usual);
+            }
+
+            match typed {
                 Typed::End => break,
                 Typed::Line(line) if line == "." => break,
                 Typed::Line(line) if text.len() + line.len() < SHELL_LOAD_BYTES_MAX => {
@@ -95,5 +104,21 @@ impl ShellSession<'_> {
             self.console.memory.hold(bytes + text.len(), false);
         }
         fault.map_or(Ok(text), |reason| Err(ShellFault::new(reason).into()))
+    }
+
+    /// Decides what the screen shows of the lines after this one.
+    fn hide_long_secret(&mut self, line: &str, usual: &mut Option<Unseen>) {
+        match (ends_in_quotes(line, usual.is_some()), usual.take()) {
+            (true, None) => {
+                let unseen = self.unseen_after(line);
+                *usual = Some(std::mem::replace(&mut self.console.unseen, unseen));
+            }
+            (true, kept) => {
+                *usual = kept;
+                self.hide_private_key(line);
+            }
+            (false, Some(kept)) => self.console.unseen = kept,
+            (false, None) => {}
+        }
     }
 }

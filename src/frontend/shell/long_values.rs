@@ -17,8 +17,7 @@ impl ShellSession<'_> {
             return Ok(Some(line));
         }
 
-        let is_secret = self.console.secrets_in(&line).iter().any(|it| it.end == line.len());
-        self.console.unseen = if is_secret { Unseen::Everything } else { Unseen::Nothing };
+        self.console.unseen = self.unseen_after(&line);
         let prompt = if self.console.screen.is_some() { CONTINUATION_PROMPT } else { "" };
 
         let mut joined = line;
@@ -33,6 +32,7 @@ impl ShellSession<'_> {
             match typed {
                 Typed::Line(next) => {
                     joined.extend([LINE_BREAK, &next]);
+                    self.hide_private_key(&next);
                     if !ends_in_quotes(&next, true) {
                         return Ok(Some(joined));
                     }
@@ -44,4 +44,25 @@ impl ShellSession<'_> {
             }
         }
     }
+
+    /// Returns what must not be shown of the lines that continue the last value of this one.
+    pub(super) fn unseen_after(&self, line: &str) -> Unseen {
+        let is_secret = self.console.secrets_in(line).iter().any(|it| it.end == line.len());
+        if is_secret || self.has_person() && begins_private_key(line) {
+            Unseen::Everything
+        } else {
+            Unseen::Nothing
+        }
+    }
+
+    /// Hides the rest of a value if this line of it begins a private key.
+    pub(super) fn hide_private_key(&mut self, line: &str) {
+        if self.has_person() && begins_private_key(line) {
+            self.console.unseen = Unseen::Everything;
+        }
+    }
+}
+
+fn begins_private_key(line: &str) -> bool {
+    line.contains("-----BEGIN ") && line.contains("PRIVATE KEY")
 }

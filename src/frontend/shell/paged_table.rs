@@ -37,11 +37,11 @@ pub(super) struct PagedTable {
 
 impl PagedTable {
     /// Returns the lines of the page in `root`.
-    fn lines(&mut self, schema: &Arc<Schema>, root: &Container) -> Result<Vec<String>, ShellFault> {
+    fn lines(&mut self, schema: &Arc<Schema>, root: &Container) -> Vec<String> {
         let rows = rows_of(schema, root.as_ref(), &self.list);
         let mut lines = Vec::new();
         if self.layout.is_none() && !rows.is_empty() {
-            let layout = Table::new(schema, &self.list, &rows, &self.wanted, self.screen_columns)?;
+            let layout = Table::new(schema, &self.list, &rows, &self.wanted, self.screen_columns);
             lines.push(layout.heading());
             self.layout = Some(layout);
         }
@@ -50,7 +50,7 @@ impl PagedTable {
             lines.extend(rows.iter().map(|row| layout.line(row)));
             lines.extend(layout.note.clone().filter(|_| self.has_ended));
         }
-        Ok(lines)
+        lines
     }
 }
 
@@ -59,12 +59,17 @@ impl ShellSession<'_> {
     pub(super) async fn page_output(
         &mut self,
         printed: OutputSource,
-        pipes: Pipes,
+        mut pipes: Pipes,
     ) -> ShellResult<bool> {
         if let Some(table) = self.paged_table(&printed, &pipes)? {
             return Box::pin(self.print_table(table, pipes)).await;
         }
-        let lines = self.lines(printed, &pipes).await?;
+
+        let lines = if printed.is_operation() {
+            Box::pin(self.operation_lines(printed, &mut pipes)).await?
+        } else {
+            self.lines(printed, &pipes).await?
+        };
         Ok(self.console.page(lines, pipes).await?)
     }
 
@@ -134,10 +139,15 @@ impl ShellSession<'_> {
             table = next;
 
             // The filters must not see an end of the lines before the last page.
-            let page_bytes = page.iter().map(|line| line.len() + 1).sum();
-            let bytes = if table.has_ended { usize::MAX } else { page_bytes };
-            let mut lines: Lines = Box::new(page.into_iter());
-            let filter = move || (pipes.take(&mut lines, bytes).0, pipes);
+            let has_ended = table.has_ended;
+            let filter = move || {
+                let mut passed = pipes.pass(page);
+                if has_ended {
+                    let mut nothing: Lines = Box::new(std::iter::empty());
+                    passed.extend(pipes.take(&mut nothing, usize::MAX).0);
+                }
+                (passed, pipes)
+            };
             let passed;
             (passed, pipes) = self.session.work(filter).await;
 
@@ -180,7 +190,10 @@ impl ShellSession<'_> {
 
         let root = self.data_of(answered).await;
         let schema = Arc::clone(self.schema);
-        let print = move || table.lines(&schema, &root).map(|lines| (table, lines));
-        Ok(Some(session.work(print).await?))
+        let print = move || {
+            let lines = table.lines(&schema, &root);
+            (table, lines)
+        };
+        Ok(Some(session.work(print).await))
     }
 }

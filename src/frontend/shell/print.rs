@@ -7,7 +7,6 @@ use quorate_model::base::steps::Steps;
 use quorate_model::management::export_mark::{ExportMarks, PARTIAL};
 use quorate_model::management::filter::Filter;
 use quorate_model::management::filter::xpath::by_module_names;
-use quorate_model::management::input::decoded::Invocation;
 use quorate_model::management::read::{DataSource, Read, ReadOutput};
 use quorate_model::management::request::{Datastore, ViewScope};
 use quorate_model::yang::path::InstancePath;
@@ -19,8 +18,9 @@ use quorate_protocols::shell::changes::change_lines;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::{DataFormat, Pipes};
 use quorate_protocols::shell::reports::schema_lines;
-use quorate_protocols::shell::request::call_of;
-use quorate_protocols::shell::show::{Lines, data_lines, with_export_marks};
+use quorate_protocols::shell::show::{
+    Lines, data_lines, lacks_entry_named_star, with_export_marks,
+};
 use quorate_protocols::shell::table::table_lines;
 use std::sync::Arc;
 
@@ -89,8 +89,7 @@ impl ShellSession<'_> {
             }
             OutputSource::Revision(revision) => self.revision_lines(revision, format).await?,
             OutputSource::Request(path, input) => {
-                let call = call_of(schema, &path, input)?;
-                self.operate(Invocation::of(self.session.service().server(), call)?, pipes).await?
+                self.operate(&path, input, &mut Pipes::default()).await?
             }
         })
     }
@@ -140,6 +139,11 @@ impl ShellSession<'_> {
         pipes: &Pipes,
     ) -> ShellResult<Lines> {
         let Some(wanted) = pipes.table.clone() else {
+            if self.has_person() && lacks_entry_named_star(self.schema, root.as_ref(), &path) {
+                self.complain(
+                    "warning: in the configuration, * needs `| display table`".to_owned(),
+                );
+            }
             return Ok(data_lines(self.schema, root.as_ref(), &path, pipes.format));
         };
 
@@ -148,7 +152,7 @@ impl ShellSession<'_> {
         Ok(self
             .session
             .work(move || table_lines(&schema, root.as_ref(), &path, &wanted, columns))
-            .await?)
+            .await)
     }
 
     async fn revision_lines(&mut self, revision: u64, format: DataFormat) -> ShellResult<Lines> {

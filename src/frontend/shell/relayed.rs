@@ -128,10 +128,7 @@ impl ShellSession<'_> {
             // Each member has the configuration of all, also of one that is away.
             OutputSource::Running(path) => self.running_lines(Some(&member), path, &pipes).await?,
             printed if self.session.is_on_member(&member) => self.lines(printed, &pipes).await?,
-            OutputSource::Request(..) => {
-                return self.relay(&member, line, RelayKind::Operation).await;
-            }
-            _ => return self.relay(&member, line, RelayKind::Read).await,
+            _ => return self.relay(&member, line).await,
         };
 
         if !pipes.has_filters() {
@@ -141,13 +138,8 @@ impl ShellSession<'_> {
         Ok(Box::new(self.session.work(filter).await.into_iter()))
     }
 
-    pub(super) async fn relay(
-        &mut self,
-        member: &str,
-        line: String,
-        kind: RelayKind,
-    ) -> ShellResult<Lines> {
-        let (lines, warnings) = self.relay_with_warnings(member, line, kind).await?;
+    async fn relay(&mut self, member: &str, line: String) -> ShellResult<Lines> {
+        let (lines, warnings) = self.relay_with_warnings(member, line).await?;
         warnings.into_iter().for_each(|warning| self.complain(warning));
         Ok(lines)
     }
@@ -157,17 +149,24 @@ impl ShellSession<'_> {
         &mut self,
         member: &str,
         line: String,
-        kind: RelayKind,
     ) -> ShellResult<(Lines, Vec<String>)> {
-        let columns = u16::try_from(self.console.columns()).unwrap_or(u16::MAX);
-        let request = encode(&RelayedCommand { line, columns, revision: None });
         self.console.flush().await?;
-        let relayed = Box::pin(self.session.relay(member, request, kind));
-        let reply = match kind {
-            RelayKind::Read => relayed.await?,
-            RelayKind::Operation => self.watch_member(relayed).await?,
-        };
+        let reply = self.session.relay(member, self.relayed_command(line), RelayKind::Read).await?;
+        self.output_of(member, &reply)
+    }
 
+    /// Returns the message that lets another member carry out a command.
+    pub(super) fn relayed_command(&self, line: String) -> Vec<u8> {
+        let columns = u16::try_from(self.console.columns()).unwrap_or(u16::MAX);
+        encode(&RelayedCommand { line, columns, revision: None })
+    }
+
+    /// Returns the lines and the warnings in the reply to such a message.
+    pub(super) fn output_of(
+        &mut self,
+        member: &str,
+        reply: &RelayedMessage,
+    ) -> ShellResult<(Lines, Vec<String>)> {
         // An earlier version takes the request for one of NETCONF.
         let Some(RelayedOutput { lines, warnings, errors }) = decode(&reply.bytes) else {
             let message = format!("the program of {member} is too old for this: log in there");

@@ -7,7 +7,7 @@ use super::parser::{Keyword, WordParser, WordResult};
 use super::pipe_grammar::piped;
 use super::pipes::Pipes;
 use super::reports::StateReport;
-use super::words::{Word, is_dangerous};
+use super::words::{Word, is_dangerous, line_of};
 use crate::limits::COMMIT_COMMENT_BYTES_MAX;
 use quorate_model::datastore::edit::{EditOperation, Insert};
 use quorate_model::management::path_edit::creation;
@@ -97,6 +97,14 @@ pub struct MemberCommand {
 }
 
 impl OutputSource {
+    /// Returns whether the lines come from an operation, on any member.
+    pub fn is_operation(&self) -> bool {
+        match self {
+            Self::OnMember(command) => command.printed.is_operation(),
+            other => matches!(other, Self::Request(..)),
+        }
+    }
+
     /// Returns the path of the shown data, if it shows data.
     pub(super) fn path(&self) -> Option<&InstancePath> {
         match self {
@@ -168,7 +176,7 @@ const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
     }),
     DELETE,
     Keyword("discard", "Throw the changes away.", |_, _| Ok(ShellCommand::Discard)),
-    Keyword("edit", "Let later paths begin here.", edit),
+    Keyword("edit", "Move to a level of the hierarchy.", edit),
     Keyword("exit", "Leave the configuration mode.", |parser, _| {
         Ok(if parser.unlisted("configuration-mode") {
             ShellCommand::Suspend
@@ -181,17 +189,17 @@ const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
     Keyword("load", "Read changes from the following lines.", load),
     Keyword("quit", "The same as exit.", |_, _| Ok(ShellCommand::Exit)),
     Keyword("rename", "Give an entry other keys.", |parser, level| copy(parser, level, true)),
-    Keyword("rollback", "Prepare the return to an earlier configuration.", rollback),
+    Keyword("rollback", "Load an earlier configuration.", rollback),
     Keyword("run", "Carry out a command of the other mode.", |parser, _| {
         parser.keyword(&[MONITOR, ON, REQUEST, SHOW])?(parser, &InstancePath::default())
     }),
     SET,
     Keyword("show", "Show the configuration with the changes.", show_candidate),
-    Keyword("top", "Let later paths begin at the top.", |_, _| {
+    Keyword("top", "Move to the top of the hierarchy.", |_, _| {
         Ok(ShellCommand::Level(InstancePath::default()))
     }),
-    Keyword("up", "Let later paths begin one level higher.", up),
-    Keyword("update", "Take in the commits of others, and keep the changes.", |_, _| {
+    Keyword("up", "Move up one level.", up),
+    Keyword("update", "Merge other sessions' commits, and keep the changes.", |_, _| {
         Ok(ShellCommand::Update)
     }),
 ];
@@ -251,15 +259,20 @@ fn member_name(parser: &mut WordParser<'_>) -> WordResult<String> {
 
 fn on_member(parser: &mut WordParser<'_>, top: &InstancePath) -> WordResult<ShellCommand> {
     let member = member_name(parser)?;
-    let line = parser.rest();
+    let words = parser.unread();
     let ShellCommand::Print(printed, pipes) = parser.keyword(&[REQUEST, SHOW])?(parser, top)?
     else {
         unreachable!("these commands print")
     };
 
-    let paging = pipes.only_paging();
-    let command = MemberCommand { member, line, printed, pipes };
-    Ok(ShellCommand::Print(OutputSource::OnMember(Box::new(command)), paging))
+    // The text of an operation is filtered here, as it arrives.
+    let (words, there, here) = if printed.is_operation() {
+        (words.split(|word| word.is("|")).next().unwrap_or_default(), Pipes::default(), pipes)
+    } else {
+        (words, pipes.clone(), pipes.only_paging())
+    };
+    let command = MemberCommand { member, line: line_of(words), printed, pipes: there };
+    Ok(ShellCommand::Print(OutputSource::OnMember(Box::new(command)), here))
 }
 
 fn monitor(parser: &mut WordParser<'_>, _: &InstancePath) -> WordResult<ShellCommand> {

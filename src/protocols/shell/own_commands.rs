@@ -103,6 +103,7 @@ impl OwnCommands {
         let Some((prefix, typed)) =
             self.start_in(grammar, words).and_then(|at| words.split_at_checked(at))
         else {
+            expanded.fault = self.hint_at_run(grammar, words);
             return expanded;
         };
 
@@ -144,6 +145,17 @@ impl OwnCommands {
             }
         }
         expanded
+    }
+
+    /// Returns the error for a command of the product in configuration mode.
+    fn hint_at_run(&self, grammar: Grammar<'_>, words: &[Word]) -> Option<ShellFault> {
+        let first = words.first().filter(|_| grammar.level.is_some())?;
+        self.0.iter().find(|it| it.keyword_at(0) == Some(&first.text))?;
+
+        let names = grammar.names(&grammar.next_words(&[]));
+        let is_built_in = names.iter().any(|name| name.starts_with(&first.text));
+        let message = format!("in configuration mode, write `run {} ...`", first.text);
+        (!is_built_in).then(|| ShellFault::at(first.start, message))
     }
 
     /// Returns the number of words before the place of an operational command, if there is one.

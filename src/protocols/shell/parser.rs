@@ -4,7 +4,7 @@
 use super::ShellFault;
 use super::names::{Reach, children, full_name, is_operation, name};
 use super::plain_text::pasted_binary;
-use super::words::{Word, quoted};
+use super::words::Word;
 use quorate_model::datastore::edit::EditOperation;
 use quorate_model::management::path_edit::{PathEdit, creation};
 use quorate_model::xml::{Event, Reader};
@@ -89,16 +89,6 @@ impl<'a> WordParser<'a> {
     /// Takes the next word if it is exactly this one, which completion and help do not offer.
     pub(super) fn unlisted(&mut self, keyword: &str) -> bool {
         self.words.first().is_some_and(|word| word.is(keyword)).then(|| self.advance()).is_some()
-    }
-
-    /// Returns the words that are left, as a line that has the same meaning.
-    pub(super) fn rest(&self) -> String {
-        let text = |word: &Word| match quoted(&word.text) {
-            _ if !word.is_quoted => word.text.clone(),
-            plain if plain == word.text => format!("\"{plain}\""),
-            escaped => escaped.into_owned(),
-        };
-        self.words.iter().map(text).collect::<Vec<_>>().join(" ")
     }
 
     /// Checks that no word is left.

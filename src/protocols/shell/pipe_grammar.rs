@@ -3,7 +3,7 @@
 use super::command::{OutputSource, ShellCommand};
 use super::parser::{Keyword, WordParser, WordResult};
 use super::pipes::{DataFormat, LineFilter, Pipes};
-use super::table::listed_node;
+use super::table::{column_named, listed_node};
 use crate::limits::{SHELL_LAST_LINES_MAX, SHELL_PIPES_MAX};
 
 /// The pause of `repeat` without a number.
@@ -135,11 +135,28 @@ fn display(
     pipes.table = None;
     match parser.keyword(&formats)? {
         Some(format) => pipes.format = format,
-        None => {
-            let help = "A column, such as mtu or ipv4/mtu. Default: all that fit.";
-            let column = || parser.maybe_free("<leaf>", help, |text| Some(text.to_owned()));
-            pipes.table = Some(std::iter::from_fn(column).collect());
-        }
+        None => pipes.table = Some(columns(parser, printed)?),
     }
     Ok(())
+}
+
+fn columns(parser: &mut WordParser<'_>, printed: &OutputSource) -> WordResult<Vec<String>> {
+    let schema = parser.schema;
+    let list = printed.path().and_then(|path| listed_node(schema, path));
+    let is_column = |name: &&str| list.and_then(|it| column_named(schema, it, name)).is_some();
+
+    let help = "A column: a leaf, or its path in the entry.";
+    let mut names = Vec::new();
+    while let Some(name) =
+        parser.maybe_free("<leaf>", help, |text| Some(text).filter(is_column).map(str::to_owned))
+    {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+
+    match parser.unread().first().filter(|word| !word.is_separator()) {
+        Some(word) => Err(parser.fault(format!("the entries have no leaf \"{}\"", word.text))),
+        None => Ok(names),
+    }
 }

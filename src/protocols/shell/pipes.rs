@@ -100,6 +100,12 @@ impl Pipes {
         self.filters.iter().any(|filter| matches!(filter, LineFilter::Match { .. }))
     }
 
+    /// Filters lines that are not the last ones. Returns those to print now.
+    pub fn pass(&mut self, lines: Vec<String>) -> Vec<String> {
+        let mut pass = |line| self.filters.iter_mut().try_fold(line, |line, it| it.pass(line));
+        lines.into_iter().filter_map(&mut pass).collect()
+    }
+
     /// Filters about so many bytes of lines. Returns those to print now, and whether they are the last ones.
     pub fn take(&mut self, lines: &mut Lines, mut bytes: usize) -> (Vec<String>, bool) {
         let mut passed = Vec::new();

@@ -2,6 +2,7 @@
 
 use super::show::Lines;
 use super::words::{printable, split};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_model::yang::schema::{NodeId, Schema, Type};
 use std::borrow::Cow;
 
@@ -88,20 +89,21 @@ pub fn with_long_values(
     }))
 }
 
-/// Returns the base64 of one PEM block, or of wrapped lines, if `node` has the type `binary`.
+/// Returns the value for pasted lines, if `node` has the type `binary`. That is the body of a single
+/// PEM block. Several blocks, or one with headers, stay PEM, as on the web page.
 pub(super) fn pasted_binary<'a>(schema: &Schema, node: NodeId, text: &'a str) -> Cow<'a, str> {
     let facts = schema.type_of(node).map(|id| schema.type_facts(id));
     if !matches!(facts, Some(Type::Binary { .. })) || !text.contains('\n') {
         return Cow::Borrowed(text);
     }
 
-    let lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
-    Cow::Owned(match &*lines {
-        [first, body @ .., last]
-            if first.starts_with("-----BEGIN ") && last.starts_with("-----END ") =>
-        {
-            body.concat()
-        }
-        _ => lines.concat(),
+    let lines = || text.lines().map(str::trim);
+    let from_begin = lines().skip_while(|line| !line.starts_with("-----BEGIN ")).skip(1);
+    let body = String::from_iter(from_begin.take_while(|line| !line.starts_with("-----END ")));
+    Cow::Owned(match text.matches("-----BEGIN ").count() {
+        0 => lines().collect(),
+        1 if !text.contains("-----END ") => text.to_owned(),
+        1 if !body.contains(':') => body,
+        _ => BASE64_STANDARD.encode(text),
     })
 }

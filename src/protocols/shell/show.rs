@@ -13,7 +13,7 @@ use quorate_model::xml::writer::push_text;
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::json::any_object::push_any;
 use quorate_model::yang::json::references::ReferredValues;
-use quorate_model::yang::path::{InstancePath, InstanceStep};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::{Schema, Type};
 use quorate_model::yang::tree::{Child, ContainerRef, Seed, Tree};
@@ -68,6 +68,17 @@ pub fn data_lines(
         lines.referred = ReferredValues::of(root);
     }
     Box::new(opening.map(str::to_owned).into_iter().chain(lines).chain(closing.map(str::to_owned)))
+}
+
+/// Returns whether a path has the key `*`, and no entry has it. The user has meant all entries then.
+pub fn lacks_entry_named_star(
+    schema: &Schema,
+    root: ContainerRef<'_>,
+    path: &InstancePath,
+) -> bool {
+    let has_star = |step: &InstanceStep| matches!(&step.selector, Selector::Keys(keys) if keys.iter().any(|key| key == "*"));
+    let steps = path.0.iter().position(has_star).and_then(|last| path.0.get(..=last));
+    steps.is_some_and(|steps| content_at(schema, root, steps).is_none())
 }
 
 /// Adds the marks to the lines of a whole configuration, which must not be empty.

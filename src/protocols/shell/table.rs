@@ -1,6 +1,5 @@
 //! Shows the entries of a list as a table. Its columns are the leafs that have data.
 
-use super::ShellFault;
 use super::line::width;
 use super::show::Lines;
 use super::words::printable;
@@ -9,7 +8,7 @@ use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_model::yang::tree::{ChildRef, Container, ContainerRef};
 use quorate_model::yang::types::short_values::short_value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The number of entries from which the columns and their widths follow.
@@ -56,27 +55,24 @@ pub(super) fn listed_node(schema: &Schema, path: &InstancePath) -> Option<NodeId
 }
 
 /// Returns the table for the list at `path`. Without `wanted` columns, it has those that fit the screen.
-///
-/// # Errors
-/// No entry has one of the wanted columns.
 pub fn table_lines(
     schema: &Arc<Schema>,
     root: ContainerRef<'_>,
     path: &InstancePath,
     wanted: &[String],
     screen_columns: usize,
-) -> Result<Lines, ShellFault> {
-    let Some(list) = listed_path(schema, path) else { return Ok(Box::new(std::iter::empty())) };
+) -> Lines {
+    let Some(list) = listed_path(schema, path) else { return Box::new(std::iter::empty()) };
     let rows = rows_of(schema, root, &list);
     if rows.is_empty() {
-        return Ok(Box::new(std::iter::empty()));
+        return Box::new(std::iter::empty());
     }
 
-    let table = Table::new(schema, &list, &rows, wanted, screen_columns)?;
+    let table = Table::new(schema, &list, &rows, wanted, screen_columns);
     let heading = table.heading();
     let note = table.note.clone();
     let lines = rows.into_iter().map(move |row| table.line(&row));
-    Ok(Box::new(std::iter::once(heading).chain(lines).chain(note)))
+    Box::new(std::iter::once(heading).chain(lines).chain(note))
 }
 
 /// Returns the path of the list that a table would show for `path`.
@@ -128,16 +124,13 @@ fn collect_rows(
 
 impl Table {
     /// Chooses the columns for the list at `list` from its first rows.
-    ///
-    /// # Errors
-    /// None of these rows has one of the wanted columns.
     pub fn new(
         schema: &Arc<Schema>,
         list: &InstancePath,
         rows: &[TableRow],
         wanted: &[String],
         screen_columns: usize,
-    ) -> Result<Self, ShellFault> {
+    ) -> Self {
         let Some((last, above)) = list.0.split_last() else { unreachable!("a list has a path") };
         let rows = rows.get(..SAMPLE_ENTRIES).unwrap_or(rows);
         let sample: Vec<Container> = rows.iter().map(|row| row.entry.clone()).collect();
@@ -145,7 +138,7 @@ impl Table {
         let keys = schema.keys(last.node);
         let mut columns = outer_columns(schema, above, rows);
         let key_columns = columns.len() + keys.len().max(1);
-        columns.extend(measured(schema, chosen_paths(schema, keys, &sample, wanted)?, &sample));
+        columns.extend(measured(schema, chosen_paths(schema, last.node, &sample, wanted), &sample));
 
         let mut note = None;
         if wanted.is_empty() {
@@ -155,7 +148,7 @@ impl Table {
             note = (!names.is_empty())
                 .then(|| format!("# More with `| display table LEAF...`: {}", names.join(" ")));
         }
-        Ok(Self { schema: Arc::clone(schema), columns, note })
+        Self { schema: Arc::clone(schema), columns, note }
     }
 
     /// Returns the first line.
@@ -191,40 +184,37 @@ fn outer_columns(schema: &Schema, above: &[InstanceStep], sample: &[TableRow]) -
 /// Returns the keys, and then the wanted or all other nodes with data.
 fn chosen_paths(
     schema: &Schema,
-    keys: &[NodeId],
+    list: NodeId,
     sample: &[Container],
     wanted: &[String],
-) -> Result<Vec<Vec<NodeId>>, ShellFault> {
+) -> Vec<Vec<NodeId>> {
     let mut with_data = BTreeSet::new();
     for entry in sample {
         collect_paths(entry.as_ref(), &mut Vec::new(), &mut with_data);
     }
 
-    let mut paths: Vec<Vec<NodeId>> = keys.iter().map(|key| vec![*key]).collect();
+    let mut paths: Vec<Vec<NodeId>> = schema.keys(list).iter().map(|key| vec![*key]).collect();
     let mut candidates = Vec::new();
     for name in wanted {
-        let ending = format!("/{name}");
         let count = candidates.len();
-        candidates.extend(
-            with_data
-                .iter()
-                .filter(|path| format!("/{}", text_of(schema, path)).ends_with(&ending)),
-        );
+        candidates.extend(with_data.iter().filter(|path| has_name(schema, path, name)).cloned());
+
+        // A column without data stays, so that a table always has the same ones.
         if candidates.len() == count {
-            return Err(ShellFault::new(format!("no entry has data in \"{name}\"")));
+            candidates.extend(column_named(schema, list, name));
         }
     }
     if wanted.is_empty() {
         // Inner lists, such as addresses, come before counters and other leafs in containers.
         let is_leaf_below =
             |path: &[NodeId]| matches!(path, [_, .., last] if schema.node(*last).list().is_none());
-        candidates.extend(&with_data);
+        candidates.extend(with_data);
         candidates.sort_by_key(|path| is_leaf_below(path).then_some(path.len()));
     }
 
     // OpenConfig has each leaf in `config` and in `state`, and each key a third time.
     let name_of = |path: &[NodeId]| path.last().map(|node| &schema.node(*node).name);
-    for path in candidates {
+    for path in &candidates {
         let is_copy_of = |other: &Vec<NodeId>| {
             name_of(other) == name_of(path)
                 && sample.iter().all(|entry| {
@@ -235,7 +225,29 @@ fn chosen_paths(
             paths.push(path.clone());
         }
     }
-    Ok(paths)
+    paths
+}
+
+fn has_name(schema: &Schema, path: &[NodeId], name: &str) -> bool {
+    format!("/{}", text_of(schema, path)).ends_with(&format!("/{name}"))
+}
+
+/// Returns the shortest path in the entries of `list` that a column with this name can have.
+pub(super) fn column_named(schema: &Schema, list: NodeId, name: &str) -> Option<Vec<NodeId>> {
+    let mut open = VecDeque::from([Vec::new()]);
+    while let Some(above) = open.pop_front() {
+        for child in schema.children(Some(above.last().copied().unwrap_or(list))) {
+            let path = [&above[..], &[*child]].concat();
+            let node = schema.node(*child);
+            if has_name(schema, &path, name) && !node.is_non_presence_container() {
+                return Some(path);
+            }
+            if matches!(node.kind, NodeKind::Container { .. }) {
+                open.push_back(path);
+            }
+        }
+    }
+    None
 }
 
 /// The recursion is as deep as the schema.

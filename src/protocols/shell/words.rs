@@ -45,6 +45,12 @@ pub fn split(line: &str) -> Result<Vec<Word>, ShellFault> {
     let words = split_unfinished(line)?;
     match words.last() {
         Some(last) if last.is_open => Err(ShellFault::at(last.start, "the closing \" is missing")),
+        Some(last) if !last.is_quoted && last.text.ends_with("-----") => {
+            match words.iter().find(|word| word.is("-----BEGIN")) {
+                Some(pem) => Err(ShellFault::at(pem.start, "PEM needs double quotes around it")),
+                None => Ok(words),
+            }
+        }
         Some(_) | None => Ok(words),
     }
 }
@@ -184,4 +190,14 @@ pub fn quoted(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     Cow::Owned(format!("\"{}\"", printable(&text.replace('\\', "\\\\").replace('"', "\\\""))))
+}
+
+/// Returns a line that has these words.
+pub(super) fn line_of(words: &[Word]) -> String {
+    let text = |word: &Word| match quoted(&word.text) {
+        _ if !word.is_quoted => word.text.clone(),
+        plain if plain == word.text => format!("\"{plain}\""),
+        escaped => escaped.into_owned(),
+    };
+    words.iter().map(text).collect::<Vec<_>>().join(" ")
 }

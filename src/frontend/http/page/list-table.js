@@ -18,8 +18,11 @@ import { badge, button, card, emptyState, errorNotice, table } from "./widgets.j
  * @type {(node: import("./schema.js").SchemaNode, entries: any[]) => string}
  */
 function entryNames({ kind, keys }, entries) {
+  // Other leafs than keys can be secrets.
+  if (kind === "list" && keys.length === 0) return `${entries.length} entries`;
+
   /** @type {(entry: any) => unknown[]} */
-  const values = (entry) => (keys.length > 0 ? keys.map((key) => entry[key]) : Object.values(entry));
+  const values = (entry) => keys.map((key) => entry[key]);
   const names = entries.slice(0, NAMED_ENTRIES_MAX).map((entry) => (kind === "list" ? values(entry) : [entry]).map(valueText).join(" "));
   return [...names, ...(entries.length > NAMED_ENTRIES_MAX ? ["…"] : [])].join(", ");
 }

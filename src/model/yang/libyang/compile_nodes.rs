@@ -4,6 +4,7 @@ use super::CompileError;
 use super::compile::{number, too_large};
 use super::compile_types::Types;
 use super::confd::UniqueSelector;
+use super::crashes;
 use super::expansion::Expansion;
 use super::view::{ConditionView, ModuleView, NodeView, StatementKind};
 use crate::base::limits::DEPTH_MAX;
@@ -69,7 +70,7 @@ impl<'c> SchemaConverter<'_, 'c> {
         }
         let mut ids = Vec::new();
         for view in views {
-            if !self.mounts.has_module(above.mount, self.module_of(view)) {
+            if !self.mounts.has_module(above.mount, self.module_of(view)) || is_stand_in(view) {
                 continue;
             }
             match view.kind() {
@@ -364,8 +365,20 @@ impl<'c> SchemaConverter<'_, 'c> {
             error_app_tag: must.error_app_tag,
             is_of_output,
         };
-        let of_output = view.output_musts().into_iter().map(|it| must(it, true));
-        view.musts().into_iter().map(|it| must(it, false)).chain(of_output).collect()
+
+        let (mut own, mut of_output) = (view.musts(), view.output_musts());
+        match view.kind() {
+            StatementKind::Rpc | StatementKind::Action => {
+                deviate(&mut own, view.children());
+                deviate(&mut of_output, view.output());
+            }
+            // Its parent has the name of an operation.
+            _ if matches!(&*view.name(), "input" | "output") => deviate(&mut own, view.children()),
+            _ => {}
+        }
+
+        let of_output = of_output.into_iter().map(|it| must(it, true));
+        own.into_iter().map(|it| must(it, false)).chain(of_output).collect()
     }
 
     /// Returns the `when` conditions of a node, including those of the choices that contain it.
@@ -423,4 +436,21 @@ fn nacm(view: NodeView<'_>) -> Option<NacmExtension> {
     } else {
         None
     }
+}
+
+/// Returns whether `crashes.rs` has added this leaf.
+fn is_stand_in(view: NodeView<'_>) -> bool {
+    view.kind() == StatementKind::Leaf && {
+        let name = view.name();
+        name.starts_with(crashes::ADDING) || name.starts_with(crashes::DELETING)
+    }
+}
+
+/// Adds and deletes the `must` statements of the stand-ins among these children.
+fn deviate<'c>(musts: &mut Vec<ConditionView<'c>>, children: Vec<NodeView<'c>>) {
+    let named = |start| children.iter().filter(move |it| it.name().starts_with(start));
+    for deleted in named(crashes::DELETING).flat_map(|it| it.musts()) {
+        musts.retain(|must| must.expression != deleted.expression);
+    }
+    musts.extend(named(crashes::ADDING).flat_map(|it| it.musts()));
 }

@@ -16,6 +16,7 @@ mod compiled_context;
 pub mod compiled_file;
 mod confd;
 mod context;
+mod crashes;
 mod derived;
 mod errors;
 pub mod examination;
@@ -23,6 +24,7 @@ mod expansion;
 #[cfg(test)]
 mod faults;
 mod foreign_types;
+mod grouping_copies;
 pub mod library;
 #[cfg(test)]
 mod locate;

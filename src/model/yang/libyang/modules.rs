@@ -3,7 +3,7 @@
 use super::context::Context;
 use super::errors::ModelFault;
 use super::sources::Sources;
-use super::{CompileError, CompileOptions};
+use super::{CompileError, CompileOptions, crashes, grouping_copies};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of faults that are tolerated. Each needs another compilation.
@@ -34,10 +34,25 @@ pub(super) fn load(
     }
 }
 
+/// Compiles the modules, and does so again as long as a valid construct must be rewritten.
 pub(super) fn attempt(
     options: &CompileOptions,
     sources: &mut Sources,
 ) -> Result<Context, Box<ModelFault>> {
+    loop {
+        let mut context = parse(options, sources)?;
+        if !crashes::avoid(sources) {
+            let Err(faults) = context.compile(sources) else { return Ok(context) };
+            if !faults.first().is_some_and(|it| grouping_copies::plan(sources, &it.message)) {
+                return Err(ModelFault::of(&faults, sources, None));
+            }
+        }
+        sources.start_again();
+    }
+}
+
+/// Returns a context with the modules and their features, before the compilation.
+fn parse(options: &CompileOptions, sources: &mut Sources) -> Result<Context, Box<ModelFault>> {
     let mut context = Context::new()
         .ok_or_else(|| CompileError::without_location("libyang could not create a context"))?;
     for (name, revision) in modules_to_implement(options) {
@@ -50,7 +65,6 @@ pub(super) fn attempt(
     super::size::check(sources)?;
     let with_all = || options.features.iter().filter(|(_, feature)| feature == "*");
     while with_all().any(|(module, _)| context.enable_satisfied_features(module)) {}
-    context.compile(sources).map_err(|faults| ModelFault::of(&faults, sources, None))?;
     Ok(context)
 }
 

@@ -190,3 +190,16 @@ pub(super) fn appended(text: &str, parent: &OutlineStatement, statement: &str) -
     let opening = if text.get(last.clone()) == Some(";") { " {" } else { "" };
     (last, format!("{opening} {statement} }}"))
 }
+
+/// Returns the range of the keyword and the argument of a statement.
+pub(super) fn head(text: &str, statement: &OutlineStatement) -> Range<usize> {
+    let Range { start, end } = statement.range;
+    let mut lexer = Lexer::new(text.get(start..end).unwrap_or_default());
+    loop {
+        while lexer.skip_to_token().flatten().is_some() {}
+        let Some(token) = lexer.token().flatten() else { return start..end };
+        if matches!(token.kind, TokenKind::Open | TokenKind::Semicolon) {
+            return start..start + token.range.start;
+        }
+    }
+}

@@ -19,6 +19,7 @@
 //!   submodule is first included by another submodule, libyang never resolves the extensions in it,
 //!   and crashes.
 
+use super::crashes::CrashSigns;
 use super::patterns;
 use std::ops::Range;
 
@@ -34,6 +35,7 @@ pub(super) struct ModuleText<'t> {
     /// The included submodules, in the order of the text.
     pub(super) includes: Vec<Include>,
     pub(super) is_yang_1_1: bool,
+    pub(super) signs: CrashSigns,
     /// The prefix of the module itself.
     prefix: String,
     edits: Vec<TextEdit>,
@@ -77,6 +79,7 @@ impl<'t> ModuleText<'t> {
             features: Vec::new(),
             includes: Vec::new(),
             is_yang_1_1: false,
+            signs: CrashSigns::default(),
             prefix: String::new(),
             edits: Vec::new(),
             after_include: None,
@@ -168,6 +171,15 @@ impl<'t> ModuleText<'t> {
                 if let Some(include) = self.includes.last_mut() {
                     include.revision = Some(date);
                 }
+            }
+            ("deviation", 1, _) => {
+                let target = self.value(argument);
+                let target = target.trim_end();
+                self.signs.deviates_parameters |=
+                    target.ends_with("input") || target.ends_with("output");
+            }
+            (_, _, Some("grouping" | "uses")) if keyword.contains(':') => {
+                self.signs.has_extended_grouping |= !keyword.contains(":default-deny-");
             }
             ("key", ..) => {
                 argument.iter().for_each(|string| self.drop_own_prefix(string.clone()));

@@ -1,6 +1,8 @@
 //! Gives libyang the texts of modules, and keeps a record of them.
 
 use super::catalog::{CandidateText, Catalog};
+use super::crashes::CrashSigns;
+use super::grouping_copies::GroupingCopies;
 use super::outline::{OutlineStatement, TextPatch, patched};
 use super::reader::{Include, ModuleText};
 use super::{CompileError, CompileOptions};
@@ -19,6 +21,9 @@ pub(super) struct Sources {
     /// Makes further patches for each file, from its origin and text.
     rewriting: Option<Rewriting>,
     rewritten: BTreeMap<String, Vec<TextPatch>>,
+    /// The patches of `crashes.rs`, by the origin and the revision of their text.
+    pub(super) against_crashes: BTreeMap<(String, String), Vec<TextPatch>>,
+    pub(super) copies: GroupingCopies,
     /// All texts that libyang has received, in the order of its requests. The C strings must live
     /// as long as libyang may read them.
     pub(super) served: Vec<ServedText>,
@@ -34,6 +39,7 @@ pub(super) struct ServedText {
     pub(super) origin: String,
     pub(super) text: Arc<str>,
     pub(super) adaptation: Adaptation,
+    pub(super) signs: CrashSigns,
     /// The rewritten text that libyang has received instead (see `reader`).
     c_text: CString,
 }
@@ -62,8 +68,16 @@ pub(super) fn adaptation(name: &str, text: &str) -> Adaptation {
 
 impl Sources {
     pub(super) fn new(options: &CompileOptions) -> Self {
-        let (repairs, rewriting, rewritten, served, missing) = Default::default();
-        Self { catalog: Catalog::new(options), repairs, rewriting, rewritten, served, missing }
+        Self {
+            catalog: Catalog::new(options),
+            repairs: BTreeMap::new(),
+            rewriting: None,
+            rewritten: BTreeMap::new(),
+            against_crashes: BTreeMap::new(),
+            copies: GroupingCopies::default(),
+            served: Vec::new(),
+            missing: Vec::new(),
+        }
     }
 
     /// Applies this to all files from now on.
@@ -110,14 +124,21 @@ impl Sources {
         if let Some(rewriting) = self.rewriting.filter(|_| origin != name) {
             self.rewritten.entry(origin.clone()).or_insert_with(|| rewriting(&origin, &text));
         }
-        let patches = [self.patches_of(&origin), std::mem::take(&mut adaptation.patches)].concat();
-        let c_text = self.for_libyang(&patched(&text, patches), adaptation.is_raised)?;
+
+        let mut patches = self.patches_of(&origin);
+        patches.append(&mut adaptation.patches);
+        let against_crashes = self.against_crashes.get(&(origin.clone(), revision.clone()));
+        patches.extend(against_crashes.into_iter().flatten().cloned());
+
+        let changed = self.copies.apply(patched(&text, patches));
+        let (c_text, signs) = self.for_libyang(&changed, adaptation.is_raised)?;
         self.served.push(ServedText {
             name: name.to_owned(),
             revision,
             origin,
             text,
             adaptation,
+            signs,
             c_text,
         });
         self.served.last().map(|served| &served.c_text)
@@ -144,8 +165,10 @@ impl Sources {
 
     /// Rewrites a text for libyang. A text that is not well-formed is not changed, so that libyang
     /// reports the error.
-    fn for_libyang(&self, text: &str, is_raised: bool) -> Option<CString> {
+    fn for_libyang(&self, text: &str, is_raised: bool) -> Option<(CString, CrashSigns)> {
+        let mut signs = CrashSigns::default();
         let written = ModuleText::read(text).map(|mut module| {
+            signs = module.signs;
             module.is_yang_1_1 &= !is_raised;
             let more = match module.is_submodule {
                 true => Vec::new(),
@@ -153,7 +176,7 @@ impl Sources {
             };
             module.write(&more)
         });
-        CString::new(written.unwrap_or_else(|| text.to_owned())).ok()
+        Some((CString::new(written.unwrap_or_else(|| text.to_owned())).ok()?, signs))
     }
 
     /// Returns the submodules that are included only by other submodules of a module.

@@ -1,6 +1,7 @@
 //! The content of compiled schemas.
 
 mod compiled_file;
+mod rewritten;
 mod validation;
 
 use super::{CompileError, CompileOptions, compile, compile_for_test};

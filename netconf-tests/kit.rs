@@ -136,6 +136,11 @@ fn the_mock_tolerates_the_faults_of_vendors() {
 }
 
 #[test]
+fn the_mock_follows_saved_hellos_and_datastores() {
+    check("test_folders.py", "");
+}
+
+#[test]
 fn each_file_with_tests_is_run() {
     for entry in std::fs::read_dir(root().join("netconf-tests/kit")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();

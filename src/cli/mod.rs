@@ -106,6 +106,13 @@ enum Command {
     MockAgent {
         settings: std::path::PathBuf,
     },
+    /// Compile and repair the models for `mock`, which survives a crash of this process.
+    #[cfg(feature = "kit")]
+    #[command(hide = true)]
+    MockModels {
+        folder: std::path::PathBuf,
+        output: std::path::PathBuf,
+    },
 }
 
 /// Returns the definition of all commands and flags, for the manual and for shells.
@@ -126,6 +133,8 @@ pub fn main() -> ExitCode {
         Command::Mock(arguments) => arguments.run(),
         #[cfg(feature = "kit")]
         Command::MockAgent { settings } => mock::run_agent(settings),
+        #[cfg(feature = "kit")]
+        Command::MockModels { folder, output } => mock::repairing::run_child(&folder, &output),
         Command::Cli(arguments) => arguments.run(),
         Command::Attend(arguments) => arguments.run(),
         Command::Cluster(arguments) => arguments.run(),

@@ -2,9 +2,11 @@
 
 use super::models::MockModels;
 use super::report::StartReport;
+use super::selection::looks_like_library;
 use super::warn;
 use crate::cli::file::read_text;
 use crate::daemon::startup::folder::SETTINGS_FILE;
+use crate::kit::mock::merging::merged;
 use crate::kit::mock::{MockData, TopNode};
 use crate::limits::{MOCK_FILES_MAX, MOCK_REPAIRS_MAX};
 use crate::runtime::allocator;
@@ -40,6 +42,8 @@ pub(super) struct WatchedFiles<'a> {
     pub(super) version: u64,
     /// The top-level nodes that each datastore has got.
     configured: BTreeMap<usize, Vec<TopNode>>,
+    /// The files that are ignored or overridden, as they were reported.
+    notes: BTreeSet<String>,
     /// The warnings about this version.
     warnings: BTreeSet<String>,
 }
@@ -86,6 +90,7 @@ impl<'a> WatchedFiles<'a> {
             data: MockData::default(),
             version: 0,
             configured: BTreeMap::new(),
+            notes: BTreeSet::new(),
             warnings: BTreeSet::new(),
         }
     }
@@ -127,22 +132,35 @@ impl<'a> WatchedFiles<'a> {
             }
         }
 
-        self.merge_contents();
+        faults.extend(self.merge_contents());
         self.version += 1;
         self.warnings.clear();
         Ok(faults)
     }
 
-    fn merge_contents(&mut self) {
-        self.data = MockData::default();
-        self.contents.values().for_each(|content| self.data.merge(content.clone()));
+    /// Returns the new notes about files that are ignored or overridden.
+    fn merge_contents(&mut self) -> Vec<String> {
+        let files = self.contents.iter();
+        let (data, notes) = merged(
+            files.map(|(path, data)| (path.strip_prefix(self.folder).unwrap_or(path), data)),
+        );
+        self.data = data;
+
+        let known = std::mem::replace(&mut self.notes, notes.iter().cloned().collect());
+        notes.into_iter().filter(|note| !known.contains(note)).collect()
     }
 
     fn read_file(&mut self, schema: &Schema, path: &Path) -> Vec<String> {
         let name = path.strip_prefix(self.folder).unwrap_or(path).to_string_lossy();
         let text = read_text(path).map_err(|error| format!("{error:#}"));
+        let is_library = text.as_deref().is_ok_and(looks_like_library);
         match text.and_then(|text| MockData::parse(schema, &name, &text)) {
-            Ok((data, faults)) => {
+            Ok((data, mut faults)) => {
+                if data.is_empty() && faults.is_empty() && !is_library {
+                    faults.push(format!(
+                        "{name}: it is ignored, because it has no data of the device"
+                    ));
+                }
                 self.contents.insert(path.to_owned(), data);
                 faults
             }

@@ -6,7 +6,9 @@ mod files;
 mod layout;
 mod models;
 mod processes;
+pub(super) mod repairing;
 mod report;
+mod selection;
 
 use self::device::MockDevice;
 use self::files::WatchedFiles;

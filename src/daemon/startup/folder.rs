@@ -39,6 +39,8 @@ impl FolderModels {
         if let Err(error) = trial::try_models(&options(&settings)?) {
             // libyang must not crash in this process.
             let first: CompileError = error.downcast()?;
+            trial::try_search(trial::ErrorSearch::LeaveOut, &options(&settings)?)?;
+
             for (module, error) in unusable_modules(options(&settings)?) {
                 settings.modules.push(choice(&format!("!{module}")));
                 faults.entry(error.to_string()).or_default().push(module);
@@ -55,11 +57,6 @@ impl FolderModels {
         }
         Ok(Self { schema, faults })
     }
-}
-
-/// Fails if the models crash libyang.
-pub(crate) fn check_for_crash(options: &CompileOptions) -> anyhow::Result<()> {
-    trial::try_models(options).or_else(|error| error.downcast::<CompileError>().map(drop))
 }
 
 /// Returns the options for one side of a comparison. A module finds its imports beside it.
@@ -108,17 +105,23 @@ pub(crate) fn settings_of(path: &Path) -> anyhow::Result<Settings> {
     let mut settings = load(Some(path.join(SETTINGS_FILE)).filter(|file| file.exists()))?;
     settings.yang_dirs.insert(0, path.clone());
     if settings.yang_library.is_none() {
-        if settings.modules.iter().all(|it| it.name.starts_with('!')) {
-            settings.modules.push(choice("*"));
-            ModelRecipe::of(&settings)
-                .and_then(|recipe| recipe.check_patterns())
-                .with_context(|| format!("cannot take the YANG files of {}", path.display()))?;
-        }
-        if settings.features.is_empty() {
-            settings.features.push(FeatureChoice { module: "*".to_owned(), feature: None });
-        }
+        take_all_modules(&mut settings, path)?;
     }
     Ok(settings)
+}
+
+/// Selects all modules of the folder at `path` and all features, unless the settings name some.
+pub(crate) fn take_all_modules(settings: &mut Settings, path: &Path) -> anyhow::Result<()> {
+    if settings.modules.iter().all(|it| it.name.starts_with('!')) {
+        settings.modules.push(choice("*"));
+        ModelRecipe::of(settings)
+            .and_then(|recipe| recipe.check_patterns())
+            .with_context(|| format!("cannot take the YANG files of {}", path.display()))?;
+    }
+    if settings.features.is_empty() {
+        settings.features.push(FeatureChoice { module: "*".to_owned(), feature: None });
+    }
+    Ok(())
 }
 
 /// Without a file, the settings of an installed agent must not apply.

@@ -52,6 +52,10 @@ pub(crate) fn review(
         .err()
         .map(anyhow::Error::downcast::<CompileError>)
         .transpose()?;
+    if first.is_some() {
+        trial::try_search(trial::ErrorSearch::Examine, &options)?;
+    }
+
     let Examination { schema, growing, ignored } = match examine(options) {
         Ok(examination) => examination,
         Err(mut errors) => {

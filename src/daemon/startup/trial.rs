@@ -9,6 +9,8 @@ use super::compiled;
 use super::recipe::ModelRecipe;
 use anyhow::Context;
 use quorate_model::yang::libyang::CompileError;
+use quorate_model::yang::libyang::examination::{examine, unusable_modules};
+use quorate_model::yang::libyang::repair::repair;
 use quorate_model::yang::libyang::{CompileOptions, compile, features_off, try_compile};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
@@ -28,8 +30,21 @@ const FAULTS: [Signal; 5] = [Signal::SEGV, Signal::BUS, Signal::ABORT, Signal::I
 pub(crate) enum ChildTask {
     /// Let libyang alone compile these modules.
     Try(CompileOptions),
+    /// Go on after errors, as this search does. It can reach a crash that the first error hides.
+    Search(ErrorSearch, CompileOptions),
     /// Write the file of compiled models to standard output.
     Compile(ModelRecipe),
+}
+
+/// A way to go on after errors.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum ErrorSearch {
+    /// That of `quorate models check`.
+    Examine,
+    /// That of the commands that leave out faulty modules.
+    LeaveOut,
+    /// That of `quorate mock`.
+    Repair,
 }
 
 /// Returns the command for the child.
@@ -71,11 +86,26 @@ pub(crate) fn try_models(options: &CompileOptions) -> anyhow::Result<()> {
     match compile_in_child(child(), options) {
         Ok(TrialOutcome::Passed(_)) => Ok(()),
         Ok(TrialOutcome::Refused) => explain(&child, options),
-        Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&child, options, status)),
+        Ok(TrialOutcome::Crashed(status)) => {
+            Err(crashing_module(&|fewer| compile_in_child(child(), fewer), options, status))
+        }
         Err(error) => {
             warn_of_missing_child(&error);
             Ok(())
         }
+    }
+}
+
+/// Runs a search for errors in a child process.
+///
+/// # Errors
+/// If libyang crashes.
+pub(crate) fn try_search(search: ErrorSearch, options: &CompileOptions) -> anyhow::Result<()> {
+    let attempt =
+        |options: &CompileOptions| run_task(child(), &ChildTask::Search(search, options.clone()));
+    match attempt(options) {
+        Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&attempt, options, status)),
+        Ok(TrialOutcome::Passed(_) | TrialOutcome::Refused) | Err(_) => Ok(()),
     }
 }
 
@@ -191,7 +221,7 @@ fn needed_features(all: &[Feature], passes: &dyn Fn(&[Feature]) -> bool) -> Vec<
 /// Finds the module that crashes libyang: the last one of the shortest prefix of the module list
 /// with which it crashes.
 fn crashing_module(
-    child: &dyn Fn() -> Command,
+    attempt: &dyn Fn(&CompileOptions) -> anyhow::Result<TrialOutcome>,
     options: &CompileOptions,
     status: ExitStatus,
 ) -> anyhow::Error {
@@ -200,7 +230,7 @@ fn crashing_module(
         fewer.modules.truncate(count);
         let is_included = |module: &String| fewer.modules.iter().any(|(name, _)| name == module);
         fewer.features.retain(|(module, _)| is_included(module));
-        Ok(matches!(compile_in_child(child(), &fewer)?, TrialOutcome::Crashed(_)))
+        Ok(matches!(attempt(&fewer)?, TrialOutcome::Crashed(_)))
     };
     let (mut passed, mut crashed) = (0, options.modules.len());
     while crashed.saturating_sub(passed) > 1 {
@@ -234,6 +264,9 @@ pub(crate) fn run_child() -> anyhow::Result<()> {
 
     match serde_json::from_str(&std::io::read_to_string(std::io::stdin())?)? {
         ChildTask::Try(options) => try_compile(&options)?,
+        ChildTask::Search(ErrorSearch::Examine, options) => drop(examine(options)),
+        ChildTask::Search(ErrorSearch::LeaveOut, options) => drop(unusable_modules(options)),
+        ChildTask::Search(ErrorSearch::Repair, options) => drop(repair(options, &|_| ())),
         ChildTask::Compile(recipe) => {
             let mut output = std::io::stdout();
             output.write_all(&compiled::content_for(&recipe)?)?;
@@ -283,6 +316,7 @@ mod tests {
             command.args(["-c", script]);
             command
         };
+        let attempt = |options: &CompileOptions| compile_in_child(child(), options);
         let options = |names: &[&str]| CompileOptions {
             modules: names.iter().map(|name| ((*name).to_owned(), None)).collect(),
             ..CompileOptions::default()
@@ -291,7 +325,7 @@ mod tests {
         let Ok(TrialOutcome::Crashed(status)) = compile_in_child(child(), &bad) else {
             panic!("it did not crash")
         };
-        let why = crashing_module(&child, &bad, status).to_string();
+        let why = crashing_module(&attempt, &bad, status).to_string();
         assert!(why.contains("the module second ") && why.contains("signal: 11"), "{why}");
         let outcome = |names: &[&str]| compile_in_child(child(), &options(names)).unwrap();
         assert!(matches!(outcome(&["a", "second"]), TrialOutcome::Passed(_)));
@@ -301,10 +335,10 @@ mod tests {
         let Err(why) = compile_in_child(child(), &options(&["killed", "a"])) else { panic!() };
         assert!(why.to_string().contains("signal: 9"), "{why}");
         let bad = options(&["first", "second", "a", "b", "killed", "c", "d", "e"]);
-        let why = crashing_module(&child, &bad, status).to_string();
+        let why = crashing_module(&attempt, &bad, status).to_string();
         assert!(why.contains("the module second "), "{why}");
         let bad = options(&["first", "killed", "second", "a"]);
-        let why = crashing_module(&child, &bad, status).to_string();
+        let why = crashing_module(&attempt, &bad, status).to_string();
         assert!(!why.contains("the module"), "{why}");
     }
 }

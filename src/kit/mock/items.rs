@@ -29,6 +29,9 @@ pub(super) struct Origin {
     pub(super) offset: usize,
 }
 
+/// The number of values in one file that another file has replaced, by the names of the two.
+pub(super) type Overridden = BTreeMap<(Rc<str>, Rc<str>), usize>;
+
 impl Item {
     pub(super) fn to_json(&self, schema: &Schema) -> Value {
         self.value.clone().unwrap_or_else(|| self.children.to_json(schema))
@@ -46,6 +49,23 @@ impl Items {
 
     pub(super) fn merge(&mut self, later: Self) {
         later.0.into_iter().for_each(|(step, item)| self.add(step, item));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Counts the values that a merge of `later` would change.
+    pub(super) fn note_overridden(&self, later: &Self, found: &mut Overridden) {
+        for (step, new) in &later.0 {
+            let Some(old) = self.0.get(step) else { continue };
+            if old.value != new.value {
+                *found
+                    .entry((Rc::clone(&old.origin.file), Rc::clone(&new.origin.file)))
+                    .or_default() += 1;
+            }
+            old.children.note_overridden(&new.children, found);
+        }
     }
 
     /// Adds the containers that a reply of RESTCONF leaves out above its resource.

@@ -5,6 +5,7 @@
 #[cfg(test)]
 mod fuzz;
 mod items;
+pub(crate) mod merging;
 mod reader;
 mod replies;
 #[cfg(test)]
@@ -96,11 +97,9 @@ impl MockData {
         Ok((data, shortened(name, fewest)))
     }
 
-    /// Adds the data of a later file, whose values win.
-    pub(crate) fn merge(&mut self, later: Self) {
-        self.configuration.merge(later.configuration);
-        self.state.merge(later.state);
-        self.replies.extend(later.replies);
+    /// Returns whether it has no configuration, no state and no reply.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.configuration.is_empty() && self.state.is_empty() && self.replies.is_empty()
     }
 
     /// Returns the top-level nodes of the configuration, and each entry of a list at the top alone.

@@ -1,10 +1,13 @@
 //! The tolerances of a mock's agent, which real devices and their saved replies need.
 
+use super::build::rooted;
 use super::error::{DataError, DataErrorKind};
 use super::path_text;
 use super::schema::Schema;
-use super::tree::{DiffBase, Tree};
+use super::tree::{Child, Container, DiffBase, Seed, Tree};
 use super::validate::{Before, Index, TreeBefore, settle};
+use super::xpath::{CompiledExpression, Defaults, Evaluator, XpathNode};
+use crate::base::limits::XPATH_STEPS_MAX;
 use crate::base::steps::Steps;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -55,6 +58,31 @@ impl Schema {
     pub(super) fn tolerates(&self, error: &DataError) -> bool {
         self.mock.as_ref().is_some_and(|mock| mock.violations.contains(&self.violation(error)))
     }
+}
+
+/// Returns whether a false `must` is on a node that nobody has set, and is false even in an entry
+/// that has only its keys. Real devices accept such an entry, because they check only what was set.
+pub(super) fn is_unavoidable<'a>(
+    schema: &'a Schema,
+    evaluator: &mut Evaluator<'a>,
+    node: XpathNode,
+    must: &'a CompiledExpression,
+) -> bool {
+    let (place, path) = (evaluator.key_path_of(node), evaluator.path_of(node));
+    let Some((last, above)) = path.0.split_last().filter(|_| evaluator.node_at(&place).is_none())
+    else {
+        return false;
+    };
+
+    let child = match evaluator.value(node) {
+        Some(_) if schema.node(last.node).elements().is_some() => return true,
+        Some(default) => Child::Leaf(default.into()),
+        None => Child::Container(Container::default()),
+    };
+    let plain = rooted(schema, Seed::default(), above, last.node, child);
+    let mut evaluator = Evaluator::new(schema, plain.as_ref(), Defaults::OfConfiguration);
+    evaluator.grant(XPATH_STEPS_MAX);
+    evaluator.node_at(&place).is_some_and(|node| evaluator.holds_at(must, node) == Ok(false))
 }
 
 /// Returns whether further data could end a violation.

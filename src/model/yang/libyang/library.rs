@@ -18,19 +18,25 @@ pub struct ListedModule {
 /// Returns the modules of all module sets in a file.
 pub fn read_library(path: &Path) -> Result<Vec<ListedModule>, CompileError> {
     let text = catalog::read_text(path)?;
+    library_in(&text)
+        .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
+}
 
+/// Does the same for the text of a file, which can be the record of a session.
+///
+/// # Errors
+/// The line and the reason.
+pub fn library_in(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
     // The record of a session may be no XML as a whole, but begins with the hellos.
     let of_hello = || {
         text.split("]]>]]>")
             .take(2)
             .find_map(|part| parse_library(part.get(part.find('<')?..)?).ok())
     };
-    parse_library(&text)
-        .or_else(|error| of_hello().ok_or(error))
-        .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
+    parse_library(text).or_else(|error| of_hello().ok_or(error))
 }
 
-/// Does the same for a text. An error has the line and the reason.
+/// Does the same for one document. An error has the line and the reason.
 pub(crate) fn parse_library(text: &str) -> Result<Vec<ListedModule>, (usize, String)> {
     let root = if text.trim_start().starts_with('{') {
         of_json("", &serde_json::from_str(text).map_err(|error| (error.line(), error.to_string()))?)

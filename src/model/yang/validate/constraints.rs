@@ -10,6 +10,7 @@ use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{CaseOf, ChoiceId, Must, NodeId, Schema, Type, TypeId};
+use crate::yang::tolerances::is_unavoidable;
 use crate::yang::tree::{ChildRef, ContainerRef, Key, Text};
 use crate::yang::xpath::{EvaluationError, Evaluator, XpathNode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +77,10 @@ impl<'a> Checker<'_, 'a> {
         if skips_musts(schema, id, evaluator.content(node)) || evaluator.holds_at(compiled, node)? {
             return Ok(());
         }
+        if schema.mock.is_some() && is_unavoidable(schema, evaluator, node, compiled) {
+            return Ok(());
+        }
+
         let error = must_error(must);
         self.report(error.at(evaluator.path_of(node)));
         Ok(())

@@ -73,7 +73,12 @@ pub fn repair(
 impl Repairer<'_> {
     fn run(&mut self) -> Result<Schema, CompileError> {
         self.sources.rewrite_with(dialect::patches);
-        let mut context = modules::attempt(&self.options, &mut self.sources).ok();
+        let mut context = loop {
+            match modules::attempt(&self.options, &mut self.sources) {
+                Err(fault) if self.leave_out_feature(&fault) => self.sources.start_again(),
+                other => break other.ok(),
+            }
+        };
         if context.is_none() {
             self.repair_in_bulk()?;
         }
@@ -133,6 +138,10 @@ impl Repairer<'_> {
                 Err(fault) => *fault,
             };
 
+            if self.leave_out_feature(&fault) {
+                continue;
+            }
+
             self.reasons.push(fault.error.reason.clone());
             if self.reasons.len() > ROUNDS_MAX
                 || !self.repair_statement(&fault) && !self.leave_out_module(&fault)
@@ -165,6 +174,24 @@ impl Repairer<'_> {
             }
         }
         is_new
+    }
+
+    /// Leaves out a feature that a device has announced, but that its module lacks or cannot enable.
+    fn leave_out_feature(&mut self, fault: &ModelFault) -> bool {
+        let message = fault.messages.iter().find(|it| it.starts_with("Feature \""));
+        let Some((message, name)) = message.and_then(|it| Some((it, it.split('"').nth(1)?))) else {
+            return false;
+        };
+
+        let is_it = |(module, feature): &mut (String, String)| {
+            feature == name && fault.asked.as_ref().is_none_or(|asked| asked == module)
+        };
+        let removed = Vec::from_iter(self.options.features.extract_if(.., is_it));
+        for (module, feature) in &removed {
+            let note = format!("{module} is served without the feature {feature}: {message}");
+            self.repairs.insert(CompileError::without_location(&note));
+        }
+        !removed.is_empty()
     }
 
     /// Leaves out the module with the error. If others have brought it back, it leaves out those.

@@ -7,7 +7,8 @@ use crate::yang::libyang::CompileError;
 use crate::yang::libyang::outline::{OutlineStatement, TextPatch, local_name};
 use crate::yang::libyang::sources::Sources;
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
-use std::collections::BTreeMap;
+use smol_str::SmolStr;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// No real length has this bit, except the largest one.
 const MARKED: u64 = 1 << 62;
@@ -48,13 +49,19 @@ pub(super) fn without_target(marked: &Schema, sources: &Sources) -> Vec<NotedRep
         }
     }
 
+    let optional = optional_typedefs(sources);
     let mut repairs = Vec::new();
     for source in &sources.served {
         let Some(module) = outline(&source.text) else { continue };
+        let is_optional =
+            |it: &&OutlineStatement| it.keyword == "typedef" && optional.contains(&it.argument);
+        let optional = Vec::from_iter(module.flattened().filter(is_optional));
+
         for statement in module.flattened().filter(|statement| is_leafref(statement)) {
             let path =
                 String::from_iter(statement.first("path").unwrap_or_default().split_whitespace());
-            let is_required = statement.first("require-instance") != Some("false");
+            let is_required = statement.first("require-instance") != Some("false")
+                && !optional.iter().any(|typedef| typedef.range.contains(&statement.range.start));
             let mut leafs = uses.get(&mark(&source.origin, statement)).into_iter().flatten();
             let is_broken = |leaf: &&NodeId| {
                 Reference { schema: marked, module: &module, leaf: **leaf }
@@ -78,6 +85,36 @@ pub(super) fn without_target(marked: &Schema, sources: &Sources) -> Vec<NotedRep
         }
     }
     repairs
+}
+
+/// Returns the names of the typedefs that are used with `require-instance false`, also through other
+/// typedefs. libyang judges whether their targets may be state.
+fn optional_typedefs(sources: &Sources) -> BTreeSet<SmolStr> {
+    let mut open: Vec<SmolStr> = Vec::new();
+    for source in sources.served.iter().filter(|it| it.text.contains("require-instance")) {
+        let module = outline(&source.text).unwrap_or_default();
+        let types = module.flattened().filter(|it| it.keyword == "type" && !is_leafref(it));
+        let optional = types.filter(|it| it.first("require-instance") == Some("false"));
+        open.extend(optional.map(|it| local_name(&it.argument).into()));
+    }
+    open.retain(|name| name != "instance-identifier");
+
+    let mut bases: BTreeMap<SmolStr, Vec<SmolStr>> = BTreeMap::new();
+    for source in sources.served.iter().filter(|it| !open.is_empty() && it.text.contains("typedef"))
+    {
+        let module = OutlineStatement::whole(&source.text).unwrap_or_default();
+        for typedef in module.flattened().filter(|it| it.keyword == "typedef") {
+            let base = typedef.first("type").map(|name| local_name(name).into());
+            bases.entry(typedef.argument.clone()).or_default().extend(base);
+        }
+    }
+
+    let mut found = BTreeSet::new();
+    while let Some(name) = open.pop() {
+        open.extend(bases.remove(&name).unwrap_or_default());
+        found.insert(name);
+    }
+    found
 }
 
 fn add_uses(schema: &Schema, type_id: TypeId, leaf: NodeId, uses: &mut BTreeMap<u64, Vec<NodeId>>) {

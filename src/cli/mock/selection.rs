@@ -1,0 +1,140 @@
+//! Selects the modules of a mock: by its settings, or by a saved `<hello>` or YANG library.
+
+use super::files::data_files;
+use super::warn;
+use crate::cli::file::read_text;
+use crate::daemon::configuration::Settings;
+use crate::daemon::startup::folder::{settings_of, take_all_modules};
+use crate::daemon::startup::mock_note::ModuleSelection;
+use crate::daemon::startup::recipe::ModelRecipe;
+use quorate_model::yang::libyang::compiled_file::CompilationKey;
+use quorate_model::yang::libyang::library::{ListedModule, library_in};
+use quorate_model::yang::libyang::{CompileOptions, ReadingLog};
+use quorate_model::yang::tolerances::MockTolerances;
+use std::path::{Path, PathBuf};
+
+/// The texts by which a file with a list of modules is known, also if it cannot be parsed.
+const LIBRARY_SIGNS: [&str; 4] = ["?module=", "modules-state", "module-set>", "module-set\""];
+
+/// The modules that a folder asks for.
+pub(super) struct Selection {
+    recipe: ModelRecipe,
+    library: Option<SavedLibrary>,
+    /// The key of `PreparedModels::own`.
+    pub(super) key: CompilationKey,
+}
+
+/// A saved `<hello>` or YANG library that selects the modules.
+#[derive(Debug)]
+struct SavedLibrary {
+    path: PathBuf,
+    listed: Vec<ListedModule>,
+    /// True for a `<hello>` that refers to a library, and so omits the modules of YANG 1.1.
+    lacks_1_1: bool,
+}
+
+impl Selection {
+    /// Reads the settings of a folder, and warns of the lists of modules that have no effect.
+    pub(super) fn of(folder: &Path) -> anyhow::Result<(Self, Settings)> {
+        let mut settings = settings_of(folder)?;
+        let takes_all = settings.modules.iter().all(|module| module.name == "*")
+            && settings.features.iter().all(|feature| feature.module == "*");
+
+        let library = match settings.yang_library.clone() {
+            // A chosen file works as the only one would.
+            Some(path) if takes_all => {
+                let chosen = SavedLibrary::read(&path, &read_text(&path)?)?;
+                settings.yang_library = None;
+                take_all_modules(&mut settings, folder)?;
+                Some(chosen)
+            }
+            Some(_) => None,
+            None => SavedLibrary::only_one_in(folder, takes_all),
+        };
+
+        let recipe = ModelRecipe::of(&settings)?;
+        let key = recipe.key(&format!("mock {library:?}"))?;
+        Ok((Self { recipe, library, key }, settings))
+    }
+
+    /// Returns whether a file selects the modules, of which the settings say nothing.
+    pub(super) fn has_library(&self) -> bool {
+        self.library.is_some()
+    }
+
+    /// Returns the options for the compilation, and a note if they leave out modules.
+    pub(super) fn options(
+        &self,
+        readings: Option<&ReadingLog>,
+    ) -> anyhow::Result<(CompileOptions, Option<String>)> {
+        let mut options = self.recipe.options(readings)?;
+        options.mock = Some(MockTolerances::default());
+        let Some(SavedLibrary { path, listed, lacks_1_1 }) = &self.library else {
+            return Ok((options, None));
+        };
+
+        let count = options.modules.len();
+        options.narrow_to(listed, *lacks_1_1);
+        let unlisted = count - options.modules.len();
+        let note =
+            format!("{} selects the modules: {unlisted} others are not served", path.display());
+        Ok((options, (unlisted > 0).then_some(note)))
+    }
+}
+
+/// Returns whether a text seems to list the modules of a device.
+pub(super) fn looks_like_library(text: &str) -> bool {
+    LIBRARY_SIGNS.iter().any(|sign| text.contains(sign))
+}
+
+/// Returns the part of these options that the agents must know.
+pub(super) fn selection_of(options: CompileOptions) -> ModuleSelection {
+    let CompileOptions { modules, features, revisions, .. } = options;
+    ModuleSelection { modules, features, revisions }
+}
+
+impl SavedLibrary {
+    /// Returns the library in a folder, if there is exactly one, and the settings leave it the choice.
+    fn only_one_in(folder: &Path, may_choose: bool) -> Option<Self> {
+        let mut found = Vec::new();
+        for path in data_files(folder) {
+            let text = read_text(&path).unwrap_or_default();
+            if looks_like_library(&text) {
+                match Self::read(&path, &text) {
+                    Ok(library) => found.push(library),
+                    Err(error) => warn(&format!("{error}, so it selects no modules")),
+                }
+            }
+        }
+        found.dedup_by(|one, other| one.listed == other.listed);
+
+        let names = Vec::from_iter(found.iter().map(|it| it.path.to_string_lossy())).join(", ");
+        match found.len() {
+            0 => None,
+            _ if !may_choose => {
+                warn(&format!("quorate.toml names modules or features, so {names} selects none"));
+                None
+            }
+            1 => found.pop(),
+            _ => {
+                warn(&format!(
+                    "several files list the modules of a device, so all modules are served. To \
+                     choose one, set yang-library in quorate.toml: {names}"
+                ));
+                None
+            }
+        }
+    }
+
+    fn read(path: &Path, text: &str) -> anyhow::Result<Self> {
+        // Clients print the capabilities without escapes, and people paste them back into XML.
+        let escaped = || text.replace("&amp;", "&").replace('&', "&amp;");
+        let listed = library_in(text).or_else(|error| library_in(&escaped()).or(Err(error)));
+        let listed = listed
+            .map_err(|(line, reason)| anyhow::anyhow!("{}:{line}: {reason}", path.display()))?;
+
+        let has_library = text.contains("module-set>") || text.contains("conformance-type");
+        let lacks_1_1 = !has_library && text.contains("capability:yang-library:");
+        Ok(Self { path: path.to_owned(), listed, lacks_1_1 })
+    }
+}

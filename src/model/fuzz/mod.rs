@@ -15,17 +15,26 @@
 #![allow(clippy::disallowed_methods, reason = "the duration of a run is measured in real time")]
 
 #[cfg(test)]
+mod pattern;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
 mod xpath;
 #[cfg(test)]
 mod yang;
 
 use portable_atomic::{AtomicU64, Ordering};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The maximum length of an input in bytes.
-const INPUT_BYTES_MAX: usize = 16 << 10;
+const INPUT_BYTES_MAX: usize = 64 << 10;
+/// The stack of a case. The threads of the agent's sessions have as much.
+const STACK_BYTES: usize = 2 << 20;
+/// The maximum length of a part of the input that is repeated many times.
+const REPEATED_BYTES_MAX: usize = 32;
+/// So many cases run even if the time is over, as it can be on a busy machine.
+const CASES_MIN: u64 = 32;
 /// The maximum number of mutations of one input. Half of the inputs have one mutation, half of the
 /// others two, and so on.
 const MUTATIONS_MAX: u32 = 8;
@@ -44,7 +53,7 @@ pub struct FuzzTarget<'a> {
     /// Milliseconds of processor time that one input may take in a build without optimization.
     pub cpu_ms_max: u64,
     /// Tests one input and returns whether it is valid. Panics if a property does not hold.
-    pub check: &'a dyn Fn(&[u8], &mut Chance) -> bool,
+    pub check: &'a (dyn Fn(&[u8], &mut Chance) -> bool + Sync),
 }
 
 /// A pseudo-random number generator (splitmix64).
@@ -100,7 +109,7 @@ pub fn run(target: &FuzzTarget<'_>) {
     let (mut cases, mut good) = (0_u64, 0_u64);
     let only = environment_number("CASE");
     for case in only.map_or(0..u64::MAX, |case| case..case + 1) {
-        if only.is_none() && Instant::now() >= end {
+        if only.is_none() && cases >= CASES_MIN && Instant::now() >= end {
             break;
         }
         current_case.store(case, Ordering::Relaxed);
@@ -118,16 +127,16 @@ fn run_case(target: &FuzzTarget<'_>, seed: u64, case: u64) -> bool {
     let mut chance = Chance(seed ^ case.wrapping_mul(0xd134_2543_de82_ef95));
     chance.next();
     let input = damaged_input(target, &mut chance);
-    let before = cpu_ms();
-    let result = catch_unwind(AssertUnwindSafe(|| (target.check)(&input, &mut chance)));
-    let took = cpu_ms() - before;
     let name = target.name;
-    let repeat = || {
-        format!(
-            "{name}, case {case}: tools/fuzz --target {name} --seed {seed} --case {case}\ninput: {}",
-            input.escape_ascii()
-        )
-    };
+    let command = format!("tools/fuzz --target {name} --seed {seed} --case {case}");
+    let repeat = || format!("{name}, case {case}: {command}\ninput: {}", input.escape_ascii());
+
+    // A stack overflow aborts the process, which then prints only the name of the thread.
+    let thread = std::thread::Builder::new().name(command.clone()).stack_size(STACK_BYTES);
+    let check = || with_cpu_ms(|| (target.check)(&input, &mut chance));
+    let result = std::thread::scope(|scope| thread.spawn_scoped(scope, check).unwrap().join());
+    let Ok((is_valid, took)) = result else { panic!("the target panicked: {}", repeat()) };
+
     assert!(took <= target.cpu_ms_max, "the input took {took} ms of processor time: {}", repeat());
     if environment_number("ALONE").is_some() {
         let memory = memory_bytes();
@@ -137,7 +146,7 @@ fn run_case(target: &FuzzTarget<'_>, seed: u64, case: u64) -> bool {
             repeat()
         );
     }
-    result.unwrap_or_else(|_panic| panic!("the target panicked: {}", repeat()))
+    is_valid
 }
 
 /// Returns a valid input with random damage.
@@ -150,7 +159,31 @@ fn damaged_input(target: &FuzzTarget<'_>, chance: &mut Chance) -> Vec<u8> {
     input
 }
 
+/// Repeats a few bytes of the input, or a token, up to thousands of times. This finds recursion
+/// without a limit, and work that grows faster than the input.
+fn repeat_bytes(input: &mut Vec<u8>, target: &FuzzTarget<'_>, chance: &mut Chance) {
+    let at = chance.below(input.len() + 1);
+    let part = if chance.next().is_multiple_of(4) {
+        chance.pick(target.tokens).as_bytes()
+    } else {
+        let most = *chance.pick(&[4, REPEATED_BYTES_MAX]);
+        let end = at + 1 + chance.below(most);
+        &input[at..end.min(input.len())]
+    };
+
+    // The end of the input must stay, or most parsers would stop early.
+    let fitting = INPUT_BYTES_MAX.saturating_sub(input.len()) / part.len().max(1);
+    let halvings = if chance.next().is_multiple_of(4) { 0 } else { chance.below(10) };
+    let repeated = part.repeat(fitting >> halvings);
+    drop(input.splice(at..at, repeated));
+}
+
 fn mutate(input: &mut Vec<u8>, target: &FuzzTarget<'_>, chance: &mut Chance) {
+    // Long inputs are slow, so most inputs stay short.
+    if chance.next().is_multiple_of(16) {
+        return repeat_bytes(input, target, chance);
+    }
+
     let range = chance.range(input.len());
     match chance.below(9) {
         0 | 1 => {
@@ -186,6 +219,13 @@ fn mutate(input: &mut Vec<u8>, target: &FuzzTarget<'_>, chance: &mut Chance) {
     }
 }
 
+/// Returns the result of `work`, and the milliseconds of processor time that it took.
+pub fn with_cpu_ms<T>(work: impl FnOnce() -> T) -> (T, u64) {
+    let before = cpu_ms();
+    let result = work();
+    (result, cpu_ms() - before)
+}
+
 /// Returns the milliseconds of processor time of this thread. Other load on the machine does not
 /// count.
 fn cpu_ms() -> u64 {
@@ -199,43 +239,6 @@ fn memory_bytes() -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     let kib: u64 = line.trim().trim_end_matches(" kB").parse().unwrap();
     kib << 10
-}
-
-/// Tests the error messages for a violated property and for a slow input.
-#[test]
-fn a_failure_is_reported_with_the_command_that_repeats_it() {
-    let panic_text = |check: &dyn Fn(&[u8], &mut Chance) -> bool, cpu_ms_max| {
-        let corpus = vec![b"good".to_vec()];
-        let target = FuzzTarget { name: "planted", corpus, tokens: &["bad"], cpu_ms_max, check };
-        let panic =
-            catch_unwind(AssertUnwindSafe(|| run(&target))).expect_err("the run must panic");
-        *panic.downcast::<String>().expect("the panic must have a text")
-    };
-    let bad = |input: &[u8], _: &mut Chance| {
-        assert!(!input.windows(3).any(|window| window == b"bad"));
-        true
-    };
-    let text = panic_text(&bad, 1_000);
-    assert!(text.contains("the target panicked: planted, case ") && text.contains("bad"), "{text}");
-    let repeat = text.split("--case ").nth(1).and_then(|rest| rest.lines().next());
-    let case: u64 = repeat
-        .expect("the text must contain the command")
-        .parse()
-        .expect("the case must be a number");
-    let corpus = vec![b"good".to_vec()];
-    let target =
-        FuzzTarget { name: "planted", corpus, tokens: &["bad"], cpu_ms_max: 1_000, check: &bad };
-    let again = catch_unwind(AssertUnwindSafe(|| {
-        run_case(&target, environment_number("SEED").unwrap_or(1), case)
-    }));
-    assert!(again.is_err(), "the same case fails again");
-
-    let slow = |input: &[u8], _: &mut Chance| {
-        let end = cpu_ms() + if input == b"good" { 0 } else { 30 };
-        while cpu_ms() < end {}
-        true
-    };
-    assert!(panic_text(&slow, 20).contains("ms of processor time: planted, case 0"));
 }
 
 /// Aborts the process if a case does not end.

@@ -2,6 +2,7 @@
 //! or if a node-set is united with itself.
 
 use super::{Chance, FuzzTarget, run};
+use crate::base::steps::Steps;
 use crate::datastore::apply::tree_of;
 use crate::document::read_fragment;
 use crate::yang::libyang::compile_for_test;
@@ -12,6 +13,8 @@ use crate::yang::xpath::{
     Unprefixed, ValueType, XpathValue,
 };
 
+/// The steps of one evaluation. With all that the agent allows, a case could take a minute.
+const STEPS: u64 = 100_000;
 const MODULE: &str = r#"module m { yang-version 1.1; namespace "urn:m"; prefix m;
     container c { leaf a { type string; } leaf n { type int32; default 7; }
         leaf r { type leafref { path "/m:c/m:l/m:k"; } } leaf-list many { type string; }
@@ -90,7 +93,8 @@ fn check(schema: &Schema, tree: &Tree, names: NameResolution<'_>, input: &[u8]) 
     let Ok(compiled) = CompiledExpression::parse(schema, text, names) else { return false };
     drop(compiled.reads(schema, None));
     let evaluate = |expression: &CompiledExpression, defaults| {
-        let mut evaluator = Evaluator::new(schema, tree.root.as_ref(), defaults);
+        let steps = Steps::only(STEPS);
+        let mut evaluator = Evaluator::new(schema, tree.root.as_ref(), defaults).stoppable(&steps);
         let root = evaluator.root();
         comparable(evaluator.evaluate(expression, root))
     };
@@ -123,6 +127,5 @@ fn xpath() {
     };
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     let check = |input: &[u8], _: &mut Chance| check(&schema, &tree, names, input);
-    // Five evaluations with `XPATH_STEPS_MAX` each.
-    run(&FuzzTarget { name: "xpath", corpus, tokens: &TOKENS, cpu_ms_max: 60_000, check: &check });
+    run(&FuzzTarget { name: "xpath", corpus, tokens: &TOKENS, cpu_ms_max: 5_000, check: &check });
 }

@@ -105,7 +105,7 @@ fn a_member_without_the_others_is_alive_but_not_ready() {
     assert!(why.contains("start the missing members again"), "{why}");
     assert_eq!(get(agent, "/livez").0, 200);
     let (is_healthy, why) = health(agent, &[]);
-    assert!(!is_healthy && why.contains("no contact to a leader"), "{why}");
+    assert!(!is_healthy && why.contains("no contact with a leader"), "{why}");
     eventually("metrics without a leader", || {
         get(agent, "/metrics").1.contains("\nquorate_has_leader 0\n").then_some(())
     });

@@ -42,7 +42,7 @@ pub struct Segmenter {
     payload_bytes: usize,
     /// The number of the next segment, if the message needs segments.
     number: Option<u16>,
-    /// The bytes of the message that belong into later datagrams.
+    /// The bytes of the message that belong in later datagrams.
     later_bytes: usize,
     datagram: Vec<u8>,
     /// The bytes that `datagram` still lacks.

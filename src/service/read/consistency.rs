@@ -185,7 +185,7 @@ fn no_quorum(consistency: Option<Consistency>) -> RequestError {
         Some(Consistency::Linearizable) | None => "",
     };
     let message = format!(
-        "this node has no contact to a leader, so its data may be old: read from another member, \
+        "this node has no contact with a leader, so its data may be old: read from another member, \
          or start the missing members again{allow}"
     );
     RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)

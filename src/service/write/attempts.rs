@@ -27,7 +27,7 @@ impl CommitAttempts<'_> {
     /// far.
     ///
     /// # Errors
-    /// The attempts are used up, or this member has no contact to a majority.
+    /// The attempts are used up, or this member has no contact with a majority.
     #[cfg(feature = "gnmi")]
     pub(crate) async fn begin(&mut self) -> Result<(), RequestError> {
         self.next_view().await.map(drop)

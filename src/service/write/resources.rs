@@ -429,7 +429,7 @@ pub(crate) fn for_writer(mut error: RequestError) -> RequestError {
     if matches!(error.own_tag(), Some(AppTag::NoQuorum | AppTag::NoLeader))
         && !advises_takeover(&error)
     {
-        error.message = "nothing has changed, because this node has no contact to a majority: \
+        error.message = "nothing has changed, because this node has no contact with a majority: \
                          try again, or use another member"
             .to_owned();
     }

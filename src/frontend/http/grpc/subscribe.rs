@@ -218,7 +218,7 @@ impl GnmiCall {
             }
             Some(PlaceEnd::CutOff) => {
                 return Err(Status::unavailable(
-                    "this node has no contact to a majority, so its data may be old: \
+                    "this node has no contact with a majority, so its data may be old: \
                      subscribe at another member",
                 ));
             }

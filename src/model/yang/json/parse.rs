@@ -397,7 +397,7 @@ impl Object<'_, '_> {
         };
         let facts = self.parser.schema.node(node);
         if facts.list().is_some() && !member.is_empty() {
-            let message = format!("the metadata of {} belong into its entries", facts.name);
+            let message = format!("the metadata of {} belong in its entries", facts.name);
             return Err(DataError::new(DataErrorKind::InvalidValue, message));
         }
         self.parser.notes.borrow_mut().marks.extend(mark_of(facts, text)?.map(|mark| (path, mark)));

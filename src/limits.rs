@@ -14,6 +14,9 @@ pub(crate) use {applications::*, http::*, logins::*, operators::*, peers::*, tel
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
 use quorate_model::base::limits::VALIDATION_STEPS_MAX;
 
+/// The stack of a thread for long computations, in bytes. Without optimization, the deepest pattern
+/// in the deepest filter needs more than the usual 2 MiB. Unused stack takes no memory.
+pub(crate) const COMPUTATION_STACK_BYTES: usize = 4 << 20;
 /// Steps of a filter that is evaluated on the thread that serves the session, in some tenths of a
 /// millisecond.
 pub(crate) const SHORT_FILTER_STEPS: u64 = 4 << 10;

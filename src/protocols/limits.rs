@@ -54,6 +54,12 @@ pub(crate) const SHELL_LAST_LINES_MAX: usize = 10_000;
 pub(crate) const SHELL_LAST_BYTES_MAX: usize = 1 << 20;
 /// Bytes of a compiled pattern of `match` and `except`.
 pub(crate) const SHELL_PATTERN_BYTES_MAX: usize = 32 << 10;
+/// Bytes of the text of such a pattern. It is parsed on the thread of the session.
+pub(crate) const SHELL_PATTERN_TEXT_BYTES_MAX: usize = 8 << 10;
+/// Escapes for classes in such a pattern, if it has flags. After `(?u)`, each takes kilobytes.
+pub(crate) const SHELL_PATTERN_CLASSES_MAX: usize = 32;
+/// Nested groups and repetitions of such a pattern. Each takes up to 10 kB of stack to compile.
+pub(crate) const SHELL_PATTERN_DEPTH_MAX: u32 = 128;
 /// Bytes at the beginning of a line in which `match` and `except` search.
 pub(crate) const SHELL_SEARCHED_BYTES_MAX: usize = 64 << 10;
 /// Bytes of the comment of a commit.

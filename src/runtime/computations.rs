@@ -9,8 +9,8 @@
 
 use super::fair_queue::{FairQueue, QueueFull, QueuePermit};
 use crate::limits::{
-    COSTLY_FILTERS_MAX, FILTER_CLOCK_BUDGETS, FILTER_CLOCK_MS_MIN, FILTERS_WAITING_MAX,
-    MEDIUM_FILTER_MS, MESSAGES_PARSED_MAX, SHORT_FILTER_STEPS,
+    COMPUTATION_STACK_BYTES, COSTLY_FILTERS_MAX, FILTER_CLOCK_BUDGETS, FILTER_CLOCK_MS_MIN,
+    FILTERS_WAITING_MAX, MEDIUM_FILTER_MS, MESSAGES_PARSED_MAX, SHORT_FILTER_STEPS,
 };
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::clock;
@@ -123,7 +123,7 @@ impl ComputationThreads {
     /// If the system has no resources for them.
     pub(crate) fn new() -> io::Result<Self> {
         let mut builder = Builder::new_current_thread();
-        builder.thread_name("computation");
+        builder.thread_name("computation").thread_stack_size(COMPUTATION_STACK_BYTES);
         builder.max_blocking_threads(MESSAGES_PARSED_MAX + 3 * filter_threads() + SPARE_THREADS);
 
         let usual = builder.build()?;

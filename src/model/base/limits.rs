@@ -62,6 +62,16 @@ pub(crate) const XPATH_ANALYSIS_NODES_MAX: usize = 128 << 10;
 /// The same for a filter. This takes less than a millisecond, because the session must not delay
 /// others.
 pub(crate) const FILTER_ANALYSIS_NODES_MAX: usize = 1 << 10;
+/// Schema nodes that the analysis of a filter visits, including those that a step then rejects.
+pub(crate) const FILTER_ANALYSIS_VISITS_MAX: usize = 16 << 10;
+/// Nested expressions in an analysis, including the `when` expressions of the defaults that they read.
+pub(crate) const XPATH_ANALYSIS_DEPTH_MAX: usize = 4 * XPATH_DEPTH_MAX;
+/// Escapes for classes, such as `\w`, in a pattern of a filter. Each takes some kilobytes to parse.
+pub(crate) const FILTER_PATTERN_CLASSES_MAX: usize = 1024;
+/// Bytes of such a pattern, before and after its translation. Each takes up to 150 bytes to parse.
+pub(crate) const FILTER_PATTERN_BYTES_MAX: usize = 128 << 10;
+/// Bytes of the automaton of such a pattern, and of those that one evaluation keeps.
+pub(crate) const FILTER_PATTERN_MEMORY_MAX: usize = 10 << 20;
 /// Bytes of a text that an XPath evaluation produces.
 pub(crate) const XPATH_TEXT_BYTES_MAX: usize = 16 << 20;
 /// Bytes of a message that is parsed on the thread that serves the session, in some tenths of a

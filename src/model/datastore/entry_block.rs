@@ -2,10 +2,13 @@
 
 use super::edit::{EditItem, EditNode, EditOperation, EditValue};
 use super::edit_entry::{EditEntry, EntryForm, EntryNodes};
-use crate::base::limits::{ENCODED_ENTRY_BYTES_MAX, ENTRIES_PACKED_TOGETHER};
+use crate::base::limits::{
+    DEPTH_MAX, ENCODED_ENTRY_BYTES_MAX, ENTRIES_PACKED_TOGETHER, PACKED_DEPTH_MAX,
+};
 use crate::yang::schema::NodeId;
 use crate::yang::tree::{ChildRef, Container, ContainerRef, Key, Text};
-use serde::de::{Deserializer, SeqAccess, Visitor};
+use serde::de::{Deserializer, Error as _, SeqAccess, Visitor};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -154,7 +157,36 @@ pub(super) fn full_group(siblings: &mut [EditNode]) -> Option<&mut [EditNode]> {
 pub(super) fn decode_siblings<'de, D: Deserializer<'de>, T: From<Vec<EditNode>>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
+    let Some(_level) = DecodedLevel::open() else {
+        return Err(D::Error::custom("the edit has too many levels"));
+    };
     deserializer.deserialize_seq(SiblingsVisitor).map(T::from)
+}
+
+thread_local! {
+    /// The number of levels that this thread is decoding. Derived decoders cannot pass it on.
+    static DECODED_LEVELS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// A level of an edit that is being decoded.
+struct DecodedLevel;
+
+impl DecodedLevel {
+    /// Returns `None` if no edit that a member has accepted can be so deep.
+    fn open() -> Option<Self> {
+        if DECODED_LEVELS.get() > DEPTH_MAX + PACKED_DEPTH_MAX {
+            return None;
+        }
+
+        DECODED_LEVELS.set(DECODED_LEVELS.get() + 1);
+        Some(Self)
+    }
+}
+
+impl Drop for DecodedLevel {
+    fn drop(&mut self) {
+        DECODED_LEVELS.set(DECODED_LEVELS.get() - 1);
+    }
 }
 
 struct SiblingsVisitor;
@@ -177,5 +209,31 @@ impl<'de> Visitor<'de> for SiblingsVisitor {
             }
         }
         Ok(siblings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DEPTH_MAX, EditNode, EditOperation, EditValue, NodeId};
+
+    /// Returns whether so many nested containers are decoded, on the stack of a plain thread.
+    fn check(levels: usize) -> bool {
+        let value = EditValue::Container(Box::new([]));
+        let empty = EditNode { node: NodeId(1), operation: EditOperation::Merge, value };
+        let innermost = postcard::to_stdvec(&empty).unwrap();
+
+        // The last byte is the number of children.
+        let mut outer = innermost.clone();
+        *outer.last_mut().unwrap() = 1;
+        let bytes = [outer.repeat(levels - 1), innermost].concat();
+
+        let decode = move || postcard::from_bytes::<EditNode>(&bytes).is_ok();
+        std::thread::Builder::new().stack_size(2 << 20).spawn(decode).unwrap().join().unwrap()
+    }
+
+    #[test]
+    fn an_encoded_edit_may_only_be_as_deep_as_data() {
+        assert!(check(DEPTH_MAX));
+        assert!(!check(100_000));
     }
 }

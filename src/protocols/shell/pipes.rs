@@ -1,7 +1,10 @@
 //! The filters that follow a `|`. They see one line at a time, so no output is ever held as a whole.
 
 use super::show::Lines;
-use crate::limits::{SHELL_LAST_BYTES_MAX, SHELL_PATTERN_BYTES_MAX, SHELL_SEARCHED_BYTES_MAX};
+use crate::limits::{
+    SHELL_LAST_BYTES_MAX, SHELL_PATTERN_BYTES_MAX, SHELL_PATTERN_CLASSES_MAX,
+    SHELL_PATTERN_DEPTH_MAX, SHELL_PATTERN_TEXT_BYTES_MAX, SHELL_SEARCHED_BYTES_MAX,
+};
 use regex::bytes::{Regex, RegexBuilder};
 use std::collections::VecDeque;
 
@@ -39,9 +42,17 @@ pub(super) enum LineFilter {
 impl LineFilter {
     /// Returns `None` if the pattern is wrong or too large. Its classes, such as `\d`, are ASCII.
     pub(super) fn matching(pattern: &str, keeps: bool) -> Option<Self> {
+        // The limits of the builder only apply after the whole pattern is parsed.
+        if pattern.len() > SHELL_PATTERN_TEXT_BYTES_MAX
+            || count_unicode_classes(pattern) > SHELL_PATTERN_CLASSES_MAX
+        {
+            return None;
+        }
+
         let mut builder = RegexBuilder::new(pattern);
         builder
             .unicode(false)
+            .nest_limit(SHELL_PATTERN_DEPTH_MAX)
             .size_limit(SHELL_PATTERN_BYTES_MAX)
             .dfa_size_limit(SHELL_PATTERN_BYTES_MAX);
         Some(Self::Match { pattern: builder.build().ok()?, keeps })
@@ -82,6 +93,17 @@ impl LineFilter {
             Self::Last { lines, .. } => lines.into(),
         }
     }
+}
+
+/// Returns the number of escapes that can stand for classes of Unicode.
+fn count_unicode_classes(pattern: &str) -> usize {
+    let mut flags = pattern.split("(?").skip(1).filter_map(|rest| rest.split([':', ')']).next());
+    if !flags.any(|flags| flags.contains('u')) {
+        return 0;
+    }
+
+    let is_class = |pair: &&[u8]| matches!(pair, [b'\\', letter] if b"dDpPwW".contains(letter));
+    pattern.as_bytes().windows(2).filter(is_class).count()
 }
 
 impl Pipes {

@@ -86,6 +86,15 @@ fn a_pattern_is_searched_only_at_the_beginning_of_a_long_line() {
 }
 
 #[test]
+fn a_pattern_that_is_costly_to_parse_is_refused() {
+    let is_accepted = |pattern: String| LineFilter::matching(&pattern, true).is_some();
+    assert!(is_accepted(r"\d".repeat(100)));
+    assert!(is_accepted(format!("(?u)[{}&&a]", r"\pL".repeat(32))));
+    assert!(!is_accepted(format!("(?u)[{}&&a]", r"\pL".repeat(33))));
+    assert!(!is_accepted(format!("[{}]", "a".repeat(8 << 10))));
+}
+
+#[test]
 fn the_input_of_a_request_can_leave_a_container_but_not_contradict_itself() {
     use super::command::{OutputSource, ShellCommand, parse};
     let module =

@@ -205,30 +205,46 @@ fn by_rank(schema: &Schema) -> Vec<Vec<NodeId>> {
     by_rank
 }
 
-/// Returns the rank of a node with a `when`. `None` in `ranks` marks a node whose rank is being
-/// computed.
-fn rank(schema: &Schema, id: NodeId, ranks: &mut BTreeMap<NodeId, Option<usize>>) -> usize {
-    if let Some(known) = ranks.get(&id) {
-        return known.unwrap_or(0);
+/// Adds the rank of a node with a `when`, and of those on which it depends. `None` in `ranks` marks a
+/// node whose rank is being computed. It does not recurse, because a chain can have any length.
+fn rank(schema: &Schema, first: NodeId, ranks: &mut BTreeMap<NodeId, Option<usize>>) {
+    if ranks.contains_key(&first) {
+        return;
     }
-    ranks.insert(id, None);
-    let reads = ReadSet::of_whens(schema, id);
+
+    ranks.insert(first, None);
+    let mut open = vec![(first, dependencies(schema, first).peekable(), 0)];
+    while let Some((id, others, own)) = open.last_mut() {
+        let Some(&other) = others.peek() else {
+            ranks.insert(*id, Some(*own));
+            open.pop();
+            continue;
+        };
+
+        if let Some(known) = ranks.get(&other) {
+            *own = (known.unwrap_or(0) + 1).max(*own);
+            others.next();
+        } else {
+            ranks.insert(other, None);
+            open.push((other, dependencies(schema, other).peekable(), 0));
+        }
+    }
+}
+
+/// Returns the nodes with a `when` that must be evaluated before that of `id`.
+fn dependencies(schema: &Schema, id: NodeId) -> impl Iterator<Item = NodeId> {
     // If it is unknown which nodes the `when` reads, it may read all nodes.
-    let reads: Vec<NodeId> = match reads {
+    let reads: Vec<NodeId> = match ReadSet::of_whens(schema, id) {
         Some(reads) => reads.nodes.into_keys().collect(),
         None => numbered(schema).map(|(id, _)| id).collect(),
     };
-    let mut mine = 0;
-    for read in reads.into_iter().chain(schema.ancestors(id)) {
-        for other in std::iter::once(read).chain(schema.ancestors(read)) {
-            let node = schema.node(other);
-            if other != id && node.config && !node.whens.is_empty() {
-                mine = mine.max(rank(schema, other, ranks) + 1);
-            }
-        }
-    }
-    ranks.insert(id, Some(mine));
-    mine
+
+    let reads = reads.into_iter().chain(schema.ancestors(id));
+    let others = reads.flat_map(|read| std::iter::once(read).chain(schema.ancestors(read)));
+    others.filter(move |other| {
+        let node = schema.node(*other);
+        *other != id && node.config && !node.whens.is_empty()
+    })
 }
 
 impl ValidationRule {

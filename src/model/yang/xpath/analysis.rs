@@ -4,8 +4,12 @@ use super::ast::{
     Axis, CompiledExpression, Expr, Function, LocationPath, LocationStep, NodeTest, Predicate,
     Start, ValueType,
 };
-use crate::base::limits::{FILTER_ANALYSIS_NODES_MAX, XPATH_ANALYSIS_NODES_MAX};
+use crate::base::limits::{
+    FILTER_ANALYSIS_NODES_MAX, FILTER_ANALYSIS_VISITS_MAX, XPATH_ANALYSIS_DEPTH_MAX,
+    XPATH_ANALYSIS_NODES_MAX,
+};
 use crate::yang::schema::{NodeId, NodeKind, Schema, Type, TypeId};
+use std::cell::Cell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +52,9 @@ impl CompiledExpression {
     /// other sessions.
     pub(crate) fn reads_as_filter(&self, schema: &Schema) -> Option<ReadSet> {
         let max = FILTER_ANALYSIS_NODES_MAX;
-        let analysis = Analysis { left: max, reached_max: max, ..Analysis::new(schema) };
+        let visits_left = Cell::new(FILTER_ANALYSIS_VISITS_MAX);
+        let analysis =
+            Analysis { left: max, reached_max: max, visits_left, ..Analysis::new(schema) };
         self.reads_by(analysis, AnchoredNodes::from([(None, None)]))
     }
 
@@ -98,6 +104,10 @@ struct Analysis<'a> {
     left: usize,
     /// The number of nodes that one step may reach.
     reached_max: usize,
+    /// The number of children that may still be visited.
+    visits_left: Cell<usize>,
+    /// The number of expressions that are open.
+    depth: usize,
 }
 
 /// Adds a node. Returns whether the set has changed.
@@ -130,8 +140,22 @@ fn named(set: &AnchoredNodes) -> impl Iterator<Item = (NodeId, Option<NodeId>)> 
 
 impl<'a> Analysis<'a> {
     fn new(schema: &'a Schema) -> Self {
-        let (reads, known) = (BTreeMap::new(), BTreeMap::new());
-        Self { schema, reads, known, left: XPATH_ANALYSIS_NODES_MAX, reached_max: usize::MAX }
+        Self {
+            schema,
+            reads: BTreeMap::new(),
+            known: BTreeMap::new(),
+            left: XPATH_ANALYSIS_NODES_MAX,
+            reached_max: usize::MAX,
+            visits_left: Cell::new(usize::MAX),
+            depth: 0,
+        }
+    }
+
+    /// Returns the children of a node, or `None` if too many nodes have been visited.
+    fn visit_children(&self, node: Option<NodeId>) -> Option<&'a [NodeId]> {
+        let children = self.schema.children(node);
+        self.visits_left.set(self.visits_left.get().checked_sub(children.len())?);
+        Some(children)
     }
 
     /// Returns the parent of a node, or the root, with its anchor.
@@ -143,6 +167,22 @@ impl<'a> Analysis<'a> {
     /// Returns the nodes that an expression can evaluate to. The set is empty if the result is not
     /// a node-set. Returns `None` if the expression can read any node.
     fn expr(
+        &mut self,
+        expr: &Expr,
+        context: &AnchoredNodes,
+        current: &AnchoredNodes,
+    ) -> Option<AnchoredNodes> {
+        if self.depth >= XPATH_ANALYSIS_DEPTH_MAX {
+            return None;
+        }
+
+        self.depth += 1;
+        let nodes = self.operation(expr, context, current);
+        self.depth -= 1;
+        nodes
+    }
+
+    fn operation(
         &mut self,
         expr: &Expr,
         context: &AnchoredNodes,
@@ -307,7 +347,7 @@ impl<'a> Analysis<'a> {
             Axis::FollowingSibling | Axis::PrecedingSibling => {
                 for (id, anchor) in named(from) {
                     let (parent, anchor) = self.above(id, anchor);
-                    self.children(parent, anchor, &mut reached);
+                    self.children(parent, anchor, &mut reached)?;
                 }
             }
             Axis::Following | Axis::Preceding => {
@@ -335,16 +375,22 @@ impl<'a> Analysis<'a> {
         node.is_some_and(|id| self.schema.type_of(id).is_some())
     }
 
-    fn children(&self, node: Option<NodeId>, anchor: Option<NodeId>, reached: &mut AnchoredNodes) {
-        for child in self.schema.children(node) {
+    fn children(
+        &self,
+        node: Option<NodeId>,
+        anchor: Option<NodeId>,
+        reached: &mut AnchoredNodes,
+    ) -> Option<()> {
+        for child in self.visit_children(node)? {
             add(reached, Some(*child), anchor);
         }
+        Some(())
     }
 
     fn descend(&self, from: &AnchoredNodes, reached: &mut AnchoredNodes) -> Option<()> {
         let mut open: Vec<_> = from.iter().map(|(node, anchor)| (*node, *anchor)).collect();
         while let Some((node, anchor)) = open.pop() {
-            for child in self.schema.children(node) {
+            for child in self.visit_children(node)? {
                 if add(reached, Some(*child), anchor) {
                     open.push((Some(*child), anchor));
                 }

@@ -6,6 +6,7 @@ use super::ast::{
     Start, ValueType,
 };
 use super::axes::{MatchingChildren, PathStep};
+use super::filter_patterns::FilterPatterns;
 use super::nodes::{Arena, ROOT, XpathNode};
 use super::numbers;
 use crate::base::limits::{
@@ -72,7 +73,9 @@ pub(crate) struct Evaluator<'a> {
     /// True if the tree is an event, in which a notification is stored like a container.
     pub(super) is_event: bool,
     pub(super) arena: Arena<'a>,
+    /// The compiled patterns of the models.
     pub(super) patterns: BTreeMap<String, regex::Regex>,
+    pub(super) filter_patterns: FilterPatterns,
     /// The index of the tree. Only a validation has one.
     pub(in crate::yang) rows: Option<Rows<'a>>,
     /// The last result of each shared part, by its address, with the node for which it holds.
@@ -144,6 +147,7 @@ impl<'a> Evaluator<'a> {
             is_event: false,
             arena: Arena::new(root),
             patterns: BTreeMap::new(),
+            filter_patterns: FilterPatterns::default(),
             rows: None,
             shared: BTreeMap::new(),
             steps_left: XPATH_STEPS_MAX,

@@ -23,6 +23,7 @@ mod conditions;
 mod defaults;
 mod direct;
 mod evaluate;
+mod filter_patterns;
 mod functions;
 pub(crate) mod instances;
 mod keys;

@@ -4,6 +4,7 @@ use super::ast::{
     ArithmeticOperator, Axis, ComparisonOperator, CompiledExpression, Expr, Function, Literal,
     LocationPath, LocationStep, NodeTest, Operands, Predicate, Start, ValueType,
 };
+use super::filter_patterns;
 use super::lexer::{XpathLexer, XpathToken};
 use super::{ExpressionPrefixes, NameResolution, SyntaxError, Unprefixed};
 use crate::base::limits::{XPATH_BYTES_MAX, XPATH_DEPTH_MAX};
@@ -412,7 +413,7 @@ impl<'a> XpathParser<'a> {
             arguments.push(Expr::Path(LocationPath { start: Start::Context, steps: vec![step] }));
         }
         if let (Function::ReMatch, Some(Expr::Literal(pattern))) = (function, arguments.get(1))
-            && xsd_regex::translate(&pattern.text).is_none()
+            && !self.is_pattern(&pattern.text)
         {
             return Err(error(
                 position,
@@ -421,6 +422,15 @@ impl<'a> XpathParser<'a> {
         }
         self.check_depth(depth + 1)?;
         Ok((Expr::Call(function, arguments), depth + 1))
+    }
+
+    /// Returns whether `re-match()` supports a pattern. That of a filter is only compiled in the
+    /// evaluation, where steps are counted.
+    fn is_pattern(&self, pattern: &str) -> bool {
+        match self.names.unprefixed {
+            Unprefixed::Of(_) => xsd_regex::translate(pattern).is_some(),
+            Unprefixed::OfAny => filter_patterns::translated(pattern).is_some(),
+        }
     }
 
     /// Returns the module that a prefix means, or `None` if no module has its namespace.

@@ -12,14 +12,19 @@ use crate::yang::schema::{IdentityId, NodeId, Type};
 use crate::yang::xsd_regex;
 
 /// The number of translated patterns that an evaluator keeps. If there are more, all are removed.
-const PATTERNS_MAX: usize = 16;
+pub(super) const PATTERNS_MAX: usize = 16;
 /// The number of steps for the translation of a pattern.
-const PATTERN_STEPS: usize = 10_000;
+pub(super) const PATTERN_STEPS: usize = 10_000;
 
 impl FunctionCall<'_, '_> {
     /// Evaluates `re-match()` (10.2.1).
     pub(super) fn re_match(&mut self) -> Result<bool, EvaluationError> {
         let (text, pattern) = (self.text(0)?, self.text(1)?);
+        if self.frame.module.is_none() {
+            return self.evaluator.matches_in_filter(&pattern, &text);
+        }
+
+        // Stored data were validated with these costs, so a pattern of a model must not cost more.
         if let Some(known) = self.evaluator.patterns.get(&*pattern) {
             return Ok(known.is_match(&text));
         }

@@ -88,3 +88,40 @@ fn the_cost_of_a_look_up_by_key_does_not_depend_on_the_number_of_entries() {
         assert!(evaluator.steps_taken() < steps_max, "{expression}: {}", evaluator.steps_taken());
     }
 }
+
+#[test]
+fn the_analysis_of_a_filter_counts_the_nodes_that_it_rejects() {
+    let leafs: String = (0..200).map(|at| format!("leaf l{at} {{ type string; }}")).collect();
+    let module = format!("module w {{ namespace urn:w; prefix w; container c {{ {leafs} }} }}");
+    let schema = compile_for_test(&[("w", &module)]);
+    let is_analysed = |text: &str| {
+        let filter = crate::management::filter::xpath::expression_by_module_names(&schema, text);
+        filter.unwrap().reads_as_filter(&schema).is_some()
+    };
+
+    assert!(is_analysed("/c[descendant::none]"));
+    assert!(!is_analysed(&format!("/c{}", "[descendant::none]".repeat(200))));
+    assert!(!is_analysed("/c/*/following-sibling::none"));
+}
+
+#[test]
+fn a_long_chain_of_conditions_needs_little_stack() {
+    const LINKS: usize = 400;
+    let link = |at| format!("leaf l{at} {{ when '../l{}'; type string; default x; }}", at + 1);
+    let leafs: String = (0..LINKS).map(link).collect();
+    let module = format!(
+        "module w {{ namespace urn:w; prefix w; \
+         container c {{ {leafs} leaf l{LINKS} {{ type string; }} }} }}"
+    );
+    let schema = compile_for_test(&[("w", &module)]);
+
+    let analyse = move || {
+        ["/c/l0", "/c/l350"].map(|text| {
+            let filter =
+                crate::management::filter::xpath::expression_by_module_names(&schema, text);
+            filter.unwrap().reads(&schema, None).is_some()
+        })
+    };
+    let thread = std::thread::Builder::new().stack_size(2 << 20).spawn(analyse);
+    assert_eq!(thread.unwrap().join().unwrap(), [false, true]);
+}

@@ -2,6 +2,7 @@
 
 use crate::support::agent::{Agent, Settings};
 use crate::support::eventually;
+use crate::support::needs;
 use crate::support::reply::Reply;
 use crate::support::routes::{read_routes, routes};
 use crate::support::session::{Session, get_config};
@@ -136,4 +137,15 @@ fn costly_filters_of_a_user_are_limited() {
         is_refused(&costly[at].reply(), "quorate:queue-full");
     }
     observer.request(&get("/*[local-name() = 'routes']")).data();
+}
+
+/// The inputs are those of `tools/bench --inputs`, which also measures the times.
+#[test]
+fn a_small_agent_answers_the_deepest_and_costliest_inputs_of_every_front_end() {
+    needs::program("ssh-keygen");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/netconf-tests/costly_requests/inputs.py");
+
+    let mut python = needs::command("python3");
+    let output = python.args(["-B", script, env!("CARGO_BIN_EXE_quorate")]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -272,9 +272,6 @@ pub(crate) const SHELF_SHORT_BYTES: usize = 512;
 pub(crate) const KEPT_DISK_PART: u64 = 32;
 
 // NETCONF
-
-/// Computing steps for the expressions of one partial lock. They take a few seconds.
-pub(crate) const PARTIAL_LOCK_STEPS_MAX: u64 = 100_000_000;
 /// Bytes of the edits in the private candidate of a NETCONF session.
 pub(crate) const PRIVATE_CANDIDATE_BYTES_MAX: usize = 256 << 20;
 /// Files in the directory for `<url>`.

@@ -10,9 +10,6 @@ from bench_inputs import SHORT_READ, inputs, small_agent
 from bench_netconf import Session
 from bench_rows import Failed
 
-# A partial lock is limited by steps, not by a clock. Without optimization, these take minutes.
-SLOW = {"partial lock: many large patterns", "partial lock: longest match"}
-
 
 def main() -> None:
     failures: list[str] = []
@@ -21,9 +18,6 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder, small_agent(program, Path(folder)) as agent:
         other = Session.local(agent)
         for sent in inputs(agent):
-            if sent.name in SLOW:
-                continue
-
             try:
                 sent.check()
             except (Failed, OSError) as error:

@@ -60,6 +60,14 @@ def test_a_hello_selects_the_features_and_keeps_yang_1_1(tmp_path, capfd, featur
     assert ("without the feature laser" in capfd.readouterr().err) == ("laser" in features)
 
 
+def test_what_the_folder_lacks_of_a_hello_is_named(tmp_path, capfd):
+    listed = hello("&amp;revision=2020-02-02&amp;deviations=lamp-limits")
+    with Mock(folder(tmp_path, {"hello.xml": listed})):
+        warnings = capfd.readouterr().err
+    assert "lists lamp-limits, which the folder lacks" in warnings
+    assert "lists the revision 2020-02-02 of lamp" in warnings
+
+
 def test_a_hello_that_cannot_be_read_is_named(tmp_path, capfd):
     with Mock(folder(tmp_path, {"hello.xml": hello("").replace("</capabilities>", "")})):
         assert "so it selects no modules" in capfd.readouterr().err
@@ -86,7 +94,8 @@ def test_an_optional_reference_keeps_its_type_beside_a_faulty_module(tmp_path):
 
 def test_running_wins_and_the_other_files_are_named(tmp_path, capfd):
     files = {
-        "running/lamp.json": '{"lamp:lamp": {"level": 1}}',
+        "running/factory.json": '{"lamp:lamp": {"level": 1}}',
+        "running/more.txt": "{}",
         "startup/lamp.json": '{"lamp:lamp": {"level": 2, "room": "hall"}}',
         "tuned.json": '{"lamp:lamp": {"level": 3, "hue": 4}}',
         "nothing.json": "{}",
@@ -96,5 +105,6 @@ def test_running_wins_and_the_other_files_are_named(tmp_path, capfd):
 
     warnings = capfd.readouterr().err
     assert "startup/lamp.json: its configuration is ignored" in warnings
-    assert "tuned.json: running/lamp.json overrides 1 of its values" in warnings
+    assert "tuned.json: running/factory.json overrides 1 of its values" in warnings
     assert "nothing.json: it is ignored" in warnings
+    assert "running/more.txt: it is ignored" in warnings

@@ -74,7 +74,7 @@ pub(crate) fn filter_failed(why: FilterError) -> RequestError {
             "quorate:filter-too-costly",
             format!(
                 "the filter takes more than {} ms of processor time: select list entries by their \
-                 keys, or select whole subtrees",
+                 keys, select whole subtrees, or use smaller patterns",
                 budget.as_millis()
             ),
         ),

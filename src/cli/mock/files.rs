@@ -16,12 +16,16 @@ use quorate_model::yang::schema::Schema;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
+use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 /// A schema with more nodes is read again when it is needed, because each agent has it too.
 const KEPT_NODES_MAX: usize = 50_000;
+
+/// The endings with which people save the output of a device.
+const TEXT_EXTENSIONS: [&str; 5] = ["txt", "log", "out", "cfg", "conf"];
 
 /// The inode, the size and the time of the last change of each file.
 type Stamps = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
@@ -58,6 +62,7 @@ impl<'a> WatchedFiles<'a> {
     ) -> anyhow::Result<Self> {
         let mut files = Self::new(folder, models, schema);
         report.list("faults are in the data", files.refresh()?);
+        report.list("files are ignored", misnamed_files(folder));
 
         let has_other_data = !models.settings.initial_config.is_empty()
             || models.settings.applications.first_configuration;
@@ -242,8 +247,9 @@ pub(super) fn is_passing(failure: &Failure) -> bool {
         || is_of_agent && failure.path.is_none()
 }
 
-fn stamps(folder: &Path) -> Stamps {
-    let mut stamps = Stamps::new();
+/// Returns the files in and below a folder, without hidden ones.
+fn all_files(folder: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
     let mut open = VecDeque::from([folder.to_owned()]);
     let mut count = 0;
     while let Some(dir) = open.pop_front().filter(|_| count < MOCK_FILES_MAX) {
@@ -253,18 +259,46 @@ fn stamps(folder: &Path) -> Stamps {
                 continue;
             }
 
-            let path = entry.path();
-            let needs_start = has_extension(&path, &["yang"]) || entry.file_name() == SETTINGS_FILE;
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                open.push_back(path);
-            } else if (has_data(&path) || needs_start && dir == folder)
-                && let Some(file) = fs::metadata(&path).ok().filter(fs::Metadata::is_file)
-            {
-                stamps.insert(path, (file.ino(), file.size(), file.ctime(), file.ctime_nsec()));
+                open.push_back(entry.path());
+            } else {
+                files.push(entry.path());
             }
         }
     }
+    files
+}
+
+fn stamps(folder: &Path) -> Stamps {
+    let mut stamps = Stamps::new();
+    for path in all_files(folder) {
+        let needs_start = has_extension(&path, &["yang"]) || path.ends_with(SETTINGS_FILE);
+        if (has_data(&path) || needs_start && path.parent() == Some(folder))
+            && let Some(file) = fs::metadata(&path).ok().filter(fs::Metadata::is_file)
+        {
+            stamps.insert(path, (file.ino(), file.size(), file.ctime(), file.ctime_nsec()));
+        }
+    }
     stamps
+}
+
+/// Returns a warning for each file that begins like XML or JSON, but has the name of a plain text.
+fn misnamed_files(folder: &Path) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for path in all_files(folder).iter().filter(|path| path.is_file()) {
+        if path.extension().is_some() && !has_extension(path, &TEXT_EXTENSIONS) {
+            continue;
+        }
+
+        let mut start = [0; 256];
+        let length = fs::File::open(path).and_then(|mut file| file.read(&mut start)).unwrap_or(0);
+        if matches!(start.get(..length).unwrap_or_default().trim_ascii_start(), [b'<' | b'{', ..]) {
+            let name = path.strip_prefix(folder).unwrap_or(path).display();
+            warnings
+                .push(format!("{name}: it is ignored, because it is not named *.xml or *.json"));
+        }
+    }
+    warnings
 }
 
 pub(super) fn data_files(folder: &Path) -> impl Iterator<Item = PathBuf> {

@@ -70,7 +70,7 @@ fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
     let progress = |step: &str| drop(writeln!(io::stdout(), "{step}"));
     let (selection, mut settings) = Selection::of(folder)?;
     let readings = ReadingLog::default();
-    let (mut selected, note) = selection.options(Some(&readings))?;
+    let (mut selected, notes) = selection.options(Some(&readings))?;
     let feature_count = selected.features.len();
 
     let mut models = PreparedModels::default();
@@ -83,7 +83,7 @@ fn repair_folder(folder: &Path) -> anyhow::Result<Repaired> {
         repaired = repair(selected, &progress)?;
     }
 
-    models.faults = vec![("notes".to_owned(), Vec::from_iter(note))];
+    models.faults = vec![("notes are about the list of modules".to_owned(), notes)];
     models.faults.extend(faults_of(&repaired)?);
 
     let RepairedModels { mut schema, options, files, left_out, .. } = repaired;

@@ -6,7 +6,7 @@ use crate::cli::file::read_text;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::folder::{settings_of, take_all_modules};
 use crate::daemon::startup::mock_note::ModuleSelection;
-use crate::daemon::startup::recipe::ModelRecipe;
+use crate::daemon::startup::recipe::{ModelRecipe, is_of_server};
 use quorate_model::yang::libyang::compiled_file::CompilationKey;
 use quorate_model::yang::libyang::library::{ListedModule, library_in};
 use quorate_model::yang::libyang::{CompileOptions, ReadingLog};
@@ -62,23 +62,37 @@ impl Selection {
         self.library.is_some()
     }
 
-    /// Returns the options for the compilation, and a note if they leave out modules.
+    /// Returns the options for the compilation, and notes on how they differ from the folder and the list.
     pub(super) fn options(
         &self,
         readings: Option<&ReadingLog>,
-    ) -> anyhow::Result<(CompileOptions, Option<String>)> {
+    ) -> anyhow::Result<(CompileOptions, Vec<String>)> {
         let mut options = self.recipe.options(readings)?;
         options.mock = Some(MockTolerances::default());
         let Some(SavedLibrary { path, listed, lacks_1_1 }) = &self.library else {
-            return Ok((options, None));
+            return Ok((options, Vec::new()));
         };
 
         let count = options.modules.len();
         options.narrow_to(listed, *lacks_1_1);
-        let unlisted = count - options.modules.len();
-        let note =
-            format!("{} selects the modules: {unlisted} others are not served", path.display());
-        Ok((options, (unlisted > 0).then_some(note)))
+        let (path, unlisted) = (path.display(), count - options.modules.len());
+
+        let mut notes = Vec::new();
+        if unlisted > 0 {
+            notes.push(format!("{path} selects the modules: {unlisted} others are not served"));
+        }
+        for module in listed.iter().filter(|it| it.is_implemented && !is_of_server(&it.name)) {
+            let name = &module.name;
+            match (options.modules.iter().find(|it| it.0 == *name), &module.revision) {
+                (None, _) => notes.push(format!("{path} lists {name}, which the folder lacks")),
+                (Some((_, None)), Some(revision)) => notes.push(format!(
+                    "{path} lists the revision {revision} of {name}, but the folder has another one"
+                )),
+                (Some(_), _) => {}
+            }
+        }
+        notes.dedup();
+        Ok((options, notes))
     }
 }
 

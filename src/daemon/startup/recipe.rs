@@ -289,15 +289,19 @@ fn own_features(settings: &Settings, datastores: Datastores) -> Vec<(String, Str
     own.map(|(module, feature)| (module.to_owned(), feature.to_owned())).collect()
 }
 
+/// Returns whether a module in the library of another server describes that server, not its device.
+pub(crate) fn is_of_server(name: &str) -> bool {
+    SOURCES.iter().any(|it| it.0 == name)
+        || OTHER_SERVERS.iter().any(|it| name_matches(it, name))
+        || name == "ietf-restconf-monitoring"
+        || push_models::has(name)
+        || is_lacking(name)
+}
+
 /// Adds the modules of another server. The setting `modules` can name another revision of one, or exclude it.
 fn add_library(options: &mut CompileOptions, listed: Vec<ListedModule>) {
     for ListedModule { name, revision, is_implemented, features } in listed {
-        let is_of_server = SOURCES.iter().any(|it| it.0 == name)
-            || OTHER_SERVERS.iter().any(|it| name_matches(it, &name))
-            || name == "ietf-restconf-monitoring"
-            || push_models::has(&name)
-            || is_lacking(&name);
-        if is_of_server || is_excluded(&options.modules, &name) {
+        if is_of_server(&name) || is_excluded(&options.modules, &name) {
             continue;
         }
         options

@@ -279,6 +279,10 @@ impl<'a> Console<'a> {
             let is_end = key == TerminalKey::EndOrDelete && self.editor.is_empty();
             if !is_end && key != TerminalKey::Cancel {
                 self.edit(key);
+                // Such a key can scan the whole line, and a short input has thousands of them.
+                if !matches!(key, TerminalKey::Character(_)) {
+                    yield_now().await;
+                }
                 continue;
             }
             self.leave_row(prompt);

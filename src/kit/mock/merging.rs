@@ -2,6 +2,7 @@
 
 use super::MockData;
 use super::items::Overridden;
+use std::ffi::OsStr;
 use std::path::Path;
 
 /// The datastores that a saved device can have beside running.
@@ -16,14 +17,19 @@ enum SavedDatastore {
 }
 
 impl SavedDatastore {
-    /// Returns the last one that a folder or the file itself has as a word of its name.
+    /// Returns the one that the innermost folder has as a word of its name, or else the file.
     fn of(path: &Path) -> Self {
-        let path = path.to_string_lossy().to_lowercase();
         let named = |word: &str| match word {
             "running" => Some(Self::Running),
             _ => OTHER_DATASTORES.contains(&word).then_some(Self::Other),
         };
-        path.rsplit(|it: char| !it.is_alphabetic()).find_map(named).unwrap_or(Self::Unnamed)
+        let in_name = |name: &OsStr| {
+            let name = name.to_string_lossy().to_lowercase();
+            name.split(|it: char| !it.is_alphabetic()).find_map(named)
+        };
+
+        let folders = path.parent().into_iter().flat_map(|it| it.iter().rev());
+        folders.chain(path.file_name()).find_map(in_name).unwrap_or(Self::Unnamed)
     }
 }
 

@@ -1,10 +1,10 @@
 //! Selects the nodes of a partial lock (RFC 5717), in the data that the user may read.
 
-use crate::limits::PARTIAL_LOCK_STEPS_MAX;
 use crate::policy::incoming::Incoming;
+use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
-use quorate_model::base::steps::Steps;
+use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::footprint::instance_path;
 use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::management::access::PARTIAL_LOCK_MODULE;
@@ -15,7 +15,9 @@ use quorate_model::management::request::{Datastore, Request};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{KeyPath, Tree};
-use quorate_model::yang::xpath::{CompiledExpression, ReportedTree, selected_paths};
+use quorate_model::yang::xpath::{
+    CompiledExpression, EvaluationError, ReportedTree, selected_paths,
+};
 use quorate_protocols::limits::PARTIAL_LOCK_NODES_MAX;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,7 +41,10 @@ impl ClientSession {
 
         let schema = Arc::clone(self.schema());
         let searched = tree.clone();
-        let nodes = self.work(move || selected_nodes(&schema, &searched, &selects)).await?;
+        let select = move |steps: &Steps<'_>| selected_nodes(&schema, &searched, &selects, steps);
+        let selected = self.service.computations.filter(&self.user, false, select).await;
+        let nodes = selected.map_err(filter_failed)??;
+
         let request = Incoming::unmarked(Request::Partial(PartialStep::Lock(nodes)));
         let accepted = self.request(request, options).await?;
 
@@ -67,8 +72,8 @@ fn selected_nodes(
     schema: &Schema,
     tree: &Tree,
     selects: &[CompiledExpression],
-) -> Result<Vec<KeyPath>, RequestError> {
-    let steps = Steps::only(PARTIAL_LOCK_STEPS_MAX);
+    steps: &Steps<'_>,
+) -> Result<Result<Vec<KeyPath>, RequestError>, Stopped> {
     // One node above the limit is enough to know that there are too many.
     let search_limit = PARTIAL_LOCK_NODES_MAX + 1;
     let denied =
@@ -76,10 +81,14 @@ fn selected_nodes(
 
     let mut nodes = BTreeSet::new();
     for select in selects {
-        let mut reported = ReportedTree::explicit(schema, tree, &steps);
-        let paths = selected_paths(&mut reported, select, search_limit)
-            .map_err(|error| denied(format!("the expression cannot be evaluated: {error}")))?;
-        nodes.extend(paths);
+        let mut reported = ReportedTree::explicit(schema, tree, steps);
+        match selected_paths(&mut reported, select, search_limit) {
+            Ok(paths) => nodes.extend(paths),
+            Err(EvaluationError::Stopped(stopped)) => return Err(stopped),
+            Err(error) => {
+                return Ok(Err(denied(format!("the expression cannot be evaluated: {error}"))));
+            }
+        }
 
         // The root has no instance identifier, so it stands for the top-level nodes.
         if nodes.remove(&KeyPath::default()) {
@@ -93,9 +102,9 @@ fn selected_nodes(
             let message = format!(
                 "a partial lock can have {PARTIAL_LOCK_NODES_MAX} nodes: lock their parent"
             );
-            return Err(denied(message).tagged("quorate:too-many-locks"));
+            return Ok(Err(denied(message).tagged("quorate:too-many-locks")));
         }
     }
 
-    Ok(Vec::from_iter(nodes))
+    Ok(Ok(Vec::from_iter(nodes)))
 }

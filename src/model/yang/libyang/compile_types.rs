@@ -2,11 +2,12 @@
 
 use super::CompileError;
 use super::TypeHandle;
-use super::compile::number;
+use super::compile::{number, too_large};
 use super::foreign_types::{ForeignType, ForeignTypes};
 use super::patterns;
 use super::view::{ModuleView, NodeView, PrefixModules};
 use super::view_types::{IdentityView, PatternView, RangeView, TypeFacts, TypeView};
+use crate::base::limits::DEPTH_MAX;
 use crate::yang::matcher::PatternMatcher;
 use crate::yang::schema::{
     ForeignText, IdentityId, ModuleId, Pattern, PrefixMap, Restriction, SchemaIdentity, Type,
@@ -31,6 +32,10 @@ pub(super) struct Types<'a, 'c> {
     pub(super) mounted: Option<NodeId>,
     /// The types whose values can be secrets.
     pub(super) secret: BTreeSet<TypeId>,
+    /// The levels of unions and leafrefs in each type that has any. Checking a value recurses so deep.
+    levels: BTreeMap<TypeId, usize>,
+    /// The types whose conversion has begun and not ended.
+    open: usize,
     foreign_types: ForeignTypes,
     handles: BTreeMap<ForeignType, TypeHandle>,
     /// The translated patterns by their source, because many types have the same pattern.
@@ -64,6 +69,8 @@ impl<'a, 'c> Types<'a, 'c> {
             names: BTreeMap::new(),
             mounted: None,
             secret: BTreeSet::new(),
+            levels: BTreeMap::new(),
+            open: 0,
             by_address: BTreeMap::new(),
             by_content: BTreeMap::new(),
             foreign_types: ForeignTypes::default(),
@@ -114,7 +121,7 @@ impl<'a, 'c> Types<'a, 'c> {
         if let Some(known) = self.by_address.get(&key) {
             return Ok(*known);
         }
-        let type_ = self.convert(view, module)?;
+        let (type_, levels) = self.convert_within_limit(view, module)?;
         let id = TypeId(number(self.types.len())?);
         let is_secret = self.is_secret(view, &type_);
 
@@ -133,10 +140,39 @@ impl<'a, 'c> Types<'a, 'c> {
         if is_secret {
             self.secret.insert(id);
         }
+        self.levels.extend((levels > 0).then_some((id, levels)));
         self.types.push(type_);
         self.names.extend(view.name().map(|name| (id, name)));
         self.by_address.insert(key, id);
         Ok(id)
+    }
+
+    /// Returns a type with its levels of unions and leafrefs.
+    fn convert_within_limit(
+        &mut self,
+        view: TypeView<'c>,
+        module: ModuleId,
+    ) -> Result<(Type, usize), CompileError> {
+        let too_deep =
+            || too_large("the unions and leafrefs of a YANG module are nested too deeply");
+        if self.open > DEPTH_MAX {
+            return Err(too_deep());
+        }
+
+        self.open += 1;
+        let type_ = self.convert(view, module)?;
+        self.open -= 1;
+
+        let inner: &[TypeId] = match &type_ {
+            Type::Union(members) => members,
+            Type::Leafref { target_type, .. } => std::slice::from_ref(target_type),
+            _ => &[],
+        };
+        let levels = inner.iter().map(|it| self.levels.get(it).unwrap_or(&0) + 1).max();
+        match levels.unwrap_or(0) {
+            levels @ ..=DEPTH_MAX => Ok((type_, levels)),
+            _ => Err(too_deep()),
+        }
     }
 
     fn is_secret(&self, view: TypeView<'c>, type_: &Type) -> bool {

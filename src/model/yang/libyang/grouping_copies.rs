@@ -61,7 +61,9 @@ pub(super) fn plan(sources: &mut Sources, message: &str) -> bool {
 
     let mut users = UsedGroupings::new();
     for (user, names) in &used {
-        names.iter().for_each(|it| drop(users.entry(it.clone()).or_default().insert(user.clone())));
+        for name in names {
+            users.entry(name.clone()).or_default().insert(user.clone());
+        }
     }
     let on_the_way = reached(&users, used.keys().filter(is_blamed));
 

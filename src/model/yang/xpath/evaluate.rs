@@ -38,7 +38,7 @@ pub enum EvaluationError {
     Text,
     #[error("the evaluation is nested more than {} levels deep", XPATH_DEPTH_MAX * 2)]
     Depth,
-    #[error("the pattern {0:?} is not supported")]
+    #[error("the pattern \"{0}\" is too large, or not one of XML Schema")]
     Pattern(String),
     /// The steps of the caller are used up.
     #[error("{0}")]

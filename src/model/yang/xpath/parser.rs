@@ -417,7 +417,7 @@ impl<'a> XpathParser<'a> {
         {
             return Err(error(
                 position,
-                format!("the pattern {:?} is not supported", pattern.text),
+                super::EvaluationError::Pattern(pattern.text.to_string()).to_string(),
             ));
         }
         self.check_depth(depth + 1)?;

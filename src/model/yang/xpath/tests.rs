@@ -477,7 +477,10 @@ fn functions_of_yang() {
         ("re-match('1.2.3', '[0-9.]+')", "true"),
         ("re-match('1.2.3x', '[0-9.]+')", "false"),
         ("re-match(name, concat('A', 'n*'))", "true"),
-        ("re-match('x', concat('(', 'x'))", "the pattern \"(x\" is not supported"),
+        (
+            "re-match('x', concat('(', 'x'))",
+            "the pattern \"(x\" is too large, or not one of XML Schema",
+        ),
         ("deref(chosen)", "/top/item[2]/id"),
         ("deref(chosen)/../text", "/top/item[2]/text"),
         ("deref(named)/../v", "/top/pair[Ann,y]/v"),

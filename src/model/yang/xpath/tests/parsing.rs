@@ -35,7 +35,10 @@ fn syntax_errors_have_the_position_of_the_error() {
         ("a | 1", "both sides of a union must be node-sets at position 2"),
         ("'a'[1]", "a path or predicate can only follow a node-set at position 0"),
         ("string(a)/b", "a path or predicate can only follow a node-set at position 0"),
-        ("re-match(a, '(')", "the pattern \"(\" is not supported at position 0"),
+        (
+            "re-match(a, '(')",
+            "the pattern \"(\" is too large, or not one of XML Schema at position 0",
+        ),
         ("a::", "there is no axis \"a\" at position 0"),
         ("child::", "a step is expected at position 7"),
         ("1 2", "an operator or the end is expected at position 2"),

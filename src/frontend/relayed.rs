@@ -2,7 +2,7 @@
 
 use crate::runtime::tasks::boxed;
 use crate::service::relay::{ArrivedRequest, ReplySender};
-use crate::service::watched_relay::{Ticket, WatchedMessage};
+use crate::service::watched_relay::{Ticket, WatchedMessage, serve_watched};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::limits::{RELAY_MS, RELAYS_MAX};
 use std::collections::BTreeMap;
@@ -56,7 +56,7 @@ impl OpenRequests {
                 self.tasks.spawn(boxed(async move {
                     WatchedMessage::Text(String::new()).answer(reply_sender).await;
                     let operation = Box::pin(super::relayed_reply(&session, message));
-                    session.serve_watched(operation, requests).await;
+                    serve_watched(&session, operation, requests).await;
                 }));
             }
             _ => drop(self.tasks.spawn(boxed(answer(session, message, reply_sender)))),

@@ -1,6 +1,7 @@
 //! Requests for the state and the operations of another member (PROTOCOL E2). That member applies
 //! the access rules, in a session of the same client.
 
+use super::watched_relay::watch_on;
 use super::{ClientSession, SessionService};
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::handle::AgentHandle;
@@ -86,7 +87,7 @@ impl ClientSession {
         let _permit = self.admit_call()?;
 
         match self.progress().filter(|_| kind == RelayKind::Operation) {
-            Some(progress) => Box::pin(self.watch_on(member, message, &progress)).await,
+            Some(progress) => Box::pin(watch_on(self, member, message, &progress)).await,
             None => self.exchange_with(member, message, kind).await,
         }
     }

@@ -75,61 +75,59 @@ impl Drop for Cancellation<'_> {
     }
 }
 
-impl ClientSession {
-    /// Lets a member carry out an operation, and adds its text to `progress`. Dropping the future
-    /// cancels the operation.
-    pub(super) async fn watch_on(
-        &self,
-        member: &str,
-        message: Vec<u8>,
-        progress: &Progress,
-    ) -> Result<RelayedMessage, RequestError> {
-        let ticket = random::bytes().map_err(|error| not_ready(error.to_string()))?;
-        let mut cancellation = Cancellation { session: self, member, ticket: Some(ticket) };
+/// Lets a member carry out an operation, and adds its text to `progress`. Dropping the future
+/// cancels the operation.
+pub(super) async fn watch_on(
+    session: &ClientSession,
+    member: &str,
+    message: Vec<u8>,
+    progress: &Progress,
+) -> Result<RelayedMessage, RequestError> {
+    let ticket = random::bytes().map_err(|error| not_ready(error.to_string()))?;
+    let mut cancellation = Cancellation { session, member, ticket: Some(ticket) };
 
-        let start = WatchedMessage::Start(ticket, message.clone()).encode();
-        let started = self.exchange_with(member, start, RelayKind::Operation).await?;
-        if WatchedMessage::decode(&started.bytes).is_none() {
-            // An earlier version has refused the request as one of NETCONF.
-            cancellation.ticket = None;
-            return self.exchange_with(member, message, RelayKind::Operation).await;
-        }
+    let start = WatchedMessage::Start(ticket, message.clone()).encode();
+    let started = session.exchange_with(member, start, RelayKind::Operation).await?;
+    if WatchedMessage::decode(&started.bytes).is_none() {
+        // An earlier version has refused the request as one of NETCONF.
+        cancellation.ticket = None;
+        return session.exchange_with(member, message, RelayKind::Operation).await;
+    }
 
-        loop {
-            let next = WatchedMessage::Next(ticket).encode();
-            let answer = self.exchange_with(member, next, RelayKind::Read).await;
-            let answer = answer.map_err(|error| outcome_unknown(&error.message))?;
+    loop {
+        let next = WatchedMessage::Next(ticket).encode();
+        let answer = session.exchange_with(member, next, RelayKind::Read).await;
+        let answer = answer.map_err(|error| outcome_unknown(&error.message))?;
 
-            match WatchedMessage::decode(&answer.bytes) {
-                Some(WatchedMessage::Text(text)) => progress.add(&text),
-                Some(_) => return Err(outcome_unknown(&format!("{member} has stopped waiting"))),
-                None => {
-                    cancellation.ticket = None;
-                    return Ok(answer);
-                }
+        match WatchedMessage::decode(&answer.bytes) {
+            Some(WatchedMessage::Text(text)) => progress.add(&text),
+            Some(_) => return Err(outcome_unknown(&format!("{member} has stopped waiting"))),
+            None => {
+                cancellation.ticket = None;
+                return Ok(answer);
             }
         }
     }
+}
 
-    /// Runs the `operation` of another member's client, and answers each `Next` in `requests`.
-    /// Their end cancels the operation.
-    pub(crate) async fn serve_watched(
-        &self,
-        operation: impl Future<Output = RelayedMessage>,
-        requests: mpsc::Receiver<ReplySender>,
-    ) {
-        let progress = Arc::default();
-        self.report_to(&progress);
+/// Runs the `operation` of another member's client, and answers each `Next` in `requests`.
+/// Their end cancels the operation.
+pub(crate) async fn serve_watched(
+    session: &ClientSession,
+    operation: impl Future<Output = RelayedMessage>,
+    requests: mpsc::Receiver<ReplySender>,
+) {
+    let progress = Arc::default();
+    session.report_to(&progress);
 
-        let (done, reply) = oneshot::channel();
-        let running = async {
-            drop(done.send(operation.await));
-            std::future::pending().await
-        };
-        tokio::select! {
-            () = running => {}
-            () = answer_requests(&progress, reply, requests) => {}
-        }
+    let (done, reply) = oneshot::channel();
+    let running = async {
+        drop(done.send(operation.await));
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = running => {}
+        () = answer_requests(&progress, reply, requests) => {}
     }
 }
 

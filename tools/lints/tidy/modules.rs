@@ -296,7 +296,6 @@ pub(crate) const SESSION_FILES: &[&str] = &[
     "subscription.rs",
     "support/mod.rs",
     "trusted.rs",
-    "watched_relay.rs",
     "web_logins.rs",
     "write/attempts.rs",
     "write/candidate.rs",

@@ -4,7 +4,7 @@ use super::{await_line, count, metric, start, vault};
 use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::eventually;
-use crate::support::needs;
+use crate::support::needs::Need;
 use crate::support::tls::Certificates;
 use crate::support::wire::PATIENCE;
 use rustix::net::sockopt;
@@ -12,7 +12,8 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixDatagram;
-use std::process::{Child, Stdio};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
 
 /// The limit of lines that wait for a receiver.
 const SYSLOG_QUEUE_MAX: usize = 4096;
@@ -43,8 +44,18 @@ struct Rsyslog<'a> {
 
 impl<'a> Rsyslog<'a> {
     fn start(files: &'a Certificates) -> Self {
+        let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("rsyslog");
+        let name = "rsyslog, which `tools/test --all` unpacks";
+        let probe = &format!("test -d {unpacked:?}");
+        Need { name, probe, variable: Some("QUORATE_INTEROP") }.require();
+
+        let libraries = fs::read_dir(unpacked.join("usr/lib")).unwrap();
+        let mut modules = libraries.map(|it| it.unwrap().path().join("rsyslog"));
+        let modules = modules.find(|it| it.join("imtcp.so").exists()).unwrap();
+
         fs::write(files.path("lines"), "").unwrap();
-        let mut command = needs::command("/usr/sbin/rsyslogd");
+        let mut command = Command::new(unpacked.join("usr/sbin/rsyslogd"));
+        command.env("LD_LIBRARY_PATH", &unpacked).arg("-M").arg(modules);
         command.args(["-n", "-iNONE", "-f"]).arg(files.path("rsyslog.conf")).stderr(Stdio::null());
 
         let rsyslog = Self { process: command.spawn().expect("rsyslog"), files };

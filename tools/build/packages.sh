@@ -145,7 +145,7 @@ test_packages() {
 
 # Installs the packages of all tests, which include a receiver of audit lines and a RADIUS server.
 all_test_packages() {
-    optional_packages+=(rsyslog rsyslog-openssl libfreeradius3 libnss-wrapper)
+    optional_packages+=(libfreeradius3 libnss-wrapper)
 
     # In network namespaces, the tests disconnect members, and quorate-linux gets a lease.
     if unshare --net --mount true 2>/dev/null; then
@@ -155,6 +155,8 @@ all_test_packages() {
 
     if command -v apt-get >/dev/null && [[ -z $(missing_packages libfreeradius3 libnss-wrapper) ]]; then
         "$root/tools/build/unpack" radius freeradius freeradius-common libfreeradius3 libpam-radius-auth
+        # AppArmor confines an installed rsyslogd, even in a privileged container.
+        "$root/tools/build/unpack" rsyslog rsyslog rsyslog-openssl libestr0 libfastjson4 liblognorm5
         unpack_haproxy
     fi
 }

@@ -99,7 +99,7 @@ need_venv() {
 }
 
 # Puts program $1 in version $2 on the PATH. Installs it in the target directory, from conda-forge if
-# possible, because compiling it takes minutes.
+# possible, because compiling it takes minutes. Further arguments are for `cargo install`.
 need_rust_program() {
     local name=$1 version=$2 place
     place=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$root/target}/$name-$version")
@@ -110,7 +110,7 @@ need_rust_program() {
     echo "micromamba is missing or failed, so cargo compiles $name; that takes some minutes"
     build_packages
     need_cargo
-    cargo install --quiet --locked --debug --root "$place" "$name@$version"
+    cargo install --quiet --locked --debug --root "$place" "${@:3}" "$name@$version"
 }
 
 # Puts program $1 on the PATH. If it is missing, installs conda-forge's package $2 in the target directory.

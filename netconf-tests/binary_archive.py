@@ -101,6 +101,11 @@ def confirm_after_crash(password):
 def install():
     run(*AS_ROOT, "cp", "-r", "bin", "share", "/usr/local")
     run(*AS_USER, "quorate", "run", "--check", "--data-dir", "data", "--module", "ietf-interfaces")
+    share = system / "usr/local/share"
+    assert (share / "man/man1/quorate.1").exists()
+    assert (share / "bash-completion/completions/quorate").exists()
+    assert "libyang" in (share / "doc/quorate/THIRD-PARTY-NOTICES").read_text()
+
     run(*AS_USER, "quorate-linux", "--version")
     run(*AS_USER, "quorate-pam", "--version")
 

@@ -1,24 +1,62 @@
-"""Adds the C libraries to the CycloneDX bill on standard input. Cargo knows only their crates."""
+"""Adds the C libraries to the CycloneDX bill on standard input. Cargo knows only their crates.
+
+The argument is the folder with the compiler of tools/image, which brings musl.
+"""
 
 import json
 import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 
-def libyang_version() -> str:
+class Library(NamedTuple):
+    name: str
+    version: str
+    purl: str
+    licence: str
+    # The crate that links it.
+    user: str
+
+
+def crate_folder(name: str) -> Path:
     metadata = subprocess.check_output(["cargo", "metadata", "--locked", "--format-version=1"])
-    crate = next(it for it in json.loads(metadata)["packages"] if it["name"] == "libyang2-sys")
-    build = Path(crate["manifest_path"]).with_name("libyang") / "CMakeLists.txt"
-    major, minor, micro = re.findall(r"set\(LIBYANG_M\w+_VERSION (\d+)\)", build.read_text())
-    return f"{major}.{minor}.{micro}"
+    crate = next(it for it in json.loads(metadata)["packages"] if it["name"] == name)
+    return Path(crate["manifest_path"]).parent
 
 
-def add_library(bill: dict[str, Any], name: str, version: str, purl: str) -> None:
-    """Adds a library that the crate libyang2-sys links."""
-    crate = next(it for it in bill["components"] if it["name"] == "libyang2-sys")
+def libyang() -> Library:
+    build = (crate_folder("libyang2-sys") / "libyang/CMakeLists.txt").read_text()
+    version = ".".join(re.findall(r"set\(LIBYANG_M\w+_VERSION (\d+)\)", build))
+    purl = f"pkg:github/cesnet/libyang@v{version}"
+    return Library("libyang", version, purl, "BSD-3-Clause", "libyang2-sys")
+
+
+def pcre2() -> Library:
+    version = subprocess.check_output(["pkg-config", "--modversion", "libpcre2-8"], text=True)
+    purl = f"pkg:github/pcre2project/pcre2@pcre2-{version.strip()}"
+    return Library("pcre2", version.strip(), purl, "BSD-3-Clause", "libyang2-sys")
+
+
+def mimalloc() -> Library:
+    header = crate_folder("libmimalloc-sys") / "c_src/mimalloc/v3/include/mimalloc.h"
+    (parts,) = re.findall(r"#define MI_MALLOC_VERSION (\d+)(\d\d)(\d\d)\b", header.read_text())
+    version = ".".join(str(int(part)) for part in parts)
+    purl = f"pkg:github/microsoft/mimalloc@v{version}"
+    return Library("mimalloc", version, purl, "MIT", "libmimalloc-sys")
+
+
+def musl(compiler: Path) -> Library:
+    """Only the static program and the image have it."""
+    header = next(compiler.glob("lib/*/site-packages/ziglang/lib/libc/musl/src/internal/version.h"))
+    version = header.read_text().split('"')[1]
+    return Library("musl", version, f"pkg:generic/musl@{version}", "MIT", "libc")
+
+
+def add_library(bill: dict[str, Any], library: Library) -> None:
+    name, version, purl, licence, user = library
+    crate = next(it for it in bill["components"] if it["name"] == user)
     links = next(it for it in bill["dependencies"] if it["ref"] == crate["bom-ref"])
     links.setdefault("dependsOn", []).append(purl)
 
@@ -29,7 +67,7 @@ def add_library(bill: dict[str, Any], name: str, version: str, purl: str) -> Non
             "name": name,
             "version": version,
             "purl": purl,
-            "licenses": [{"expression": "BSD-3-Clause"}],
+            "licenses": [{"expression": licence}],
         }
     )
 
@@ -38,11 +76,8 @@ def main() -> None:
     # The references to our own crates contain the build directory.
     bill = json.loads(sys.stdin.read().replace(Path.cwd().as_uri(), "file:///quorate"))
 
-    libyang = libyang_version()
-    add_library(bill, "libyang", libyang, f"pkg:github/cesnet/libyang@v{libyang}")
-
-    pcre2 = subprocess.check_output(["pkg-config", "--modversion", "libpcre2-8"], text=True).strip()
-    add_library(bill, "pcre2", pcre2, f"pkg:github/pcre2project/pcre2@pcre2-{pcre2}")
+    for library in (libyang(), pcre2(), mimalloc(), musl(Path(sys.argv[1]))):
+        add_library(bill, library)
     json.dump(bill, sys.stdout, indent=2)
 
 

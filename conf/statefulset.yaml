@@ -53,7 +53,7 @@ spec:
           labelSelector: {matchLabels: {app: quorate}}
       containers:
         - name: quorate
-          image: quorate:x86_64
+          image: localhost/quorate:0.1.7
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           resources: {requests: {cpu: 100m}, limits: {memory: 512Mi}}
           env:

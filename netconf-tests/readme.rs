@@ -276,3 +276,14 @@ fn the_operator_gets_a_pair_with_a_witness_and_one_address() {
         machines[0].is_none() && machines[2].as_ref().unwrap().run(reach).1.starts_with("SSH-2.0")
     );
 }
+
+#[test]
+fn the_image_has_one_name_with_the_version() {
+    let name = format!("localhost/quorate:{}", env!("CARGO_PKG_VERSION"));
+    let files = ["conf/chart/values.yaml", "conf/compose.yaml", "conf/statefulset.yaml"];
+
+    for file in files.into_iter().chain(["src/docs/install.md"]) {
+        let text = read(file);
+        assert!(text.split_whitespace().any(|word| word == name), "{file} lacks {name}");
+    }
+}

@@ -1,13 +1,13 @@
 # Quorate for Buildroot. Put the file of tools/archive into this directory. See src/docs/firmware.md.
 
-QUORATE_VERSION = 0.1.6
+QUORATE_VERSION = 0.1.7
 # The default name has a suffix for crates that Buildroot adds. This archive has them already.
 QUORATE_SOURCE = quorate-$(QUORATE_VERSION).tar.gz
 # The download runs in another directory.
 QUORATE_SITE = $(abspath $(QUORATE_PKGDIR))
 QUORATE_SITE_METHOD = file
 QUORATE_LICENSE = Apache-2.0, BSD-2-Clause, BSD-3-Clause, ISC, MIT, MPL-2.0, Unicode-3.0, Zlib
-QUORATE_LICENSE_FILES = LICENSE
+QUORATE_LICENSE_FILES = LICENSE THIRD-PARTY-NOTICES
 QUORATE_DEPENDENCIES = $(BR2_CMAKE_HOST_DEPENDENCY) host-pkgconf host-protobuf pcre2
 QUORATE_CARGO_ENV = CMAKE=$(@D)/tools/build/cmake CMAKE_PREFIX_PATH=$(STAGING_DIR)/usr PKG_CONFIG_ALLOW_CROSS=1 PROTOC=$(HOST_DIR)/bin/protoc
 

@@ -49,7 +49,7 @@ mkdir -p /image/root /image/empty
 cd /image
 chmod 700 empty
 cp -rL --parents /usr/bin/quorate /usr/share/quorate/yang $(ldd /usr/bin/quorate | grep -o '/[^ ]*') root
-docker build --quiet --tag quorate:x86_64 --file /input/Containerfile .
+docker build --quiet --tag "$(sed -n 's/^ *image: //p' /input/compose.yaml)" --file /input/Containerfile .
 cd /input
 
 # The engine allows 30 s for starting a health check, and the emulator can need longer. So the test runs them.

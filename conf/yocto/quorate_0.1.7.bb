@@ -3,6 +3,8 @@
 SUMMARY = "A management agent for NETCONF, RESTCONF and gNMI"
 LICENSE = "Apache-2.0 & BSD-2-Clause & BSD-3-Clause & ISC & MIT & MPL-2.0 & Unicode-3.0 & Zlib"
 LIC_FILES_CHKSUM = "file://LICENSE;md5=22a53954e4e0ec258dfce4391e905dac"
+# The rest of this file changes with the dependencies.
+LIC_FILES_CHKSUM += "file://THIRD-PARTY-NOTICES;endline=3;md5=66227ab0f0ca2a4330e6164defbb3359"
 SRC_URI = "file://quorate-${PV}.tar.gz"
 DEPENDS = "cmake-native protobuf-native libpcre2"
 
@@ -15,6 +17,7 @@ export CMAKE_PREFIX_PATH = "${STAGING_EXECPREFIXDIR}"
 do_install:append() {
     install -D -m 644 -t ${D}${datadir}/quorate/yang ${S}/yang/standard/*.yang
     install -D -m 644 -t ${D}${datadir}/quorate/linux ${S}/tools/linux/*.yang
+    install -D -m 644 -t ${D}${datadir}/quorate ${S}/THIRD-PARTY-NOTICES
     install -D -m 600 -o quorate -t ${D}${sysconfdir}/quorate ${S}/conf/quorate.toml
     install -D -m 644 -t ${D}${systemd_system_unitdir} ${S}/conf/quorate.service
 }

@@ -247,7 +247,7 @@ def netconf_inputs(agent: SmallAgent) -> Iterator[Input]:
 
     subtractions = f"/flat[re-match('','{'[a-' * 21_000}')]"
     yield Input(
-        "NETCONF: 21,000 subtractions", functools.partial(agent.get, subtractions), "not supported"
+        "NETCONF: 21,000 subtractions", functools.partial(agent.get, subtractions), "too large"
     )
 
 

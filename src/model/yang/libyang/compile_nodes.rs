@@ -136,6 +136,14 @@ impl<'c> SchemaConverter<'_, 'c> {
     }
 
     fn node(&mut self, view: NodeView<'c>, above: &ParentContext) -> Result<NodeId, CompileError> {
+        let id = self.add(view, above)?;
+        self.complete(id, view, above)?;
+        Ok(id)
+    }
+
+    /// Adds a node without its children. Its large stack frame is gone before they are converted.
+    #[inline(never)]
+    fn add(&mut self, view: NodeView<'c>, above: &ParentContext) -> Result<NodeId, CompileError> {
         let id = NodeId(number(self.nodes.len())?);
         self.types.mounted = above.mount.map(|_| id);
         let kind = self.kind(view)?;
@@ -173,7 +181,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             children: Box::default(),
             cases: above.cases.as_slice().into(),
         });
-        self.complete(id, view, above).map(|()| id)
+        Ok(id)
     }
 
     /// Returns the number of a node's description. A help text of ConfD replaces it.

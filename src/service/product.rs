@@ -7,7 +7,6 @@ use quorate_protocols::shell::own_commands::OwnCommands;
 pub(crate) struct Product {
     pub(crate) name: String,
     pub(crate) version: Option<String>,
-    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only the page shows it"))]
     pub(crate) logo: Option<Logo>,
     pub(crate) commands: OwnCommands,
 }

@@ -16,6 +16,9 @@ use std::path::{Path, PathBuf};
 /// The texts by which a file with a list of modules is known, also if it cannot be parsed.
 const LIBRARY_SIGNS: [&str; 4] = ["?module=", "modules-state", "module-set>", "module-set\""];
 
+/// The modules that the agent adds by itself if its settings need them.
+const ADDED_MODULES: [&str; 3] = ["ietf-restconf", "ietf-yang-patch", "ietf-yang-schema-mount"];
+
 /// The modules that a folder asks for.
 pub(super) struct Selection {
     recipe: ModelRecipe,
@@ -81,7 +84,9 @@ impl Selection {
         if unlisted > 0 {
             notes.push(format!("{path} selects the modules: {unlisted} others are not served"));
         }
-        for module in listed.iter().filter(|it| it.is_implemented && !is_of_server(&it.name)) {
+
+        let is_of_device = |name: &str| !is_of_server(name) && !ADDED_MODULES.contains(&name);
+        for module in listed.iter().filter(|it| it.is_implemented && is_of_device(&it.name)) {
             let name = &module.name;
             match (options.modules.iter().find(|it| it.0 == *name), &module.revision) {
                 (None, _) => notes.push(format!("{path} lists {name}, which the folder lacks")),

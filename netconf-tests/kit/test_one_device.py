@@ -92,7 +92,8 @@ def test_a_confirmed_commit_shows_its_time_and_is_marked(lab):
     error = rpc_error(edit, lab.login(two), "vault", "<code>1</code>")
     for text in (
         error.message,
-        command(two, "cluster", "status"),
+        # An alarm that a member raised while the cluster formed is shown until its next report.
+        command(two, "cluster", "status", check=False),
         command(two, "cli", "show cluster"),
     ):
         assert re.search(r"5\d\d s are left", text)

@@ -97,10 +97,11 @@ def eventually(condition):
     return wait_until(condition, timeout_s=TIMEOUT_S)
 
 
-def command(device, *arguments, input=""):
+def command(device, *arguments, input="", check=True):
     """Runs a command of `quorate` on the local socket, and returns its output."""
     line = ["quorate", *arguments, "--socket", device.directory / "netconf.sock"]
-    return subprocess.check_output(line, input=input, text=True, timeout=TIMEOUT_S)
+    options = {"input": input, "stdout": subprocess.PIPE, "text": True, "timeout": TIMEOUT_S}
+    return subprocess.run(line, check=check, **options).stdout
 
 
 def element(name, content=""):

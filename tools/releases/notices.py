@@ -29,11 +29,21 @@ def crate_sections(report: dict[str, Any]) -> list[str]:
         crates = [user["crate"] for user in licence["used_by"]]
         lines = [f"{it['name']} {it['version']}{authors(it, licence)}" for it in crates]
         sections.append(section("\n".join([licence["name"], *lines]), licence["text"]))
+
+        if not licence["source_path"]:
+            sections += [text for it in crates for text in unrecognized_files(it)]
     return sections
 
 
+def unrecognized_files(crate: dict[str, Any]) -> list[str]:
+    """Returns the licence files of a crate in which cargo-about has recognized no licence."""
+    files = sorted(Path(crate["manifest_path"]).parent.glob("LICEN[CS]E*"))
+    name = f"{crate['name']} {crate['version']}"
+    return [section(f"{it.name} of {name}", it.read_text()) for it in files]
+
+
 def authors(crate: dict[str, Any], licence: dict[str, Any]) -> str:
-    """Names the holders of a crate without a licence file, for which cargo-about has only a template."""
+    """Names the holders of a crate for which cargo-about has only a template of the licence."""
     if licence["source_path"] or not crate["authors"]:
         return ""
     return ", copyright " + ", ".join(crate["authors"])

@@ -16,6 +16,8 @@ The programs of Quorate contain the software below. This file has its copyright 
 SOURCES = """\
 The source of all crates, including those under the MPL, is in the source archive of this release.
 The programs also contain the standard library of Rust, under the Apache License 2.0.
+The crate russh is changed by the file tools/russh.patch of that source. The YANG modules for NETCONF's
+notifications and for some RFCs and drafts of the IETF are Quorate's own texts of those data models.
 """
 
 
@@ -27,7 +29,7 @@ def crate_sections(report: dict[str, Any]) -> list[str]:
     sections = []
     for licence in report["licenses"]:
         crates = [user["crate"] for user in licence["used_by"]]
-        lines = [f"{it['name']} {it['version']}{authors(it, licence)}" for it in crates]
+        lines = [f"{it['name']} {it['version']}{authors(it)}" for it in crates]
         sections.append(section("\n".join([licence["name"], *lines]), licence["text"]))
 
         if not licence["source_path"]:
@@ -42,11 +44,9 @@ def unrecognized_files(crate: dict[str, Any]) -> list[str]:
     return [section(f"{it.name} of {name}", it.read_text()) for it in files]
 
 
-def authors(crate: dict[str, Any], licence: dict[str, Any]) -> str:
-    """Names the holders of a crate for which cargo-about has only a template of the licence."""
-    if licence["source_path"] or not crate["authors"]:
-        return ""
-    return ", copyright " + ", ".join(crate["authors"])
+def authors(crate: dict[str, Any]) -> str:
+    """Names the authors of a crate, because many licence files name no holder."""
+    return ", by " + ", ".join(crate["authors"]) if crate["authors"] else ""
 
 
 def other_sections(report: dict[str, Any], packages: Path) -> list[str]:
@@ -57,7 +57,9 @@ def other_sections(report: dict[str, Any], packages: Path) -> list[str]:
 
     files = {
         "libyang": folders["libyang2-sys"] / "libyang/LICENSE",
+        "A part of libyang": Path("tools/releases/libyang-tree.txt"),
         "mimalloc": folders["libmimalloc-sys"] / "c_src/mimalloc/v3/LICENSE",
+        "siphasher": folders["siphasher"] / "COPYING",
         "PCRE2, in the static program and the image": debian / "libpcre2-8-0/copyright",
         "musl, in the static program and the image": debian / "musl/copyright",
         "YANG modules in the programs": Path("yang/ietf/LICENSE"),

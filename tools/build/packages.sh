@@ -113,7 +113,7 @@ need_packages() {
 
     advise_packages "${missing[@]}" >&2
     ((${#required[@]} == 0)) || exit 1
-    echo 'Continuing without them.' >&2
+    echo 'They are optional, so this continues without them.' >&2
 }
 
 # Installs the packages that a build needs, and those in the arguments. It adds Debian's Rust only if

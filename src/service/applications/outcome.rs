@@ -71,9 +71,12 @@ impl Unapplied {
 
     /// Returns their own words, if they have given any.
     pub(crate) fn reason(&self) -> Option<String> {
-        let reason = |(member, it): &(String, Laggard)| match &self.own_member {
-            Some(own) if own != member => Some(format!("{member}: {}", it.reason.as_ref()?)),
-            Some(_) | None => it.reason.clone(),
+        let is_other = |member: &String| self.own_member.as_ref().is_some_and(|own| own != member);
+        let names_members = self.laggards.iter().any(|(member, _)| is_other(member));
+
+        let reason = |(member, it): &(String, Laggard)| match names_members {
+            true => Some(format!("{member}: {}", it.reason.as_ref()?)),
+            false => it.reason.clone(),
         };
         let reasons: Vec<String> = self.laggards.iter().filter_map(reason).collect();
         (!reasons.is_empty()).then(|| printable(&reasons.join("; ")))
@@ -280,4 +283,22 @@ fn silent(application: String) -> Laggard {
 fn unknown(application: &str, member: Option<&str>) -> RequestError {
     let place = member.map(|member| format!(" on {}", printable(member))).unwrap_or_default();
     invalid(format!("there is no application {}{place}", printable(application)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Laggard, Unapplied};
+
+    fn reason_on_n1(members: &[&str]) -> String {
+        let laggard = || Laggard { application: "proxy".into(), reason: Some("full".into()) };
+        let laggards = members.iter().map(|it| ((*it).to_owned(), laggard())).collect();
+        Unapplied { laggards, own_member: Some("n1".into()) }.reason().unwrap()
+    }
+
+    #[test]
+    fn each_reason_names_its_member_unless_only_the_own_has_failed() {
+        assert_eq!(reason_on_n1(&["n1"]), "full");
+        assert_eq!(reason_on_n1(&["n3"]), "n3: full");
+        assert_eq!(reason_on_n1(&["n1", "n3"]), "n1: full; n3: full");
+    }
 }

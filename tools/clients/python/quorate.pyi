@@ -74,7 +74,16 @@ class Application:
         deadline_ms: int | None = None,
         parallel: int | None = None,
         cache_ms: int | None = None,
-        ordered: Literal[False] = False,
+    ) -> Callable[[_Plain], _Plain]: ...
+    @overload
+    def provide(
+        self,
+        path: str,
+        *,
+        deadline_ms: int | None = None,
+        parallel: int | None = None,
+        cache_ms: int | None = None,
+        ordered: Literal[False],
     ) -> Callable[[_Plain], _Plain]: ...
     @overload
     def provide(

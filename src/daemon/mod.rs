@@ -30,6 +30,7 @@ use self::program::Program;
 use self::readiness::{SignalMeaning, Signals, StartSignals, Supervisor};
 use crate::daemon::startup::compiled::Compiler;
 use crate::runtime::descriptors;
+use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::UNFOUNDED;
 use quorate_cluster::agent::event::SessionEvent;
 use quorate_cluster::agent::statements::noted;
@@ -184,7 +185,8 @@ fn reload(settings: &Settings, node: &RunningNode, log: &LogControl) {
 fn restate_users(settings: &Settings, node: &RunningNode) {
     let Some((name, value)) = settings.common().remove_entry(&noted("users")) else { return };
     let agent = node.agent.clone();
-    node.runtime.spawn(async move { agent.ask(SessionEvent::Setting { name, value }).await });
+    let event = SessionEvent::Setting { name, value };
+    node.runtime.spawn(boxed(async move { drop(agent.ask(event).await) }));
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::application::backlog::{ChangeTask, NewRevision, WholeContent};
 use crate::application::convergence::{Terms, Version};
 use crate::application::message::invalid;
 use crate::limits::APPLICATION_RECORDS_MAX;
+use crate::runtime::tasks::spawn;
 use crate::runtime::{lock, memory};
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{
@@ -546,7 +547,7 @@ impl Drop for Enrolment {
         {
             let inputs = self.registry.inputs.clone();
             // The task needs no owner: it ends when the agent takes the event, or has stopped.
-            drop(tokio::spawn(async move { inputs.send(gone).await.is_ok() }));
+            drop(spawn(async move { inputs.send(gone).await.is_ok() }));
         }
         let mut state = lock(&self.registry.state);
         state.connected.remove(&self.id);

@@ -3,6 +3,7 @@
 use super::gathering::all_of;
 use super::{Device, DeviceTable, GatheredState, lock};
 use crate::application::state::ProvidedState;
+use crate::runtime::tasks::spawn;
 use quorate_model::management::filter::demand::Demand;
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::management::operational::device::DeviceReport;
@@ -73,7 +74,7 @@ impl Device {
         // The tasks need no owner. Each ends at the deadline of its provider, and until then it
         // keeps the question open for the next sample.
         let answers = reads.into_iter().map(|(path, read)| async move {
-            match tokio::time::timeout(timeout, tokio::spawn(read)).await {
+            match tokio::time::timeout(timeout, spawn(read)).await {
                 Ok(Ok(answer)) => (path, answer.ok()),
                 Ok(Err(_)) | Err(_) => (path, None),
             }

@@ -8,6 +8,7 @@ use super::meeting::{own_side, report};
 use super::server::PeerContext;
 use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::boxed;
 use quorate_cluster::agent::effects::PeerAddress;
 use quorate_cluster::replication::fork::Fork;
 use quorate_model::management::split::{OtherSide, Side};
@@ -31,7 +32,7 @@ pub(super) async fn watch_lost_members(shared: &Arc<PeerContext>, mut shutdown: 
 
     let mut visits = JoinSet::new();
     for member in last.members.iter().filter(|member| member.incarnation != own.incarnation) {
-        visits.spawn(Box::pin(visit(Arc::clone(shared), last.fork, member.clone())));
+        visits.spawn(boxed(visit(Arc::clone(shared), last.fork, member.clone())));
     }
 
     shutdown.requested().await;

@@ -9,6 +9,7 @@ use super::seeds::{Question, SeedReply, Visitor};
 use super::server::PeerContext;
 use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::boxed;
 use quorate_cluster::level::SAFE_UPDATES;
 use quorate_cluster::replication::fork::Fork;
 use quorate_model::management::split::{OtherSide, Side};
@@ -39,7 +40,7 @@ pub(super) async fn watch_seeds(
 ) {
     let mut visits = JoinSet::new();
     for seed in seeds.into_iter().filter(|seed| *seed != shared.own.address) {
-        visits.spawn(Box::pin(visit(Arc::clone(shared), seed)));
+        visits.spawn(boxed(visit(Arc::clone(shared), seed)));
     }
 
     shutdown.requested().await;

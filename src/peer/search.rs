@@ -5,6 +5,7 @@ use super::join::STEP_TIMEOUT;
 use super::seeds::{ClusterSecret, Question, REMINDER_PAUSE, SeedReply, answer};
 use super::tls::{PEER_PROTOCOL, SEED_PROTOCOL, Tls};
 use crate::limits::{PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN};
+use crate::runtime::tasks::{boxed, spawn};
 use crate::runtime::{connection, random};
 use anyhow::{Context, bail};
 use quorate_cluster::replication::founding::{Founding, SeedState};
@@ -159,7 +160,7 @@ impl Search<'_> {
     async fn ask_once(&self, number: u64) -> Round {
         let secret = self.secret;
         let ask = |seed: String| {
-            tokio::spawn(async move {
+            spawn(async move {
                 timeout(STEP_TIMEOUT, secret.ask(&seed, Question::State))
                     .await
                     .context("no answer in time")?
@@ -247,7 +248,7 @@ impl Search<'_> {
             let call =
                 async move { answer(accept(stream, tls, &first_call).await?, secret, reply).await };
             // The node that asks reports a failure.
-            answers.spawn(async move { drop(timeout(2 * STEP_TIMEOUT, call).await) });
+            answers.spawn(boxed(async move { drop(timeout(2 * STEP_TIMEOUT, call).await) }));
         }
     }
 }

@@ -10,6 +10,7 @@ use super::{frame, meeting};
 use crate::limits::PEER_OPENING_BYTES_MAX;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::random;
+use crate::runtime::tasks::boxed;
 use anyhow::{Context, bail};
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::replication::message::Invitee;
@@ -154,12 +155,8 @@ pub(crate) async fn remind_seeds(
             reminders.shutdown().await;
             let address = own_address.unwrap_or_default();
             for node in &to_call {
-                reminders.spawn(remind(
-                    node.clone(),
-                    secret,
-                    address.clone(),
-                    connected.subscribe(),
-                ));
+                let reminder = remind(node.clone(), secret, address.clone(), connected.subscribe());
+                reminders.spawn(boxed(reminder));
             }
             called = to_call;
         }

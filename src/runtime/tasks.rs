@@ -40,6 +40,19 @@ pub(crate) fn boxed(
     Box::pin(future)
 }
 
+/// Does what `tokio::spawn` does, but with one type of task for all callers. The task also runs if the
+/// result is dropped.
+pub(crate) fn spawn<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    work: F,
+) -> impl Future<Output = Result<T, JoinError>> + use<T, F> {
+    let work = Box::pin(work);
+    let work: Pin<Box<dyn Future<Output = AnyOutput> + Send>> = Box::pin(async move {
+        let output: AnyOutput = Box::new(work.await);
+        output
+    });
+    output_of(tokio::spawn(work))
+}
+
 /// Does what `tokio::task::spawn_blocking` does, but with one type of task for all callers.
 pub(crate) fn spawn_blocking<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
@@ -68,6 +81,13 @@ impl RunningTasks {
 #[cfg(test)]
 mod tests {
     use tokio::sync::oneshot;
+
+    #[tokio::test]
+    async fn a_task_gives_its_output_and_also_runs_if_nobody_waits_for_it() {
+        let (sender, received) = oneshot::channel();
+        drop(super::spawn(async move { sender.send(7) }));
+        assert_eq!(super::spawn(received).await.unwrap(), Ok(7));
+    }
 
     #[tokio::test]
     async fn the_owner_waits_for_the_last_task_and_survives_a_panic() {

@@ -9,6 +9,7 @@ use crate::limits::{HTTP_PATIENCE_S, PRIVATE_CANDIDATE_BYTES_MAX};
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::login::Login;
+use crate::runtime::tasks::spawn;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::datastore::conditions::digest_at;
@@ -161,7 +162,7 @@ impl ClientSession {
         let session = Self::new(&self.service, client);
 
         // The task ends that session even if the client leaves.
-        let task = tokio::spawn(async move {
+        let task = spawn(async move {
             let result = Box::pin(commit(&session, edit, options)).await;
             session.end(EndCause::Closed).await;
             result

@@ -5,9 +5,9 @@ use super::SessionService;
 use crate::limits::ALARM_LOOK_MS;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::tasks::spawn_blocking;
 use quorate_model::yang::schema::Schema;
 use std::path::{Path, PathBuf};
-use tokio::task::spawn_blocking;
 
 const FILE: &str = "password-leaf";
 const FILE_BYTES_MAX: usize = 64 << 10;

@@ -7,6 +7,7 @@ use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::admission::{MemoryAccount, MemoryReservation};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
+use crate::runtime::tasks::spawn;
 use quorate_cluster::agent::event::{Answer, Client, EndCause, SessionEvent};
 use quorate_model::base::ids::{SessionId, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
@@ -248,7 +249,7 @@ impl ClientSession {
             let opening = open_in_agent(self.service.clone(), self.client.clone(), self.counters());
             let stage = self.stage.clone();
             // `end` waits for the result.
-            drop(tokio::spawn(async move { stage.send_replace(opening.await) }));
+            drop(spawn(async move { stage.send_replace(opening.await) }));
         }
 
         match self.stage_when(|stage| !matches!(stage, Stage::Opening)).await {

@@ -8,6 +8,7 @@ use super::relay::{RelayKind, RelayedMessage, ReplySender, outcome_unknown};
 use crate::device::progress::Progress;
 use crate::limits::PROGRESS_POLL_MS;
 use crate::runtime::random;
+use crate::runtime::tasks::spawn;
 use quorate_model::management::error::{RequestError, not_ready};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -71,7 +72,7 @@ impl Drop for Cancellation<'_> {
 
         // If this is lost, the other member stops because no `Next` comes.
         let agent = self.session.service.agent.clone();
-        drop(tokio::spawn(async move { agent.ask(event).await }));
+        drop(spawn(async move { agent.ask(event).await }));
     }
 }
 

@@ -5,7 +5,7 @@ use crate::frontend::application::ApplicationService;
 use crate::limits::APPLICATION_CONNECTIONS_MAX;
 use crate::runtime::connection::{AuthenticatedClient, Connection, Service};
 use crate::runtime::shutdown::Shutdown;
-use crate::runtime::tasks::spawn_blocking;
+use crate::runtime::tasks::{boxed, spawn_blocking};
 use crate::service::auth::local_accounts::identity_of;
 use quorate_model::management::view::Transport;
 use rustix::process::{getegid, geteuid};
@@ -47,7 +47,8 @@ impl LinkedSocket {
             let Some(stream) = stream else { break };
 
             while connections.try_join_next().is_some() {}
-            connections.spawn(serve(service.clone(), stream));
+            let connection = serve(service.clone(), stream);
+            connections.spawn(boxed(async move { drop(connection.await) }));
         }
 
         drop(streams);

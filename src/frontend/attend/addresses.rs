@@ -3,11 +3,11 @@
 use crate::limits::ATTEND_MESSAGE_BYTES_MAX;
 use crate::runtime::clock;
 use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::tasks::spawn_blocking;
 use crate::service::SessionService;
 use quorate_cluster::agent::statements::TAKEN_ADDRESSES;
 use quorate_model::management::member_facts::MemberFacts;
 use std::path::PathBuf;
-use tokio::task::spawn_blocking;
 
 /// It has the id of the cluster and `MemberFacts::taken_addresses`, because the member that was given
 /// the addresses may be gone at the next start.
@@ -55,12 +55,12 @@ impl TakenAddresses {
     fn save(&self) {
         let files = PlainFiles(self.data_dir.clone());
         let content = self.content.clone();
-        spawn_blocking(move || {
+        drop(spawn_blocking(move || {
             let names = [FILE, &format!("{FILE}.tmp")];
             if let Err(error) = files.replace(names, |out| out.write_all(content.as_bytes())) {
                 tracing::warn!(%error, "could not save the virtual addresses for the next start");
             }
-        });
+        }));
     }
 }
 

@@ -7,6 +7,7 @@ use crate::runtime::admission::MemoryAccount;
 use crate::runtime::clock;
 use crate::runtime::memory::unless_stalled;
 use crate::runtime::memory::{SHORTAGE, is_frugal};
+use crate::runtime::tasks::spawn;
 use crate::service::ClientSession;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -64,7 +65,7 @@ impl ReplyBody {
         if let Some(session) = session {
             if !pieces.is_short() {
                 let (sender, body) = Self::channel(&session);
-                tokio::spawn(sender.send_all(pieces, session));
+                drop(spawn(sender.send_all(pieces, session)));
                 return body;
             }
             session.give_back();

@@ -8,6 +8,7 @@ use super::exchange::header;
 use super::reply::HttpReply;
 use super::{WebClient, routes};
 use crate::device::progress::Progress;
+use crate::runtime::tasks::boxed;
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
 use hyper::{Method, Request, Response};
@@ -45,7 +46,7 @@ pub(super) async fn respond(
     };
 
     let (sender, body) = ReplyBody::channel_within(stall_timeout);
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         let (done, response) = oneshot::channel();
         let running = async {
             let response = match early {
@@ -62,7 +63,7 @@ pub(super) async fn respond(
             () = sender.closed() => {}
             _ = send_lines(&sender, &progress, response) => {}
         }
-    });
+    }));
 
     // As a proxy, nginx would otherwise hold the lines back in its buffer.
     let head = HttpReply::text("application/x-ndjson", "").with("x-accel-buffering", "no");

@@ -9,7 +9,7 @@ use crate::limits::{
     KNOWN_REFUSAL_MS, REMEMBERED_APPLICATION_LOGIN_MS, REMEMBERED_LOCAL_LOGIN_MS,
     REMEMBERED_LOGINS_MAX, STRANGER_NAME_CHARS_MAX,
 };
-use crate::runtime::tasks::spawn_blocking;
+use crate::runtime::tasks::{spawn, spawn_blocking};
 use crate::runtime::{clock, lock, random};
 use quorate_model::base::time::Timestamp;
 use ring::hmac;
@@ -118,7 +118,7 @@ impl PasswordAttempt {
 
         // This task reports the result even if the connection ends in the meantime.
         let attempt = self.clone();
-        let check = tokio::spawn(async move {
+        let check = spawn(async move {
             let admitted = attempt.decide(turn).await;
             match admitted {
                 Ok(_) => attempt.succeeded(turn),

@@ -2,6 +2,7 @@
 
 use crate::policy::startup::{Save, SaveFacts, StartupEffect};
 use crate::runtime::admission::MemoryReservation;
+use crate::runtime::tasks::spawn;
 use crate::service::write::startup::{Startup, StartupFile};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::{Answer, SessionEvent};
@@ -82,7 +83,7 @@ impl ClientSession {
         let service = self.service.clone();
         let user = Arc::clone(&self.user);
         // The commit goes on if the client leaves, so the save must go on too.
-        let task = tokio::spawn(async move {
+        let task = spawn(async move {
             let _open_commit = open_commit;
             let answer = service.agent.ask_counted(event, memory).await?;
 
@@ -110,7 +111,7 @@ impl ClientSession {
         let agent = self.service.agent.clone();
         let saves_confirmation = Arc::clone(&file.saves_confirmation);
         let is_commit = changes_running(&event);
-        let task = tokio::spawn(async move {
+        let task = spawn(async move {
             // Keep both until the request is decided, even if the client leaves.
             let _turn = turn;
             let _no_commits = no_commits;

@@ -46,7 +46,7 @@ impl<'a> Comparison<'a> {
 
         let mut pending = vec![roots];
         while let Some([old_parent, place]) = pending.pop() {
-            let mut earlier = BTreeMap::from_iter(
+            let mut earlier = map_of(
                 readable_children(served, old_parent).map(|id| (served.member_name(id), id)),
             );
             for new in readable_children(offered, place) {
@@ -112,12 +112,11 @@ impl<'a> Comparison<'a> {
         let is_orphan =
             |it: &&LoneNode<'_>| !new_names.contains(it.name) && !new_places.contains(&it.place);
 
-        let by_name = BTreeMap::from_iter(removed.iter().map(|it| (it.name, it.id)));
-        let by_place = BTreeMap::from_iter(removed.iter().map(|it| (it.place, it.id)));
-        let by_place_and_shape =
-            BTreeMap::from_iter(removed.iter().map(|it| ((it.place, &it.shape), it.id)));
+        let by_name = map_of(removed.iter().map(|it| (it.name, it.id)));
+        let by_place = map_of(removed.iter().map(|it| (it.place, it.id)));
+        let by_place_and_shape = map_of(removed.iter().map(|it| ((it.place, &it.shape), it.id)));
         let orphans_by_shape =
-            BTreeMap::from_iter(removed.iter().filter(is_orphan).map(|it| (&it.shape, it.id)));
+            map_of(removed.iter().filter(is_orphan).map(|it| (&it.shape, it.id)));
 
         for new in &added {
             let old = by_name
@@ -162,6 +161,13 @@ fn shape_of(schema: &Schema, node: NodeId) -> Option<Shape> {
     schema.type_of(node).map(|id| Shape::of(schema, id))
 }
 
+/// Collects a map. Each use of `BTreeMap::from_iter` would add its own sorting code to the program.
+pub(super) fn map_of<K: Ord, V>(entries: impl Iterator<Item = (K, V)>) -> BTreeMap<K, V> {
+    let mut map = BTreeMap::new();
+    map.extend(entries);
+    map
+}
+
 #[cfg(test)]
 mod tests {
     use super::in_configuration;
@@ -180,7 +186,7 @@ mod tests {
         let [served, offered] = [MODEL, &revised].map(|text| compile_for_test(&[("m", text)]));
 
         let mut found = Vec::from_iter(in_configuration(&served, &offered).into_values());
-        found.sort();
+        found.sort_unstable();
         assert_eq!(found, expected);
     }
 

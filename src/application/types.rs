@@ -1,7 +1,7 @@
 //! The types of generated code, and the check in `attach` whether they fit the models.
 
 use super::message::{invalid, parameters, printable};
-use super::replacements::{self, Replacements};
+use super::replacements::{self, Replacements, map_of};
 use super::state::key_name;
 use crate::limits::NAMED_REPLACEMENTS_MAX;
 use quorate_model::management::error::RequestError;
@@ -286,7 +286,7 @@ impl Checker<'_> {
         members: &BTreeMap<String, Shape>,
     ) -> Result<(), String> {
         let schema = self.schema;
-        let by_name = BTreeMap::from_iter(children.iter().map(|id| (schema.member_name(*id), *id)));
+        let by_name = map_of(children.iter().map(|id| (schema.member_name(*id), *id)));
         let fault =
             |name: &str, what: &str| Err(format!("{}/{name} {what}", schema.path_names(parent)));
 

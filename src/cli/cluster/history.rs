@@ -35,7 +35,7 @@ pub(super) fn text(client: &mut NetconfClient, limit: usize, json: bool) -> anyh
 
 fn newest(history: &XmlElement, limit: usize) -> Vec<HistoryEntry> {
     let mut commits: Vec<HistoryEntry> = history.all("commit").map(HistoryEntry::of).collect();
-    commits.sort_by_key(|commit| std::cmp::Reverse(commit.number));
+    commits.sort_unstable_by_key(|commit| std::cmp::Reverse(commit.number));
     commits.truncate(limit);
     commits
 }

@@ -55,7 +55,7 @@ impl PreparedModels {
             let entry = entry?;
             files.push((entry.metadata()?.modified()?, entry.path()));
         }
-        files.sort();
+        files.sort_unstable();
         for (_, outdated) in files.iter().rev().skip(MOCK_CACHED_FOLDERS_MAX) {
             fs::remove_file(outdated)?;
         }

@@ -199,7 +199,7 @@ fn parameters(schema: &Schema, id: NodeId) -> Vec<(bool, String)> {
         return Vec::new();
     }
     let mut named = Vec::from_iter(named_children(schema, Some(id)));
-    named.sort_by_key(|(_, id)| *id);
+    named.sort_unstable_by_key(|(_, id)| *id);
     named.into_iter().map(|(name, _)| name).collect()
 }
 

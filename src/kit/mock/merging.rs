@@ -40,7 +40,7 @@ pub(crate) fn merged<'a>(
 ) -> (MockData, Vec<String>) {
     let mut files =
         Vec::from_iter(files.map(|(path, data)| (SavedDatastore::of(path), path, data)));
-    files.sort_by_key(|(datastore, path, _)| (*datastore, *path));
+    files.sort_unstable_by_key(|(datastore, path, _)| (*datastore, *path));
     let has_running = files.iter().any(|(datastore, _, data)| {
         *datastore == SavedDatastore::Running && !data.configuration.is_empty()
     });

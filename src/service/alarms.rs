@@ -73,7 +73,7 @@ impl AlarmState {
         all.extend(syslog_alarms());
         all.extend(lock(&self.subscriptions).alarms());
 
-        all.sort_by_key(|alarm| rank(alarm.id));
+        all.sort_by_cached_key(|alarm| rank(alarm.id));
         all
     }
 }

@@ -54,7 +54,7 @@ impl AlarmStatus {
     /// Returns the alarms in a list of `cluster-state`, in the order in which operators should read them.
     pub(crate) fn all_of(state: &XmlElement, list: &str) -> Vec<Self> {
         let mut all: Vec<Self> = state.all(list).map(Self::of).collect();
-        all.sort_by_key(|alarm| rank(&alarm.id));
+        all.sort_by_cached_key(|alarm| rank(&alarm.id));
         all
     }
 

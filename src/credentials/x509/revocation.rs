@@ -150,7 +150,7 @@ impl RevocationList {
     /// Checks that one of these authorities has signed the list. Without any, there is nothing to check.
     pub(crate) fn check(&self, authorities: &[&X509Certificate<'_>]) -> Result<(), String> {
         let mut authorities = authorities.to_vec();
-        authorities.sort_by_key(|authority| !self.is_known_signer(authority));
+        authorities.sort_by_cached_key(|authority| !self.is_known_signer(authority));
 
         let mut result = Ok(());
         for authority in authorities {

@@ -61,7 +61,7 @@ impl ShellSession<'_> {
         let has_device = ietf_alarms::node(self.schema).is_some();
         let mut members = if has_device { self.session.member_names() } else { Vec::new() };
         // A silent member must not hide the alarms of this one.
-        members.sort_by_key(|member| !self.session.is_on_member(member));
+        members.sort_by_cached_key(|member| !self.session.is_on_member(member));
 
         for member in &members {
             let source =

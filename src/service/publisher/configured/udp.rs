@@ -98,7 +98,7 @@ async fn connect(destination: &UdpDestination) -> io::Result<(UdpSocket, SocketA
 
     // Nothing confirms a connection, and more collectors listen on IPv4 than on IPv6.
     let mut addresses = Vec::from_iter(addresses);
-    addresses.sort_by_key(SocketAddr::is_ipv6);
+    addresses.sort_by_cached_key(SocketAddr::is_ipv6);
 
     let mut last_error = io::Error::other("the host has no address");
     for address in addresses {

@@ -1,22 +1,19 @@
-//! The ports, directories and settings of the devices of a mock.
+//! The addresses, directories and settings of the devices of a mock.
 
 use super::MockArguments;
+use super::ports::{HOST, MockPorts};
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::folder::SETTINGS_FILE;
 use crate::runtime::{operator_file, random};
 use crate::service::auth::hashing;
-use anyhow::{Context, bail};
 use quorate_model::base::table::Table;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 pub(super) const LOG_FILE: &str = "agent.log";
-const HOST: &str = "127.0.0.1";
 const USER: &str = "admin";
-const DEFAULT_PORT: u16 = 8300;
 const MEMBERS: u16 = 3;
 
 /// The way to reach a device. `--json` prints it.
@@ -34,14 +31,21 @@ pub(super) struct DeviceFacts {
     pub(super) process: u32,
 }
 
+/// Chooses the ports for SSH, HTTPS and, in a cluster, the other members.
+pub(super) fn ports(arguments: &MockArguments) -> anyhow::Result<MockPorts> {
+    let count = if arguments.cluster { 3 * MEMBERS } else { 2 * arguments.count };
+    MockPorts::choose(arguments.port, count)
+}
+
 /// Creates a directory with settings for each device.
 pub(super) fn prepare(
     arguments: &MockArguments,
+    ports: &MockPorts,
     models: &Settings,
     root: &Path,
 ) -> anyhow::Result<Vec<DeviceFacts>> {
     let count = if arguments.cluster { MEMBERS } else { arguments.count };
-    let first = first_port(arguments.port, count * if arguments.cluster { 3 } else { 2 })?;
+    let first = ports.first;
     let password = arguments.password.clone().unwrap_or(format!("{:016x}", random::number()?));
     let common = common_settings(&arguments.folder, models, &password)?;
 
@@ -130,32 +134,6 @@ fn merge(target: &mut Value, patch: Value) {
     }
     members.retain(|_, value| !value.is_null());
     *target = members.into();
-}
-
-/// Returns the first of so many free ports in a row.
-fn first_port(wanted: Option<u16>, count: u16) -> anyhow::Result<u16> {
-    let check = |first: u16| {
-        let last =
-            first.checked_add(count - 1).with_context(|| format!("--port needs {count} ports"))?;
-        for port in first..=last {
-            TcpListener::bind((HOST, port))
-                .with_context(|| format!("cannot use the port {port}"))?;
-        }
-        Ok(first)
-    };
-    match wanted {
-        Some(first @ 1..) => return check(first),
-        None if check(DEFAULT_PORT).is_ok() => return Ok(DEFAULT_PORT),
-        Some(0) | None => {}
-    }
-
-    // The kernel takes higher ports for outgoing connections, also while an agent restarts.
-    for _ in 0..100 {
-        if let Ok(first) = check(10_000 + u16::try_from(random::number()? % 20_000)?) {
-            return Ok(first);
-        }
-    }
-    bail!("found no {count} free ports in a row")
 }
 
 /// Returns the text that says how to connect.

@@ -5,6 +5,7 @@ mod device;
 mod files;
 mod layout;
 mod models;
+mod ports;
 mod processes;
 pub(super) mod repairing;
 mod report;
@@ -105,7 +106,9 @@ impl MockArguments {
         let report = StartReport::new(processes.directory());
         let mut models = MockModels::select(&self.folder, processes.directory())?;
 
-        let prepare = |settings: &Settings| layout::prepare(&self, settings, processes.directory());
+        let ports = layout::ports(&self)?;
+        let prepare =
+            |settings: &Settings| layout::prepare(&self, &ports, settings, processes.directory());
         let (schema, facts) = match models.take_from_cache(&report)? {
             Some(schema) => (schema, prepare(&models.settings)?),
             None => models.compile(&processes, &report, &prepare)?,

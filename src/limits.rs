@@ -158,6 +158,9 @@ pub(crate) const SEED_SECRET_BYTES_MIN: usize = 32;
 /// Waits of a read for a lease while there is a leader, which may be busy with a large change. Many
 /// clients wait 30 seconds for an answer.
 pub(crate) const READ_WAITS_FOR_LEADER: u32 = 20;
+/// The same during an election, which takes seconds if members are throttled. By default, a change
+/// of running waits just as long.
+pub(crate) const READ_WAITS_FOR_ELECTION: u32 = 5;
 /// Milliseconds that the agent may be busy with one step without a line in the log.
 pub(crate) const HANG_MS: u64 = 3_000;
 /// Milliseconds between two looks at the causes of alarms.

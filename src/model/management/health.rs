@@ -49,6 +49,17 @@ pub fn has_ready_leader(cluster: &ClusterState) -> bool {
     cluster.phase == NodePhase::Ready && cluster.leader.is_some() && !lacks_storage(cluster)
 }
 
+/// Returns whether this node has no leader, but can expect one: it has contact with a majority of
+/// the voters, or it fences its partner.
+pub fn expects_leader(cluster: &ClusterState) -> bool {
+    let voters = || cluster.members.iter().filter(|one| one.voter);
+    let active = voters().filter(|one| one.active).count();
+    let has_majority = active.saturating_mul(2) > voters().count();
+    let fences = cluster.pair_in_force().is_some_and(|pair| pair.is_failing_over());
+
+    cluster.phase == NodePhase::Stale && (has_majority || fences) && !lacks_storage(cluster)
+}
+
 /// Returns why a node that answers reads refuses changes.
 pub fn why_no_changes(cluster: &ClusterState) -> Option<String> {
     if let Some(pair) = cluster.pair_in_force() {
@@ -98,7 +109,8 @@ pub fn blocking_alarm(cluster: &ClusterState, own: &[NodeAlarm]) -> Option<Strin
 
 #[cfg(test)]
 mod tests {
-    use super::{ClusterState, MemberState, Policy, why_no_changes};
+    use super::{ClusterState, MemberState, NodePhase, Policy, expects_leader, why_no_changes};
+    use crate::management::pair::{CardRole, PairState};
 
     fn cluster(full: &[usize], missing: &[usize], policy: Policy) -> ClusterState {
         let member = |number: usize| MemberState {
@@ -112,6 +124,35 @@ mod tests {
         let leader = Some("n1".to_owned());
         let members = (1..=3).map(member).collect();
         ClusterState { leader, members, policy, incarnation: 1, ..ClusterState::default() }
+    }
+
+    #[test]
+    fn a_leader_can_be_expected_from_a_majority_or_a_fence() {
+        let leaderless = |full, missing| ClusterState {
+            phase: NodePhase::Stale,
+            leader: None,
+            ..cluster(full, missing, Policy::Synchronous)
+        };
+        assert!(expects_leader(&leaderless(&[], &[3])));
+        assert!(!expects_leader(&leaderless(&[], &[2, 3])));
+        assert!(!expects_leader(&leaderless(&[2], &[3])));
+
+        for (role, expected) in [(CardRole::Fencing, true), (CardRole::Waiting, false)] {
+            let pair = PairState {
+                role,
+                partner: None,
+                active: None,
+                obstacle: None,
+                expects_failover: false,
+                fence_failure: None,
+                fence_survivor: None,
+                is_split: false,
+                fences_succeeded: 0,
+                fences_failed: 0,
+            };
+            let card = ClusterState { pair: Some(pair), ..leaderless(&[], &[2, 3]) };
+            assert_eq!(expects_leader(&card), expected);
+        }
     }
 
     #[test]

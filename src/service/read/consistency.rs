@@ -1,12 +1,12 @@
 //! Gives a read the newest state, or the error if this node may be behind the cluster (PROTOCOL M2).
 
-use crate::limits::READ_WAITS_FOR_LEADER;
+use crate::limits::{READ_WAITS_FOR_ELECTION, READ_WAITS_FOR_LEADER};
 use crate::runtime::handle::{AgentHandle, MaybeStale};
 use crate::service::{ClientSession, MinorityReads, ReadPolicy, SessionService};
 use quorate_cluster::agent::UNFOUNDED;
 use quorate_cluster::agent::takeover::{advises_takeover, with_takeover_advice};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
-use quorate_model::management::health::has_ready_leader;
+use quorate_model::management::health::{expects_leader, has_ready_leader};
 use quorate_model::management::read::Consistency;
 use quorate_model::management::view::{NodePhase, View};
 use std::sync::Arc;
@@ -96,24 +96,25 @@ impl SessionService {
         without_lease: MinorityReads,
     ) -> Result<ReadView, RequestError> {
         let (agent, ReadPolicy { wait, .. }) = (&self.agent, self.limits.reads);
+        let may_be_stale =
+            consistency == Some(Consistency::Leased) && without_lease == MinorityReads::Allow;
+
         let mut view = newest_view(agent, consistency, wait).await;
-        for _ in 1..READ_WAITS_FOR_LEADER {
-            if view.is_ok() || !has_ready_leader(&agent.view().cluster) {
-                break;
-            }
+        let mut waits = 1;
+        while view.is_err() && waits < allowed_waits(&agent.view(), may_be_stale) {
             view = newest_view(agent, consistency, wait).await;
+            waits += 1;
         }
+
         if view.is_err()
             && let Some(why) = without_data(&agent.view())
         {
             return Err(not_ready(why.to_owned()));
         }
-        match (view, consistency, without_lease) {
-            (Ok(view), _, _) => Ok(ReadView { view, is_stale: false }),
-            (Err(MaybeStale), Some(Consistency::Leased), MinorityReads::Allow) => {
-                Ok(ReadView { view: agent.view(), is_stale: true })
-            }
-            (Err(MaybeStale), _, _) => Err(match agent.view().cluster.leader.clone() {
+        match view {
+            Ok(view) => Ok(ReadView { view, is_stale: false }),
+            Err(MaybeStale) if may_be_stale => Ok(ReadView { view: agent.view(), is_stale: true }),
+            Err(MaybeStale) => Err(match agent.view().cluster.leader.clone() {
                 Some(_) if is_behind_with_full_disk(&agent.view()) => disk_full(),
                 None => {
                     with_takeover_advice(no_quorum(consistency), agent.view().cluster.pair.as_ref())
@@ -121,6 +122,17 @@ impl SessionService {
                 Some(leader) => not_confirmed(&leader),
             }),
         }
+    }
+}
+
+/// Returns how often a read waits for `read-wait-ms`. If old data will do, it waits for no election.
+fn allowed_waits(view: &View, may_be_stale: bool) -> u32 {
+    if has_ready_leader(&view.cluster) {
+        READ_WAITS_FOR_LEADER
+    } else if !may_be_stale && expects_leader(&view.cluster) {
+        READ_WAITS_FOR_ELECTION
+    } else {
+        1
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests sessions over an in-memory transport. Each test answers in place of the agent.
 
 use crate::device::registry::Registry;
-use crate::limits::READ_WAITS_FOR_LEADER;
+use crate::limits::{READ_WAITS_FOR_ELECTION, READ_WAITS_FOR_LEADER};
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, Connection, SessionRefusal};
@@ -25,7 +25,9 @@ use quorate_model::management::request::{ClusterRequest, Request};
 use quorate_model::management::server::Server;
 use quorate_model::management::streams::Streams;
 use quorate_model::management::test_server::{ALL_FEATURES, schema, view};
-use quorate_model::management::view::{ClusterState, ClusterView, NodePhase, Transport, View};
+use quorate_model::management::view::{
+    ClusterState, ClusterView, MemberState, NodePhase, Transport, View,
+};
 use quorate_protocols::netconf::hello::capabilities;
 use std::sync::Arc;
 use std::time::Duration;
@@ -406,6 +408,37 @@ async fn a_read_waits_longer_if_there_is_a_leader() {
         let reply = world.receive().await;
         assert!(reply.contains("resource-denied"), "{reply}");
         assert_eq!(began.elapsed().as_secs(), u64::from(waits));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_would_fail_wait_for_an_election() {
+    let read = "<get-config><source><running/></source></get-config>";
+    let confirm = "<commit><persist-id>ticket</persist-id></commit>";
+    for (request, connected, without_lease, waits) in [
+        (read, 2, MinorityReads::Deny, READ_WAITS_FOR_ELECTION),
+        (read, 2, MinorityReads::Allow, 1),
+        (read, 1, MinorityReads::Deny, 1),
+        (confirm, 2, MinorityReads::Allow, READ_WAITS_FOR_ELECTION),
+        (confirm, 1, MinorityReads::Allow, 1),
+    ] {
+        let voter =
+            |number| MemberState { voter: true, active: number < connected, ..Default::default() };
+        let members = (0..3).map(voter).collect();
+        let state = ClusterState { phase: NodePhase::Stale, members, ..ClusterState::default() };
+        let view = View { cluster: Arc::new(ClusterView::new(0, || state)), ..view() };
+        let reads = ReadPolicy { without_lease, ..limits().reads };
+        let limits = SessionLimits { reads, ..limits() };
+
+        let mut world = start_with(&AdmissionControl::default(), limits, view);
+        world.lease.publish(Lease::Until(Timestamp(0)));
+        world.open().await;
+        world.send(HELLO).await;
+
+        let began = tokio::time::Instant::now();
+        world.send(&rpc(request)).await;
+        let reply = world.receive().await;
+        assert_eq!(began.elapsed().as_secs(), u64::from(waits), "{request}: {reply}");
     }
 }
 

@@ -89,9 +89,6 @@ fn a_provisional_change_waits_for_a_lock_and_is_taken_back_if_it_is_refused() {
     let node = &cluster.nodes[2];
     await_status(node, DEGRADED, &["uses a provisional change", "has not accepted it yet"]);
     eventually("a refusal", || (node.status()["transactions"]["failed"] != 0).then_some(()));
-    with(&mut session, "qc:member=\"node-2\"", &edit_config("running", "", &hostname("prepared")))
-        .ok();
-    assert!(node.cluster_command(&["local"]).contains("<hostname>repaired</hostname>"));
     // Other changes of its data do not wait.
     let mut ports =
         Socket::attach(&node.agent, "ports", json!({ "subscriptions": [{ "path": INTERFACES }] }));
@@ -99,6 +96,11 @@ fn a_provisional_change_waits_for_a_lock_and_is_taken_back_if_it_is_refused() {
     with(&mut session, "qc:member=\"node-2\"", &edit_config("running", "", &interface("e9", "")))
         .ok();
     assert!(ports.accept("commit").to_string().contains("e9"));
+    assert!(node.cluster_command(&["local"]).contains("<hostname>repaired</hostname>"));
+
+    // After this edit, the next attempt of the node takes its change back, with or without the lock.
+    with(&mut session, "qc:member=\"node-2\"", &edit_config("running", "", &hostname("prepared")))
+        .ok();
     session.ok(&unlock("running"));
 
     assert_eq!(next_name(&mut socket), (json!("prepared"), Value::Null));

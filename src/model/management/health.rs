@@ -110,6 +110,7 @@ pub fn blocking_alarm(cluster: &ClusterState, own: &[NodeAlarm]) -> Option<Strin
 #[cfg(test)]
 mod tests {
     use super::{ClusterState, MemberState, NodePhase, Policy, expects_leader, why_no_changes};
+    use crate::management::alarms::samples::active_card;
     use crate::management::pair::{CardRole, PairState};
 
     fn cluster(full: &[usize], missing: &[usize], policy: Policy) -> ClusterState {
@@ -138,18 +139,7 @@ mod tests {
         assert!(!expects_leader(&leaderless(&[2], &[3])));
 
         for (role, expected) in [(CardRole::Fencing, true), (CardRole::Waiting, false)] {
-            let pair = PairState {
-                role,
-                partner: None,
-                active: None,
-                obstacle: None,
-                expects_failover: false,
-                fence_failure: None,
-                fence_survivor: None,
-                is_split: false,
-                fences_succeeded: 0,
-                fences_failed: 0,
-            };
+            let pair = PairState { role, ..active_card(None) };
             let card = ClusterState { pair: Some(pair), ..leaderless(&[], &[2, 3]) };
             assert_eq!(expects_leader(&card), expected);
         }

@@ -443,8 +443,12 @@ fn a_recording_does_not_fill_the_disk() {
     agent.await_log("the recording has ended");
     assert!(std::fs::metadata(&file).expect("a recording").len() < 4 << 20);
 
+    // Beside a long log, this change does not fit. Its refusal begins the snapshot that frees the log.
+    eventually("space for a large change", || {
+        session.request(&blob(3_000_000)).is_ok().then_some(())
+    });
+
     // If there is no space even for its beginning, the agent runs without a recording.
-    session.ok(&blob(3_000_000));
     drop(session);
     assert!(agent.terminate().success());
     std::fs::remove_file(&file).expect("removed");

@@ -159,6 +159,29 @@ fn each_seed_comes_back_without_its_volume() {
     check_ledgers(&cluster, &ledgers);
 }
 
+/// Too few of the voters that the learner knows are left to confirm its removal.
+#[test]
+fn a_removed_learner_rejoins_after_the_voters_were_replaced() {
+    let mut cluster = formed(2);
+    start_learners(&mut cluster, 1);
+    await_members(&cluster, 4);
+
+    for replaced in [2, 3] {
+        cluster.nodes[3].agent.kill();
+        await_members(&cluster, 3);
+        for node in 0..replaced {
+            lose_volume(&mut cluster.nodes[node]);
+            start(&mut cluster, &[node]);
+            await_members(&cluster, 3);
+        }
+        cluster.session(0).edit("running", &routes([replaced.try_into().unwrap()])).ok();
+
+        start(&mut cluster, &[3]);
+        await_members(&cluster, 4);
+        cluster.await_same_data();
+    }
+}
+
 #[test]
 fn two_empty_seeds_wait_for_the_third_and_follow_its_takeover() {
     let mut cluster = formed(300);

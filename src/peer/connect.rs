@@ -1,6 +1,7 @@
 //! Connects to other members, and connects again when a connection was lost.
 
 use super::authority::MemberName;
+use super::doubt::is_removal_proved;
 use super::frame::{self, FrameError};
 use super::greeting::{ConnectionPurpose, Greeting, Opening, PeerMismatch, TAKEN_OVER, one_line};
 use super::link::{LinkIdentity, LinkStage};
@@ -248,9 +249,7 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
         let TakeoverNews { fork, side } = **news;
         shared.events.tell(PeerEvent::TakenOver { by: member, fork, side }).await;
     }
-    if let DialError::Removed(_) = error
-        && shared.links.is_removed(member)
-    {
+    if shows_removal(shared, peer, &error).await {
         let (from, message) = (member, PeerMessage::Removed);
         shared.events.tell(PeerEvent::Message { from, message, room: None }).await;
     }
@@ -263,6 +262,20 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
             false,
         );
     }
+}
+
+/// Returns whether this node must believe after an error that it was removed.
+async fn shows_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
+    if let DialError::Removed(_) = error {
+        if shared.links.is_removed(peer.incarnation) {
+            return true;
+        }
+        shared.tell_refusal(peer.incarnation, error.to_string());
+    }
+
+    // After `Tls`, the successor of the member may be at its address.
+    matches!(error, DialError::Removed(_) | DialError::Tls(_))
+        && is_removal_proved(shared, &peer.address).await
 }
 
 /// Connects to a member at its known address or, if it is not there, at the next one of `contacts`.

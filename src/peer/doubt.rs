@@ -8,12 +8,15 @@
 //! majority could have removed it. A node decides in the same way whether it was removed itself.
 
 use super::PeerEvent;
+use super::authority::MemberName;
 use super::link::{LinkIdentity, Links};
+use super::seeds::{Question, SeedReply};
+use super::server::PeerContext;
 use crate::limits::PEER_DOUBT_MS;
 use quorate_cluster::agent::effects::MemberList;
 use quorate_model::base::ids::{Digest, Incarnation};
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The time that the other members have to connect.
 const DOUBT_TIMEOUT: Duration = Duration::from_millis(PEER_DOUBT_MS);
@@ -47,6 +50,7 @@ impl Opinion {
         };
         let is_member = |of: Incarnation| log.members.iter().any(|known| known.incarnation == of);
         let (mut agree, mut contradict) = (usize::from(names(log)), 0);
+        let mut heard = vec![peer];
         for (greeter, list) in greetings {
             if *greeter == peer || !is_member(*greeter) {
                 continue;
@@ -56,18 +60,40 @@ impl Opinion {
                 agree += 1;
             } else if peer.0 < list.next_incarnation {
                 contradict += 1;
+            } else {
+                continue;
             }
+            heard.push(*greeter);
         }
-        Self::new(log, agree, contradict).without_learners(log, |it| {
-            it == peer || greetings.iter().any(|(greeter, _)| *greeter == it)
-        })
+
+        Self::new(log, agree, contradict).without_learners(log, &heard)
     }
 
-    /// Leaves out the learners that are away, because they have no part in a removal. Otherwise, a majority of the voters
-    /// might never be enough.
-    fn without_learners(self, log: &MemberList, is_there: impl Fn(Incarnation) -> bool) -> Self {
-        let away = log.learners.iter().filter(|it| !is_there(**it)).count();
-        Self { unknown: self.unknown.saturating_sub(away), ..self }
+    /// Counts the members that report the removal of this node, and those that deny it by their link.
+    fn of_removal(
+        log: &MemberList,
+        reporters: &[Incarnation],
+        greetings: &[(Incarnation, MemberList)],
+    ) -> Self {
+        let mut heard = reporters.to_vec();
+        let mut contradict = 0;
+        for (greeter, list) in greetings {
+            // Learners that were away together would keep each other from believing the voters.
+            let knows_no_more = log.learners.contains(greeter) && list.at <= log.at;
+            if !knows_no_more {
+                contradict += 1;
+                heard.push(*greeter);
+            }
+        }
+
+        Self::new(log, reporters.len(), contradict).without_learners(log, &heard)
+    }
+
+    /// Leaves out the learners whose opinion was not `heard`, because they have no part in a removal.
+    /// Otherwise, a majority of the voters might never be enough.
+    fn without_learners(self, log: &MemberList, heard: &[Incarnation]) -> Self {
+        let silent = log.learners.iter().filter(|it| !heard.contains(it)).count();
+        Self { unknown: self.unknown.saturating_sub(silent), ..self }
     }
 
     /// Returns whether the statement is accepted. It is accepted immediately if the unknown
@@ -145,15 +171,34 @@ impl Links {
         removals.entry(reported_by).or_insert_with(Instant::now);
         removals.retain(|member, _| log.members.iter().any(|known| known.incarnation == *member));
         let since = removals.values().min().map_or(Duration::ZERO, Instant::elapsed);
-        // A member that has a link to this node considers this node a member.
-        let greetings = self.greetings();
-        let opinion = Opinion::new(&log, removals.len(), greetings.len());
-        opinion
-            .without_learners(&log, |it| {
-                removals.contains_key(&it) || greetings.iter().any(|(greeter, _)| *greeter == it)
-            })
-            .holds(since)
+
+        let reporters = Vec::from_iter(removals.keys().copied());
+        Opinion::of_removal(&log, &reporters, &self.greetings()).holds(since)
     }
+
+    /// Returns whether a connected member considers this node a member.
+    fn is_removal_disputed(&self) -> bool {
+        Opinion::of_removal(&self.roster.list(), &[], &self.greetings()).contradict > 0
+    }
+}
+
+/// Returns whether the node at this address proves the secret and says that this node was removed,
+/// and no member disputes that in the waiting time. Most of the members that this node knows may have
+/// been replaced, and then they can never confirm it.
+pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bool {
+    let Some(secret) = shared.terms.secret else { return false };
+    if shared.links.is_removal_disputed() {
+        return false;
+    }
+
+    let MemberName { lineage, incarnation, .. } = shared.own.name;
+    let reply = Box::pin(secret.ask(address, Question::Removal(lineage, incarnation))).await;
+    if !matches!(reply, Ok(SeedReply::Removed)) {
+        return false;
+    }
+
+    sleep(DOUBT_TIMEOUT).await;
+    !shared.links.is_removal_disputed()
 }
 
 #[cfg(test)]
@@ -216,6 +261,46 @@ mod tests {
         check(&[1, 2, 3, LEARNER, LEARNER + 1], &[], (false, true));
         check(&[1, 2, 3, 4, 5, LEARNER], &[], (false, false));
         check(&[1, 2, 3, LEARNER], &[(LEARNER, list(9, &[2, 3, LEARNER]))], (false, false));
+    }
+
+    #[test]
+    fn learners_that_were_away_do_not_keep_a_new_voter_out() {
+        let log = [2, 3, 4, 5, LEARNER, LEARNER + 1];
+        let away = |learner| (learner, MemberList { next_incarnation: 1, ..list(5, &log) });
+        let told = |voter| (voter, list(9, &[1, 2, 3, LEARNER, LEARNER + 1]));
+
+        check(&log, &[told(2), told(3), away(LEARNER), away(LEARNER + 1)], (true, true));
+        check(&log, &[told(2), away(LEARNER), away(LEARNER + 1)], (false, false));
+    }
+
+    /// Checks whether a learner believes its removal, immediately and after the waiting time. Its
+    /// log ends at 5, and `linked` has the members with a link and the ends of their logs.
+    #[track_caller]
+    fn check_removal(reporters: &[u64], linked: &[(u64, u64)], expected: (bool, bool)) {
+        let members = [1, 2, 3, LEARNER, LEARNER + 1, LEARNER + 2];
+        let mut log = list(5, &members);
+        log.learners.pop();
+        let reporters = Vec::from_iter(reporters.iter().copied().map(Incarnation));
+        let greetings =
+            Vec::from_iter(linked.iter().map(|(it, at)| (Incarnation(*it), list(*at, &members))));
+
+        let opinion = Opinion::of_removal(&log, &reporters, &greetings);
+        let found = (opinion.holds(Duration::ZERO), opinion.holds(DOUBT_TIMEOUT));
+        assert_eq!(found, expected, "{opinion:?}");
+    }
+
+    #[test]
+    fn learners_that_were_removed_together_believe_a_majority_of_the_voters() {
+        let away = [(LEARNER, 5), (LEARNER + 1, 4)];
+
+        check_removal(&[1, 2], &away, (true, true));
+        check_removal(&[1], &away, (false, false));
+    }
+
+    #[test]
+    fn voters_and_learners_with_a_newer_log_dispute_a_removal() {
+        check_removal(&[1, 2], &[(LEARNER, 6), (LEARNER + 1, 6)], (false, false));
+        check_removal(&[1, LEARNER], &[(2, 5), (3, 4)], (false, false));
     }
 
     #[test]

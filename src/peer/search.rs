@@ -212,7 +212,8 @@ impl Search<'_> {
             | SeedReply::Token(_)
             | SeedReply::Refused(_)
             | SeedReply::Lineage(_)
-            | SeedReply::Meeting(_) => Ok(SeedState::Member),
+            | SeedReply::Meeting(_)
+            | SeedReply::Removed => Ok(SeedState::Member),
         }
     }
 

@@ -4,6 +4,7 @@
 use super::capacity::Capacity;
 use super::greeting::{brief, one_line};
 use super::join::{ANSWER_TIMEOUT, ExportedSecret, JoinContext, STEP_TIMEOUT, connect};
+use super::roster::Standing;
 use super::server::PeerContext;
 use super::tls::seed_client;
 use super::{frame, meeting};
@@ -14,7 +15,7 @@ use crate::runtime::tasks::boxed;
 use anyhow::{Context, bail};
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::replication::message::Invitee;
-use quorate_model::base::ids::{Digest, Lineage};
+use quorate_model::base::ids::{Digest, Incarnation, Lineage};
 use quorate_model::base::token::JoinToken;
 use quorate_model::management::split::Side;
 use quorate_model::management::view::ClusterState;
@@ -64,6 +65,8 @@ pub(super) enum Question {
     Lineage(Option<Visitor>),
     /// Asks a member of another lineage for its side. Earlier programs do not answer.
     Meeting(Side),
+    /// Asks whether this member of this lineage was removed. Earlier programs do not answer.
+    Removal(Lineage, Incarnation),
 }
 
 /// A member that compares its lineage with that of a seed.
@@ -87,6 +90,7 @@ pub(super) enum SeedReply {
     Refused(String),
     Lineage(Lineage),
     Meeting(Side),
+    Removed,
 }
 
 impl ClusterSecret {
@@ -124,7 +128,8 @@ impl ClusterSecret {
             SeedReply::Searching { .. }
             | SeedReply::Member
             | SeedReply::Lineage(_)
-            | SeedReply::Meeting(_) => {
+            | SeedReply::Meeting(_)
+            | SeedReply::Removed => {
                 bail!("it is no member any more")
             }
         }
@@ -227,6 +232,11 @@ pub(super) async fn serve(
         let wish = match question {
             Question::Token(wish) => wish,
             Question::State | Question::Reminder(_) => return SeedReply::Member,
+            Question::Removal(lineage, member) => {
+                let is_removed = lineage == shared.own.name.lineage
+                    && shared.roster.standing(member) == Standing::Removed;
+                return if is_removed { SeedReply::Removed } else { SeedReply::Member };
+            }
             Question::Meeting(visitor) => {
                 return SeedReply::Meeting(meeting::receive_visitor(shared, &visitor));
             }

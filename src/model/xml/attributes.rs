@@ -87,7 +87,7 @@ pub(super) fn next_attribute<'a>(
 /// Returns the value of an attribute with references resolved and white space normalized (3.3.3).
 /// The error is the reason why the value is not well-formed.
 pub(super) fn value(written: &str) -> Result<Cow<'_, str>, &'static str> {
-    let special = |byte: u8| (byte == b'&') | (byte == b'<') | (byte < b' ');
+    let special = |word: characters::Word| word.has(b'&') | word.has(b'<') | word.has_below(b' ');
     if !characters::any(written.as_bytes(), special) {
         return Ok(Cow::Borrowed(written));
     }

@@ -5,36 +5,54 @@ pub(super) fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r')
 }
 
-/// Returns whether `found` is true for any of the bytes.
-///
-/// To be fast, this function checks whole blocks of bytes: some bytes twice, and also bytes after
-/// the first match. So `found` must be cheap and free of side effects, should not branch, and must
-/// be false for a space.
-#[inline]
-pub(super) fn any(bytes: &[u8], found: impl Fn(u8) -> bool) -> bool {
-    let in_block = |block: &[u8; BLOCK]| block.iter().fold(false, |hit, byte| hit | found(*byte));
-    if let Some(last) = bytes.last_chunk() {
-        let (chunks, _) = bytes.as_chunks();
-        return chunks.iter().any(in_block) || in_block(last);
+/// Eight bytes that are checked at once. A loop over single bytes would be slow, because the release
+/// build optimizes for size when it links, and then makes no SIMD instructions.
+#[derive(Clone, Copy)]
+pub(super) struct Word(u64);
+
+impl Word {
+    #[inline]
+    fn of(bytes: [u8; 8]) -> Self {
+        Self(u64::from_ne_bytes(bytes))
     }
-    match ends::<16>(bytes).or_else(|| ends::<8>(bytes)).or_else(|| ends::<4>(bytes)) {
-        Some(block) => in_block(&block),
-        None => bytes.iter().any(|byte| found(*byte)),
+
+    /// Returns whether one of the bytes has this value.
+    #[inline]
+    pub(super) fn has(self, byte: u8) -> bool {
+        Self(self.0 ^ Self::of([byte; 8]).0).has_below(1)
+    }
+
+    /// Returns whether one of the bytes is less than `limit`, which must be at most 0x80. Such a
+    /// byte borrows in the subtraction, and so gets a high bit that it did not have.
+    #[inline]
+    pub(super) fn has_below(self, limit: u8) -> bool {
+        let difference = self.0.wrapping_sub(Self::of([limit; 8]).0);
+        difference & !self.0 & Self::of([0x80; 8]).0 != 0
     }
 }
 
-/// The number of bytes in one block. Compilers turn a loop of this length into a few SIMD
-/// instructions.
-const BLOCK: usize = 32;
-
-/// Returns the first and the last `N` bytes, padded with spaces. Together, these are all bytes of a
-/// text of up to `2 * N` bytes.
+/// Returns whether `found` is true for any word of the bytes.
+///
+/// Some bytes are in two words, and a short text is padded with spaces. So `found` must be false for
+/// a space.
 #[inline]
-fn ends<const N: usize>(bytes: &[u8]) -> Option<[u8; BLOCK]> {
-    let mut block = [b' '; BLOCK];
-    *block.first_chunk_mut::<N>()? = *bytes.first_chunk()?;
-    *block.get_mut(N..)?.first_chunk_mut::<N>()? = *bytes.last_chunk()?;
-    Some(block)
+pub(super) fn any(bytes: &[u8], found: impl Fn(Word) -> bool) -> bool {
+    let (words, _) = bytes.as_chunks();
+    words.iter().any(|word| found(Word::of(*word))) || found(last_word(bytes))
+}
+
+/// Returns the last eight bytes, or a word with all bytes of a shorter text.
+#[inline]
+fn last_word(bytes: &[u8]) -> Word {
+    if let Some(last) = bytes.last_chunk() {
+        return Word::of(*last);
+    }
+    if let (Some([a, b, c, d]), Some([e, f, g, h])) = (bytes.first_chunk(), bytes.last_chunk()) {
+        return Word::of([*a, *b, *c, *d, *e, *f, *g, *h]);
+    }
+
+    let at = |index: usize| bytes.get(index).copied().unwrap_or(b' ');
+    Word::of([at(0), at(1), at(2), b' ', b' ', b' ', b' ', b' '])
 }
 
 /// Returns whether a document may contain the character, literally or as a reference (2.2).
@@ -121,6 +139,24 @@ pub(super) fn reference(name: &str) -> Option<char> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn words_find_exactly_the_wanted_bytes_at_every_position() {
+        let wanted = |word: Word| word.has_below(b' ') | word.has(b'<') | word.has(0xEF);
+        assert!(!any(b"", wanted));
+
+        for filler in [b' ', b'=', 0x80, 0xEE, 0xFF] {
+            for length in 1..=17 {
+                for (at, byte) in (0..length).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
+                    let mut bytes = vec![filler; length];
+                    bytes[at] = byte;
+
+                    let expected = matches!(byte, ..b' ' | b'<' | 0xEF);
+                    assert_eq!(any(&bytes, wanted), expected, "{bytes:?}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn names_follow_the_xml_recommendation() {

@@ -1,6 +1,6 @@
 //! Writes well-formed XML. The texts can contain any characters.
 
-use super::characters;
+use super::characters::{self, Word};
 
 /// The place of a text. It determines which characters must be escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,13 +116,13 @@ pub fn push_text(out: &mut Vec<u8>, text: &str) {
 /// U+FFFD.
 #[inline]
 pub(super) fn escape(text: &str, escaping: Escaping, push: impl FnMut(&str)) {
-    let special = |byte: u8| {
-        (byte < b' ')
-            | (byte == b'<')
-            | (byte == b'>')
-            | (byte == b'&')
-            | (byte == b'"')
-            | (byte == 0xEF)
+    let special = |word: Word| {
+        word.has_below(b' ')
+            | word.has(b'<')
+            | word.has(b'>')
+            | word.has(b'&')
+            | word.has(b'"')
+            | word.has(0xEF)
     };
     let mut push = push;
     if characters::any(text.as_bytes(), special) {

@@ -18,7 +18,7 @@ impl<'a> Reader<'a> {
     /// Adds the character data that was read last. Returns whether it was not empty.
     pub(super) fn add_text(&mut self, from: usize, pending: bool) -> Result<bool, XmlError> {
         let piece = self.markup(from, 0, 0);
-        let special = |byte: u8| (byte == b'>') | (byte == b'\r');
+        let special = |word: characters::Word| word.has(b'>') | word.has(b'\r');
         let special = characters::any(piece.as_bytes(), special);
         if self.depth > 0 && !special {
             return Ok(self.add_piece(piece, pending));

@@ -35,9 +35,9 @@ impl Device {
         &self,
         user: &str,
         demand: &Demand,
-        is_wanted: impl Fn(NodeId) -> bool,
+        is_wanted: impl Fn(NodeId) -> bool + Sync,
     ) -> GatheredState {
-        self.gather_from(user, demand, is_wanted, |_| true).await
+        self.gather_from(user, demand, &is_wanted, &|_| true).await
     }
 
     /// Returns the state that `demand` needs, without the providers of other applications whose
@@ -54,7 +54,7 @@ impl Device {
 
         let is_asked =
             |provider: &Provider| provider.link.name() == application || !provider.has_keys();
-        Some(self.gather_from(user, demand, |_| true, is_asked).await)
+        Some(self.gather_from(user, demand, &|_| true, &is_asked).await)
     }
 
     fn has_keyed_provider(&self, application: &str) -> bool {
@@ -62,13 +62,14 @@ impl Device {
         providers.iter().any(|provider| provider.link.name() == application && provider.has_keys())
     }
 
-    /// Does the same as `gather`, with only the providers that `is_asked` accepts.
+    /// Does the same as `gather`, with only the providers that `is_asked` accepts. It is not
+    /// generic, because each caller would add a copy of all this code to the program.
     pub(super) async fn gather_from(
         &self,
         user: &str,
         demand: &Demand,
-        is_wanted: impl Fn(NodeId) -> bool,
-        is_asked: impl Fn(&Provider) -> bool,
+        is_wanted: &(dyn Fn(NodeId) -> bool + Sync),
+        is_asked: &(dyn Fn(&Provider) -> bool + Sync),
     ) -> GatheredState {
         let StateWorker { schema, seed, .. } = &self.worker;
         let needs = |node: &NodeId| demand.needs(schema, *node) && is_wanted(*node);

@@ -99,7 +99,7 @@ impl Device {
         &self,
         reader: PageReader<'_>,
         demand: &Demand,
-        is_wanted: impl Fn(NodeId) -> bool,
+        is_wanted: impl Fn(NodeId) -> bool + Sync,
         wanted: &WantedPages,
     ) -> GatheredState {
         let schema = &*self.worker.schema;
@@ -107,7 +107,7 @@ impl Device {
         let is_other = |provider: &Provider| {
             !lists.iter().any(|list| std::ptr::eq(Arc::as_ptr(&list.provider), provider))
         };
-        let mut state = self.gather_from(reader.user, demand, is_wanted, is_other).await;
+        let mut state = self.gather_from(reader.user, demand, &is_wanted, &is_other).await;
 
         // Entries from another source have no place in the order of a provider.
         let is_shared = |list: &PagedList| {

@@ -161,6 +161,30 @@ fn a_member_that_was_removed_while_stopped_ends_at_its_next_start() {
 }
 
 #[test]
+fn a_removal_that_too_few_members_confirm_is_shown_until_enough_do() {
+    let mut cluster = Cluster::start(4);
+    cluster.nodes[3].agent.kill();
+    cluster.nodes[0].cluster_command(&["remove", "node-3"]);
+    eventually("the removal on the second member", || {
+        (cluster.members(1) == names(&[0, 1, 2])).then_some(())
+    });
+    cluster.nodes[1].pause();
+    cluster.nodes[2].pause();
+
+    cluster.nodes[3].spawn_with(&[]);
+    cluster.ready(3);
+    eventually("the reason in the status", || {
+        let status = cluster.nodes[3].try_status()?;
+        let first = status["member"].as_array()?.iter().find(|it| it["name"] == "node-0")?;
+        first["refused"].as_str()?.contains("node-3 was removed from the cluster").then_some(())
+    });
+
+    cluster.nodes[1].resume();
+    let log = cluster.nodes[3].agent.await_end();
+    assert!(log.contains("this node was removed from its cluster"), "{log}");
+}
+
+#[test]
 fn a_token_is_valid_for_one_node_of_one_cluster_and_for_limited_time() {
     let mut cluster = Cluster::start(1);
     let used = cluster.nodes[0].token();

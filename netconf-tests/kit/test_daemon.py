@@ -1,18 +1,25 @@
 """Follows the page Drive a daemon."""
 
 import contextlib
+import http.client
 import os
 import re
 import signal
 import socket
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+from ncclient import manager
 from quorate_pytest import wait_until
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "src/docs/drive-a-daemon.md"
+BLOCKS = re.findall(r"(?:`([\w/.]+)`:\n\n)?```(\w+)\n(.*?)```", PAGE.read_text(), re.DOTALL)
+N3 = "127.0.0.13"
 
 
 def run(command, folder):
@@ -53,18 +60,100 @@ def kill_all(folder):
                 os.kill(pid, signal.SIGKILL)
 
 
-def test_each_command_prints_what_the_page_shows(tmp_path_factory):
+@pytest.fixture
+def folder(tmp_path_factory):
     folder = tmp_path_factory.mktemp("d")
-    blocks = re.findall(r"(?:`([\w/.]+)`:\n\n)?```(\w+)\n(.*?)```", PAGE.read_text(), re.DOTALL)
-    assert len(blocks) > 8
+    yield folder
+    kill_all(folder)
+    wait_until(lambda: not any(listens(f"127.0.0.1{it}", 8840) for it in (1, 2, 3)))
+    wait_until(lambda: not listens("127.0.0.10", 9000))
 
-    try:
-        for name, language, text in blocks:
-            if language == "console":
-                for step in re.split(r"^\$ ", text, flags=re.MULTILINE)[1:]:
-                    type_in(*step.split("\n", 1), folder)
-            elif name:
-                (folder / name).parent.mkdir(exist_ok=True)
-                (folder / name).write_text(text)
-    finally:
-        kill_all(folder)
+
+def follow(blocks, folder):
+    for name, language, text in blocks:
+        if language == "console":
+            for step in re.split(r"^\$ ", text, flags=re.MULTILINE)[1:]:
+                type_in(*step.split("\n", 1), folder)
+        elif name:
+            (folder / name).parent.mkdir(exist_ok=True)
+            (folder / name).write_text(text)
+
+
+def add_service(name, port):
+    """Commits a service on n1, and returns the reply."""
+    login = {"username": "admin", "password": "tutorial", "hostkey_verify": False}
+    service = f"<name>{name}</name><port>{port}</port><server>127.0.0.10:9000</server>"
+    config = (
+        f'<config><proxy xmlns="urn:example:proxy"><service>{service}</service></proxy></config>'
+    )
+
+    with manager.connect(host="127.0.0.11", port=8340, **login) as n1:
+        n1.edit_config(target="candidate", config=config)
+        return n1.commit().xml
+
+
+def connection_to(port):
+    # A paused HAProxy lets a client wait for two seconds or longer.
+    return contextlib.closing(http.client.HTTPConnection(N3, port, timeout=1.5))
+
+
+def fetch(connection):
+    connection.request("GET", "/")
+    assert connection.getresponse().read() == b"hello\n"
+
+
+@contextlib.contextmanager
+def undisturbed_clients(port):
+    """Fails if a client sees an error or hangs. One reconnects each time, and one only if told."""
+    ending = threading.Event()
+
+    def keep_fetching(reconnects):
+        with connection_to(port) as connection:
+            while not ending.is_set():
+                fetch(connection)
+                if reconnects:
+                    connection.close()
+
+    with ThreadPoolExecutor() as threads:
+        clients = [threads.submit(keep_fetching, reconnects) for reconnects in (True, False)]
+        try:
+            yield
+        finally:
+            ending.set()
+            for client in clients:
+                client.result()
+
+
+def test_each_command_prints_what_the_page_shows(folder):
+    assert len(BLOCKS) > 8
+    follow(BLOCKS, folder)
+
+
+def test_a_service_that_fails_does_not_disturb_the_others(folder):
+    cluster_start = [language for _, language, _ in BLOCKS].index("console")
+    follow(BLOCKS[: cluster_start + 1], folder)
+    assert "applied=" not in add_service("healthy", 8081)
+    rendered = folder / "n3/haproxy.cfg"
+
+    def retry():
+        before = rendered.stat().st_mtime_ns
+        run("quorate applications --retry proxy --socket n3/netconf.sock", folder)
+        wait_until(lambda: rendered.stat().st_mtime_ns != before, "a retry", timeout_s=60)
+
+    with undisturbed_clients(8081):
+        for port in range(8090, 8095):
+            assert "applied=" not in add_service(f"reload-{port}", port)
+
+        with socket.create_server((N3, 8082)):
+            assert "Address already in use" in add_service("blocked", 8082)
+            for _ in range(4):
+                retry()
+
+            add_service("later", 8083)
+            with connection_to(8083) as later:
+                fetch(later)
+
+        retry()
+        wait_until(lambda: listens(N3, 8082), "the failed service", timeout_s=60)
+        with connection_to(8082) as blocked:
+            fetch(blocked)

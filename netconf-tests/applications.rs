@@ -23,6 +23,7 @@ mod pages;
 mod plant;
 mod ported;
 mod protocol;
+mod remembered;
 mod repairs;
 mod replicated;
 mod required;

@@ -10,6 +10,7 @@ use quorate::{
 };
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -446,4 +447,93 @@ fn a_participant_that_can_repair_gets_the_configuration_until_it_has_applied_it(
         (!session.request("<get/>").raw.contains("<alarm>could not apply")).then_some(())
     });
     assert_eq!(embedded.stop_and_take_calls(), ["repair 1", "repair 1"]);
+}
+
+/// A participant whose hardware can be broken. Its `start` cannot fail unless `start_can_fail` is set.
+#[derive(Clone, Default)]
+struct Card {
+    is_broken: Arc<AtomicBool>,
+    can_repair: bool,
+    start_can_fail: bool,
+    calls: Calls,
+}
+
+impl Card {
+    fn program(&self, hook: &str) -> Result<(), Alarm> {
+        if self.is_broken.load(Ordering::Relaxed) {
+            return Err(Alarm("the bus is busy".to_owned()));
+        }
+        self.calls.lock().unwrap().push(hook.to_owned());
+        Ok(())
+    }
+
+    /// Starts the agent with this participant, and returns whether it has an alarm.
+    fn start_in(&self, embedded: &mut Embedded) -> bool {
+        let registration = Registration::new("card").awaited();
+        embedded.agent =
+            Some(embedded.configured().participant(registration, self.clone()).start().unwrap());
+        has_alarm(embedded)
+    }
+}
+
+impl Participant for Card {
+    fn try_start(&mut self, _: &Configuration) -> Result<(), Alarm> {
+        self.program("start").or_else(|alarm| if self.start_can_fail { Err(alarm) } else { Ok(()) })
+    }
+
+    fn commit(&mut self, _: &Change) -> Result<(), Alarm> {
+        self.program("commit")
+    }
+
+    fn can_repair(&self) -> bool {
+        self.can_repair
+    }
+
+    fn repair(&mut self, _: &Configuration) -> Result<(), Alarm> {
+        self.program("repair")
+    }
+}
+
+fn has_alarm(embedded: &Embedded) -> bool {
+    embedded.session().request("<get/>").raw.contains("<alarm>could not apply")
+}
+
+/// Returns a stopped agent whose participant has failed a commit.
+fn after_failed_commit(card: &Card) -> Embedded {
+    let (directory, calls) = (tempfile::tempdir().unwrap(), Arc::clone(&card.calls));
+    let mut embedded = Embedded { directory, agent: None, deadline: PATIENCE, calls };
+    assert!(!card.start_in(&mut embedded));
+
+    card.is_broken.store(true, Ordering::Relaxed);
+    assert!(embedded.session().edit("running", &interface("a")).raw.contains("applied=\"false\""));
+    embedded.stop();
+    embedded.forget();
+    embedded
+}
+
+#[test]
+fn after_a_restart_only_a_repair_ends_the_failure_of_a_participant_that_has_one() {
+    let card = Card { can_repair: true, ..Card::default() };
+    let mut embedded = after_failed_commit(&card);
+    assert!(card.start_in(&mut embedded));
+    embedded.stop();
+    assert!(card.start_in(&mut embedded));
+
+    card.is_broken.store(false, Ordering::Relaxed);
+    crate::support::eventually("the end of the alarm", || (!has_alarm(&embedded)).then_some(()));
+    embedded.stop();
+    assert!(!card.start_in(&mut embedded));
+    assert_eq!(embedded.stop_and_take_calls(), ["repair", "start"]);
+}
+
+#[test]
+fn without_a_repair_only_a_successful_start_ends_the_failure() {
+    let card = Card { start_can_fail: true, ..Card::default() };
+    let mut embedded = after_failed_commit(&card);
+    assert!(card.start_in(&mut embedded));
+    embedded.stop();
+
+    card.is_broken.store(false, Ordering::Relaxed);
+    assert!(!card.start_in(&mut embedded));
+    assert_eq!(embedded.stop_and_take_calls(), ["start"]);
 }

@@ -2,13 +2,12 @@
 
 pub(crate) mod accounts;
 pub(crate) mod attach;
-pub(crate) mod backlog;
 pub(crate) mod calls;
 pub(crate) mod changed_paths;
 pub(crate) mod changes;
-pub(crate) mod convergence;
 pub(crate) mod copy;
 pub(crate) mod coverage;
+pub(crate) mod delivery;
 pub(crate) mod edits;
 #[cfg(test)]
 mod edits_tests;

@@ -11,6 +11,8 @@ pub(super) enum Bug {
     DeletionsForgotten,
     /// A commit without an answer raises no alarm.
     HangUnnoticed,
+    /// The start of a linked participant ends its failure, although only a repair can.
+    StartEndsFailure,
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::startup::served::NodeModels;
 use super::startup::start::Started;
 use super::startup::users::UsersError;
 use super::startup::{seeds, start, users};
-use crate::device::registry::Registry;
+use crate::device::delivery::registry::Registry;
 use crate::frontend::application::ApplicationService;
 use crate::frontend::monitor::Monitor;
 use crate::limits::RESUME_FINISH_MS;

@@ -8,7 +8,7 @@ use super::linked::server::LinkedSocket;
 use super::node::RunningNode;
 use super::startup::compiled::Compiler;
 use super::startup::served::NodeModels;
-use super::startup::start::Registered;
+use crate::device::delivery::linked::Registered;
 use crate::limits::RESUME_WAIT_S;
 use crate::runtime::disk::{OpenError, RealDisk};
 use crate::runtime::{allocator, clock};

@@ -1,8 +1,8 @@
 //! The way to one connected application: sends it requests, and hands out their responses.
 
+use super::delivery::record::ApplicationRecord;
 use super::output::QueuedMessage;
 use super::progress::Progress;
-use super::record::ApplicationRecord;
 use crate::application::message::{self, ResponsePiece};
 use crate::limits::{REPLY_TRANSPORT_MS, REPLY_WAIT_S};
 use crate::runtime::fair_queue::QueuePermit;

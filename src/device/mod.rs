@@ -3,22 +3,16 @@
 
 mod adoption;
 mod copies;
+pub(crate) mod delivery;
 mod gathering;
 pub(crate) mod handler;
 pub(crate) mod link;
 pub(crate) mod logins;
-pub(crate) mod mailbox;
 mod offered;
-pub(crate) mod order;
 pub(crate) mod output;
 pub(crate) mod pages;
 pub(crate) mod progress;
 mod provider;
-pub(crate) mod receipts;
-pub(crate) mod record;
-pub(crate) mod registry;
-mod remembered;
-mod reporting;
 pub(crate) mod traces;
 mod watching;
 

@@ -103,5 +103,3 @@ pub(crate) const APPLICATIONS_STORE_MS: u64 = 1_000;
 pub(crate) const REPORTED_PATHS_BYTES_MAX: usize = 32 << 10;
 /// Milliseconds between two reports about applications, at least.
 pub(crate) const APPLICATIONS_REPORT_PAUSE_MS: u64 = 20;
-/// Milliseconds between two checks whether the repair of a linked participant is due.
-pub(crate) const LINKED_REPAIR_LOOK_MS: u64 = 100;

@@ -47,7 +47,9 @@ use self::write::startup::Startup;
 use crate::application::home_target::HomeTransport;
 use crate::credentials::private_keys::KeyLeafs;
 use crate::device::Device;
-use crate::device::registry::Registry;
+use crate::device::delivery::history::RunningHistory;
+use crate::device::delivery::registry::Registry;
+use crate::device::delivery::watch;
 use crate::limits::WRITE_STALL_TIMEOUT_S;
 use crate::runtime::admission::AdmissionControl;
 use crate::runtime::computations::{Computations, ThreadHandles};
@@ -231,6 +233,15 @@ impl SessionService {
         }
     }
 
+    /// Returns the revisions of running, for the hooks.
+    pub(crate) fn running_history(&self) -> RunningHistory {
+        RunningHistory {
+            agent: self.agent.clone(),
+            schema: Arc::clone(&self.server.schema),
+            computations: self.computations.clone(),
+        }
+    }
+
     /// Returns the threads for long computations.
     pub(crate) fn computations(&self) -> &Computations {
         &self.computations
@@ -293,7 +304,11 @@ impl SessionService {
             runtime.spawn(boxed(publisher::run(self.clone()))),
             runtime.spawn(boxed(report_hangs(self.agent.clone(), self.shutdown()))),
             runtime.spawn(boxed(alarms::report_alarms(self.clone(), self.shutdown()))),
-            runtime.spawn(boxed(applications::watch::run(self.clone()))),
+            runtime.spawn(boxed(watch::run(
+                self.applications.clone(),
+                self.running_history(),
+                self.shutdown(),
+            ))),
             runtime.spawn(boxed(self.events.clone().keep_durable(self.shutdown()))),
             runtime.spawn(boxed(self.clone().clean_up_access())),
             runtime.spawn(boxed(self.clone().keep_cookie_key())),

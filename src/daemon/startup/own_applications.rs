@@ -2,7 +2,7 @@
 
 use crate::application::attach::Attach;
 use crate::daemon::configuration::Settings;
-use crate::device::registry::Registry;
+use crate::device::delivery::registry::Registry;
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::storage::{Disk, MemberIdentity};
 use quorate_model::yang::schema::Schema;

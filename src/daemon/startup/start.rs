@@ -15,12 +15,12 @@ use crate::daemon::migration::conversion::prepared::{StartData, StartTerms};
 use crate::daemon::migration::dry_run::DryRunner;
 use crate::daemon::migration::handover::HandoverContent;
 use crate::daemon::migration::{conversion, directory, former};
-use crate::daemon::participants::{ParticipantThreads, SharedParticipant};
 use crate::daemon::recorder::RecordedAgent;
 use crate::daemon::recovery::takeover;
 use crate::daemon::snapshots;
 use crate::daemon::space::Space;
-use crate::device::registry::Registry;
+use crate::device::delivery::linked::{ParticipantThreads, Registered};
+use crate::device::delivery::registry::Registry;
 use crate::peer;
 use crate::peer::authority::{Credentials, MemberKey, Proof};
 use crate::peer::{LocalMember, PeerServer, PeerSettings};
@@ -29,6 +29,7 @@ use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
 use crate::runtime::{allocator, memory};
+use crate::service::auth::hashing::new_hash_text;
 use crate::service::events::{EventStream, EventWriter};
 use anyhow::Context;
 use quorate_cluster::agent::effects::MemberList;
@@ -45,7 +46,6 @@ use quorate_cluster::rules::Rules;
 use quorate_cluster::storage::EventLog;
 use quorate_cluster::storage::{Disk, LogOptions, MemberIdentity, Recovered, Reserve, recover};
 use quorate_model::api::hook::ParticipantId;
-use quorate_model::api::participant::Registration;
 use quorate_model::base::advice::{EVENTS_UNREADABLE, LISTEN_LINE, MEMBER_FILE_MISSING};
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::ids::{Incarnation, LogIndex};
@@ -64,15 +64,6 @@ use tokio::sync::mpsc;
 /// The first member of every cluster. It starts as the only voter, and its log begins without a
 /// snapshot. The log of any other member begins with a snapshot.
 pub(in crate::daemon) const FOUNDER: Incarnation = Incarnation(1);
-
-/// A participant with its registration.
-#[derive(Clone)]
-pub(crate) struct Registered {
-    pub(crate) registration: Registration,
-    pub(crate) participant: SharedParticipant,
-    pub(crate) has_pipeline: bool,
-    pub(crate) can_repair: bool,
-}
 
 /// The parts of a node whose agent has been started.
 pub(crate) struct Started {
@@ -275,7 +266,8 @@ pub(crate) fn start(
     });
     let applications =
         super::own_applications::registry(settings, schema, answers, &disk, &identity);
-    let participants = ParticipantThreads::start(participants, schema, &applications)?;
+    let participants =
+        ParticipantThreads::start(participants, schema, &applications, new_hash_text)?;
     let events = EventStream::start(writer)?;
     let clocks = Arc::clone(handle.clocks());
     let mut running = engine::start(Parts {

@@ -10,10 +10,11 @@ use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
 use crate::application::types::{Withheld, check_types};
+use crate::device::delivery::enrolment::Enrolment;
+use crate::device::delivery::follower::Follower;
+use crate::device::delivery::record::ApplicationRecord;
 use crate::device::link::ApplicationLink;
 use crate::device::output::QueuedMessage;
-use crate::device::record::ApplicationRecord;
-use crate::device::registry::Enrolment;
 use crate::device::{Offered, UnconfirmedPush};
 use crate::limits::{
     APPLICATION_ATTACH_TIMEOUT_S, APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX,
@@ -21,7 +22,6 @@ use crate::limits::{
 };
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
-use crate::service::applications::follower::Follower;
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
 use quorate_cluster::level::AMENDMENTS;
@@ -222,8 +222,11 @@ impl ApplicationConnection<'_> {
             };
             let attach = session.work(analyse).await;
             offers = Some(Offers::parse(&sessions.server().schema, params)?);
-            enrolment =
-                Some(sessions.applications().enrol(attach, self.process.and_then(process_name))?);
+            enrolment = Some(sessions.applications().enrol(
+                served,
+                attach,
+                self.process.and_then(process_name),
+            )?);
         }
         let record = match &enrolment {
             Some(enrolment) => Arc::clone(&enrolment.record),
@@ -378,7 +381,8 @@ impl ApplicationConnection<'_> {
         AttachedApplication { user, enrolment, .. }: &AttachedApplication,
     ) -> Parting {
         let Some(enrolment) = enrolment else { return pending().await };
-        let follower = Follower::new(enrolment, &user.link, &user.session);
+        let history = user.session.service().running_history();
+        let follower = Follower::new(enrolment, &user.link, &history, &user.session);
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }
 }

@@ -14,6 +14,7 @@ pub struct Configuration {
     schema: Arc<Schema>,
     tree: Tree,
     revision: Revision,
+    is_stale: bool,
 }
 
 /// A change of the configuration.
@@ -67,7 +68,12 @@ pub struct Author {
 
 /// Makes a configuration. As a method, this would be part of the interface of `quorate`.
 pub fn new_configuration(schema: &Arc<Schema>, tree: Tree, revision: Revision) -> Configuration {
-    Configuration { schema: Arc::clone(schema), tree, revision }
+    Configuration { schema: Arc::clone(schema), tree, revision, is_stale: false }
+}
+
+/// Returns the configuration of a node that has not found its cluster yet.
+pub fn marked_stale(configuration: Configuration) -> Configuration {
+    Configuration { is_stale: true, ..configuration }
 }
 
 /// Makes a change. As a method, this would be part of the interface of `quorate`.
@@ -81,6 +87,13 @@ impl Configuration {
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.revision.0
+    }
+
+    /// Returns whether this whole configuration may lack acknowledged changes, because the node has found
+    /// no leader since its start. The participant gets these changes when there is one.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        self.is_stale
     }
 
     /// Returns the configuration as XML: the content of a `<data>` element.

@@ -44,9 +44,18 @@ pub trait Participant: Send + 'static {
     ///
     /// If a member hears from no other member after its start, it calls `start` after 5 seconds
     /// with the configuration that it has. So an application can set up the links between the
-    /// members.
+    /// members. [`Configuration::is_stale`] is true then.
     fn start(&mut self, configuration: &Configuration) {
         let _ = configuration;
+    }
+
+    /// Does the same, and can fail. The agent calls this one, whose default calls `start`.
+    ///
+    /// # Errors
+    /// The device differs from the configuration. That has the same effect as a failed `commit`.
+    fn try_start(&mut self, configuration: &Configuration) -> Result<(), Alarm> {
+        self.start(configuration);
+        Ok(())
     }
 
     /// Returns additional edits for the change before it is validated, or `None`. The text is the
@@ -105,11 +114,12 @@ pub trait Participant: Send + 'static {
     }
 
     /// Makes the device equal to the whole configuration, which includes removing what is no longer
-    /// configured. After a failed `commit`, the agent calls this until it succeeds: after a second,
-    /// and then with pauses of up to a minute. It is never called while a change is prepared.
+    /// configured. After a failed `commit` or `try_start`, the agent calls this until it succeeds: after a
+    /// second, and then with pauses of up to a minute. It goes on with that after a restart. It is never
+    /// called while a change is prepared.
     ///
-    /// Without it, the alarm of a failed `commit` stays until the next `start`, or until an operator
-    /// ends it.
+    /// Without it, the alarm of a failed `commit` stays until the next successful start, or until an
+    /// operator ends it.
     ///
     /// # Errors
     /// The device still differs from the configuration.

@@ -1,6 +1,6 @@
 //! Asks another member about its applications, and answers such questions (PROTOCOL E5).
 
-use crate::device::receipts::Laggard;
+use crate::device::delivery::receipts::Laggard;
 use crate::runtime::lock;
 use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;

@@ -1,7 +1,21 @@
-//! Lets the applications follow the configuration, and tells clients and members how far they are.
+//! Tells clients and members how far the applications are.
 
-pub(crate) mod follower;
-mod history;
 pub(crate) mod members;
 pub(crate) mod outcome;
-pub(super) mod watch;
+
+use super::ClientSession;
+use crate::application::edits::amendment;
+use crate::device::delivery::follower::AmendmentReader;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::error::RequestError;
+use std::sync::Arc;
+
+impl AmendmentReader for ClientSession {
+    async fn read_amendment(&self, result: String) -> Result<Option<Edit>, RequestError> {
+        let schema = Arc::clone(self.schema());
+        let Some(edit) = self.work(move || amendment(&schema, &result)).await? else {
+            return Ok(None);
+        };
+        self.hashed(edit).await.map(Some)
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
-use crate::device::receipts::{Laggard, Receipt};
+use crate::device::delivery::receipts::{Laggard, Receipt};
 use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
 use crate::service::SessionService;
 use quorate_model::base::ids::Revision;

@@ -1,6 +1,6 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
-use crate::device::receipts::AwaitedRequest;
+use crate::device::delivery::receipts::AwaitedRequest;
 use crate::peer::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::startup::Save;

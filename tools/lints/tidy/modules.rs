@@ -141,6 +141,7 @@ pub(crate) const MODULES: &[Module] = &[
             "datastore",
             "nacm",
             "management",
+            "document",
             "replication",
             "storage",
             "api",

@@ -1,33 +1,32 @@
 //! Keeps the device of one application equal to running, or knows what it lacks.
 //!
-//! The inputs of this state machine are revisions, requests, answers, connections and the time. Its
-//! outputs are the time of the next repair, the deletions that come with a whole content, the outcome
+//! `Delivery` tells it of revisions, requests, answers and connections. It returns
+//! the time of the next repair, the deletions that come with a whole content, the outcome
 //! for a client that waits, and the list of unapplied paths with its alarm.
 
 mod fitness;
 mod schedule;
 mod status;
 mod terms;
-#[cfg(test)]
-mod tests;
 mod unapplied;
 mod versions;
 
 pub(crate) use self::schedule::Occasion;
 pub(crate) use self::status::StoredConvergence;
 pub(crate) use self::terms::Terms;
-pub(crate) use self::unapplied::CommitError;
+pub(super) use self::unapplied::CommitError;
 pub(crate) use self::versions::{RevisionSpan, Version};
 
 use self::fitness::FitnessWatch;
 use self::schedule::RepairSchedule;
 use self::unapplied::{FoundDeletions, UnappliedList, WholeOutcome};
 use self::versions::DeviceVersions;
-use super::attach::Leftovers;
-use super::changed_paths::{ChangedPaths, PathQuery};
-use super::changes::MissedDeletions;
-use super::outline::Outline;
-use super::planted::{Bug, is_planted};
+use super::event::Recall;
+use crate::application::attach::Leftovers;
+use crate::application::changed_paths::{ChangedPaths, PathQuery};
+use crate::application::changes::MissedDeletions;
+use crate::application::outline::Outline;
+use crate::application::planted::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::path_edit::key_path;
@@ -57,6 +56,8 @@ pub(crate) struct Convergence {
     answered: Option<Revision>,
     /// The commits that it has not answered, oldest first.
     open: VecDeque<OpenCommit>,
+    /// The time since which the hooks work on a vote. Revisions wait behind it.
+    voting_since: Option<Timestamp>,
     /// The newest revision that concerned the application when it last missed the deadline of an ok.
     overdue: Option<Revision>,
     failure: Option<Failure>,
@@ -121,16 +122,24 @@ struct Failure {
 
 /// The answer to the oldest open commit.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum CommitOutcome<'a> {
+pub(super) enum CommitOutcome<'a> {
     Applied,
     /// The revision has changed nothing that the application follows, so it was not sent.
     Skipped,
     Failed(CommitError<'a>),
 }
 
+/// The reason for a whole content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WholePurpose {
+    /// The hooks are new, or it stands for revisions.
+    Start,
+    Repair,
+}
+
 /// Whether a whole content may lack acknowledged changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Freshness {
+pub(super) enum Freshness {
     Current,
     Stale,
 }
@@ -143,12 +152,12 @@ impl<'a> CommitOutcome<'a> {
 
 impl Convergence {
     /// Takes the terms of an application that is expected, but not connected.
-    pub(crate) fn expect(&mut self, terms: Terms) {
+    pub(super) fn expect(&mut self, terms: Terms) {
         self.terms = terms;
     }
 
     /// Begins a connection. An unknown `instance` counts as a new process.
-    pub(crate) fn connected(&mut self, terms: Terms, instance: Option<String>) {
+    pub(super) fn connected(&mut self, terms: Terms, instance: Option<String>) {
         if instance.is_none() || instance != self.instance {
             self.versions.inherit();
             self.unapplied.inherit();
@@ -162,7 +171,7 @@ impl Convergence {
     }
 
     /// Begins a connection that gets no changes. For the device, the application stays absent.
-    pub(crate) fn withhold(&mut self, reason: &str) {
+    pub(super) fn withhold(&mut self, reason: &str) {
         let text = format!(
             "gets and checks no configuration until the switch of models, because its generated \
              code is for the new ones, in which {reason}"
@@ -171,13 +180,14 @@ impl Convergence {
     }
 
     /// Notes that the generated code of the absent application does not fit the models.
-    pub(crate) fn refuse(&mut self, reason: &str) {
+    pub(super) fn refuse(&mut self, reason: &str) {
         self.misfit = Some(Misfit::Refused(format!("cannot attach, because {reason}")));
     }
 
-    pub(crate) fn disconnected(&mut self) {
+    pub(super) fn disconnected(&mut self) {
         self.misfit = None;
         self.link = Link::Absent;
+        self.voting_since = None;
         self.pending = None;
         self.versions.interrupt();
         for open in std::mem::take(&mut self.open).into_iter().filter(|_| self.terms.applies) {
@@ -186,7 +196,7 @@ impl Convergence {
     }
 
     /// Notes that a revision concerns the application. `before` is running up to now, if it is known.
-    pub(crate) fn told(&mut self, before: Option<Version>, after: Version) {
+    pub(super) fn told(&mut self, before: Option<Version>, after: Version) {
         if self.wanted.is_none() && self.terms.applies {
             self.versions.set_answered(before);
         }
@@ -198,36 +208,31 @@ impl Convergence {
     }
 
     /// Notes a change of this size during the absence of the application, whether or not it concerns it.
-    pub(crate) fn outlasted(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
+    pub(super) fn outlasted(&mut self, newest: &Tree, bytes: u64, bytes_max: u64) {
         self.versions.outlast(bytes, bytes_max);
         self.wanted.iter_mut().for_each(|wanted| wanted.tree = newest.clone());
     }
 
-    /// Returns the revisions from before the start of the agent that `recalled` needs.
-    pub(crate) fn to_recall(&self) -> Option<RevisionSpan> {
-        self.versions.to_recall()
+    /// Returns the question for the revisions from before the start of the agent, until `recalled`.
+    pub(super) fn to_recall(&self, newest: Version) -> Option<Recall> {
+        Some(Recall { span: self.versions.to_recall()?, outline: self.versions.outline, newest })
     }
 
     /// Returns whether the absent application has applied running, whose outline is not noted yet.
-    pub(crate) fn needs_outline(&self) -> bool {
+    pub(super) fn needs_outline(&self) -> bool {
         let is_in_step = self.wanted.is_none() && self.versions.are_settled();
         self.link == Link::Absent && is_in_step && self.versions.outline.is_none()
     }
 
     /// Notes the outline of running, unless something has happened since `needs_outline`.
-    pub(crate) fn set_outline(&mut self, outline: Outline) {
+    pub(super) fn set_outline(&mut self, outline: Outline) {
         if self.needs_outline() {
             self.versions.outline = Some(outline);
         }
     }
 
-    /// Returns the outline of the configuration in the device, if it is noted.
-    pub(crate) fn outline(&self) -> Option<Outline> {
-        self.versions.outline
-    }
-
     /// Takes those of these revisions that matter. `newest` is set if it differs from one of them.
-    pub(crate) fn recalled(
+    pub(super) fn recalled(
         &mut self,
         found: Vec<Version>,
         is_complete: bool,
@@ -238,20 +243,26 @@ impl Convergence {
         }
     }
 
+    /// Notes since when the hooks work on a vote, or that they no longer do.
+    pub(super) fn set_voting(&mut self, since: Option<Timestamp>) {
+        self.voting_since = since;
+    }
+
     /// Notes that the commit of a change is on its way.
-    pub(crate) fn begin_change(&mut self, now: Timestamp, before: Tree, after: Version) {
+    pub(super) fn begin_change(&mut self, now: Timestamp, before: Tree, after: Version) {
         self.open.push_back(OpenCommit { since: now, after, kind: CommitKind::Change { before } });
     }
 
     /// Notes that the whole content is on its way. Returns the deletions that come with it.
-    pub(crate) fn begin_whole(
+    pub(super) fn begin_whole(
         &mut self,
         now: Timestamp,
         schema: &Schema,
         after: Version,
-        freshness: Freshness,
+        (purpose, freshness): (WholePurpose, Freshness),
     ) -> MissedDeletions {
-        let repair = self.repairs.take().filter(|_| self.wanted.is_none());
+        let occasion = self.repairs.take().unwrap_or(Occasion::Pause);
+        let repair = (purpose == WholePurpose::Repair).then_some(occasion);
         let is_stale = freshness == Freshness::Stale;
         self.versions.interrupt();
         self.versions.outline = None;
@@ -275,7 +286,7 @@ impl Convergence {
     }
 
     /// Returns the paths that `answered` needs for this outcome. Finding them can take long.
-    pub(crate) fn paths_needed(&self, outcome: CommitOutcome<'_>) -> Option<PathQuery> {
+    pub(super) fn paths_needed(&self, outcome: CommitOutcome<'_>) -> Option<PathQuery> {
         let OpenCommit { after, kind, .. } = self.open.front()?;
         let (error, after) = (outcome.error(), after.tree.clone());
         match kind {
@@ -308,7 +319,7 @@ impl Convergence {
     }
 
     /// Takes the answer to the oldest open commit.
-    pub(crate) fn answered(
+    pub(super) fn answered(
         &mut self,
         now: Timestamp,
         schema: &Schema,
@@ -324,8 +335,18 @@ impl Convergence {
         self.unapplied.add_skipped_deletions(&self.terms, after.revision, &paths);
         match kind {
             CommitKind::Change { .. } => self.change_answered(now, after.revision, outcome, paths),
+            CommitKind::Whole { repair: None, .. } if self.outlasts_start(outcome) => {
+                self.link = Link::Following;
+                self.versions = DeviceVersions::default();
+                self.repairs.plan(now, Occasion::Pause);
+            }
             CommitKind::Whole { is_stale, .. } => {
-                self.whole_answered(&after, is_stale, outcome.error(), paths);
+                let (terms, revision) = (&self.terms.clone(), after.revision);
+                let error = outcome.error();
+                self.whole_answered(
+                    WholeOutcome { terms, revision, is_stale, is_repair, error },
+                    paths,
+                );
             }
         }
         self.unapplied.drop_recreated(&self.terms, |path| has(schema, &after, path));
@@ -344,6 +365,8 @@ impl Convergence {
         let revision = after.revision;
         if !is_repair {
             self.pass(after);
+        } else if self.wanted.is_some() {
+            self.versions.set_answered(Some(after));
         }
         if let Some((later, error)) = self.restated.take_if(|(later, _)| *later <= revision)
             && later == revision
@@ -376,13 +399,15 @@ impl Convergence {
         }
     }
 
-    fn whole_answered(
-        &mut self,
-        after: &Version,
-        is_stale: bool,
-        error: Option<CommitError<'_>>,
-        paths: ChangedPaths,
-    ) {
+    /// Returns whether a failure stays although the hooks have started. The `start` of a linked
+    /// participant may have no way to fail, so it proves nothing if there is a `repair`.
+    fn outlasts_start(&self, outcome: CommitOutcome<'_>) -> bool {
+        let needs_repair = self.terms.needs_repair && !is_planted(Bug::StartEndsFailure);
+        needs_repair && self.failure.is_some() && outcome.error().is_none()
+    }
+
+    fn whole_answered(&mut self, outcome: WholeOutcome<'_>, paths: ChangedPaths) {
+        let WholeOutcome { is_stale, error, .. } = outcome;
         self.link = Link::Following;
         self.owes_removal = is_stale && self.terms.applies && self.terms.removes_leftovers();
 
@@ -392,8 +417,6 @@ impl Convergence {
             found.has_gap = versions.has_gap() && self.terms.applies;
             found.is_inherited = versions.is_inherited();
         }
-        let (terms, revision, is_repair) = (&self.terms, after.revision, self.wanted.is_none());
-        let outcome = WholeOutcome { terms, revision, is_stale, is_repair, error };
         self.unapplied.whole_answered(outcome, found);
 
         if error.is_none() {
@@ -440,7 +463,7 @@ impl Convergence {
     }
 
     /// Takes the request `applied`: a later outcome of a revision that the application has answered.
-    pub(crate) fn restate(&mut self, revision: Revision, error: Option<String>) {
+    pub(super) fn restate(&mut self, revision: Revision, error: Option<String>) {
         let is_open = self.open.iter().any(|it| it.after.revision == revision);
         if is_open
             || self.answered.is_none()
@@ -465,7 +488,7 @@ impl Convergence {
     }
 
     /// Plans a repair now, if the application has failed and accepts repairs.
-    pub(crate) fn request_repair(&mut self, now: Timestamp, occasion: Occasion) {
+    pub(super) fn request_repair(&mut self, now: Timestamp, occasion: Occasion) {
         if self.can_be_repaired() {
             self.repairs.plan(now, occasion);
         }
@@ -473,21 +496,21 @@ impl Convergence {
 
     /// Notes that the node has current data. An application that had stale ones can remove its
     /// leftovers now.
-    pub(crate) fn became_current(&mut self, now: Timestamp) {
+    pub(super) fn became_current(&mut self, now: Timestamp) {
         if self.owes_removal && self.failure.is_none() && self.open.is_empty() {
             self.repairs.plan(now, Occasion::Pause);
         }
     }
 
     /// Returns when the next repair is due. It never overtakes a revision.
-    pub(crate) fn repair_due(&self) -> Option<Timestamp> {
+    pub(super) fn repair_due(&self) -> Option<Timestamp> {
         let is_idle = self.link == Link::Following && self.wanted.is_none() && self.open.is_empty();
         self.repairs.due().filter(|_| is_idle)
     }
 
     /// Notes that an ok no longer waits for this revision. Returns false if the application has
     /// answered it, and only its repair takes long.
-    pub(crate) fn miss_deadline(&mut self, revision: Revision) -> bool {
+    pub(super) fn miss_deadline(&mut self, revision: Revision) -> bool {
         let is_missed = !self.has_passed(revision);
         if is_missed {
             self.overdue = Some(self.told);
@@ -496,7 +519,7 @@ impl Convergence {
     }
 
     /// Ends the alarms that no repair can end, because an operator has corrected the device.
-    pub(crate) fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         self.unapplied.clear_missed();
         self.misfit.take_if(|it| matches!(it, Misfit::Refused(_)));
         if !self.can_be_repaired() {

@@ -1,15 +1,16 @@
 //! Single rules of the state machine.
 
-use super::hardware::{Driver, MODULE};
-use super::{Freshness, Revision, World, compile_for_test, json};
-use crate::application::convergence::Occasion;
+use super::hardware::Driver;
+use super::world::{World, schema};
+use crate::application::delivery::{Event, Occasion, WholeContent};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
 use quorate_model::management::view::ApplicationPresence;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 fn world(terms: Value, driver: Driver) -> World {
-    let mut world = World::new(&compile_for_test(&[("m", MODULE)]), terms, driver);
+    let mut world = World::new(&schema(), terms, driver);
     world.run_for(0);
     world
 }
@@ -35,7 +36,7 @@ fn the_pauses_between_repairs_double_up_to_a_minute() {
     let mut world = failing(json!({}), Driver::default());
     let mut pauses = Vec::new();
     for _ in 0..8 {
-        let due = world.machine.repair_due().unwrap();
+        let due = world.machine.due(world.now).unwrap();
         pauses.push(due.ms_since(world.now) / 1000);
         world.now = due;
         while world.step() {}
@@ -46,21 +47,21 @@ fn the_pauses_between_repairs_double_up_to_a_minute() {
 #[test]
 fn a_repeated_change_does_not_shorten_the_rest_after_a_long_repair() {
     let mut world = failing(json!({}), Driver::default());
-    world.now = world.machine.repair_due().unwrap();
+    world.now = world.machine.due(world.now).unwrap();
     world.step();
     world.now = world.now.plus_ms(3000);
     world.step();
 
-    world.machine.request_repair(world.now, Occasion::Change);
-    assert_eq!(world.machine.repair_due(), Some(world.now.plus_ms(30_000)));
-    world.machine.request_repair(world.now, Occasion::Command);
-    assert_eq!(world.machine.repair_due(), Some(world.now));
+    world.handle(Event::RepairWanted(Occasion::Change));
+    assert_eq!(world.machine.due(world.now), Some(world.now.plus_ms(30_000)));
+    world.handle(Event::RepairWanted(Occasion::Command));
+    assert_eq!(world.machine.due(world.now), Some(world.now));
 }
 
 #[test]
 fn the_first_success_after_a_failed_change_ends_the_rest() {
     let mut world = failing(json!({}), Driver::default());
-    world.now = world.machine.repair_due().unwrap();
+    world.now = world.machine.due(world.now).unwrap();
     world.step();
     world.now = world.now.plus_ms(3000);
     world.step();
@@ -78,18 +79,18 @@ fn items_are_repaired_periodically_only_with_consent() {
             json!([{ "path": "/m:c/port" }, { "path": "/m:c/bridge", "form": "items" }]);
         let mut world =
             failing(json!({ "subscriptions": subscriptions, "retry": retry }), Driver::default());
-        assert_eq!(world.machine.repair_due().is_some(), retry);
+        assert_eq!(world.machine.due(world.now).is_some(), retry);
 
         world.driver.fails = false;
         world.commit(ports([1, 2]));
         (0..2).for_each(|_| assert!(world.step()));
         assert_eq!(
-            world.machine.outcome(world.now, Revision(2)),
+            world.machine.device().outcome(world.now, Revision(2)),
             None,
             "the ok waits for the repair"
         );
         while world.step() {}
-        assert_eq!(world.machine.outcome(world.now, Revision(2)), Some(true));
+        assert_eq!(world.machine.device().outcome(world.now, Revision(2)), Some(true));
         assert_eq!(world.shown().alarm, None);
     }
 }
@@ -97,19 +98,19 @@ fn items_are_repaired_periodically_only_with_consent() {
 #[test]
 fn the_outcome_of_an_older_revision_ends_no_alarm() {
     let mut world = failing(json!({}), Driver::default());
-    world.machine.restate(Revision(0), None);
+    world.handle(Event::Restated(Revision(0), None));
     assert!(world.shown().alarm.is_some());
-    world.machine.restate(Revision(1), None);
+    world.handle(Event::Restated(Revision(1), None));
     assert_eq!((world.shown().alarm, listed(&world)), (None, vec![]));
 }
 
 #[test]
 fn a_repair_that_calls_no_hook_does_not_end_a_stated_failure() {
     let mut world = world(json!({}), Driver::new(true, true));
-    world.machine.restate(Revision(0), Some("the card is gone".to_owned()));
-    assert_eq!(world.machine.repair_due(), None);
+    world.handle(Event::Restated(Revision(0), Some("the card is gone".to_owned())));
+    assert_eq!(world.machine.due(world.now), None);
 
-    world.machine.request_repair(world.now, Occasion::Command);
+    world.handle(Event::RepairWanted(Occasion::Command));
     world.run_for(1);
     assert!(world.shown().alarm.is_some());
 }
@@ -121,16 +122,11 @@ fn stale_content_comes_without_deletions_and_is_followed_by_a_repair() {
     world.run_for(0);
     world.disconnect(false);
     world.commit(ports([]));
-    world.connect();
-
-    world.backlog.as_mut().unwrap().pop();
-    let (newest, schema) = (world.newest(), world.schema.clone());
-    let missed = world.machine.begin_whole(world.now, &schema, newest.clone(), Freshness::Stale);
-    world.send([&newest.tree; 2], Some(&missed));
+    world.connect_with(WholeContent { is_stale: true, ..world.running() });
     world.run_for(100);
     assert_eq!(world.driver.differences(&ports([])).len(), 1);
 
-    world.machine.became_current(world.now);
+    world.handle(Event::BecameCurrent);
     world.run_for(0);
     assert!(world.driver.differences(&ports([])).is_empty());
 }
@@ -160,7 +156,7 @@ fn beyond_the_kept_versions_the_missed_deletions_are_unknown() {
     world.run_for(0);
     assert_eq!(listed(&world), [(UnappliedCause::Missed, UnappliedChange::Unknown)]);
 
-    world.machine.forget();
+    world.handle(Event::Forgotten);
     assert_eq!(listed(&world), []);
 }
 

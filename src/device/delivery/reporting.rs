@@ -15,7 +15,7 @@ use std::sync::Arc;
 impl Registry {
     /// Returns the applications that matter to the other members. The applied revision changes with each
     /// commit, so it is stated only while another member is stuck.
-    pub(crate) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
+    pub(super) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
         let (newest, records) = {
             let state = lock(&self.state);
             let records = state.with_waits().map(|(record, wait)| (Arc::clone(record), wait));
@@ -35,7 +35,7 @@ impl Registry {
             let report = ApplicationReport {
                 name: String::new(),
                 wait_ms: wait.and_then(|wait| wait.as_millis().try_into().ok()),
-                has_failed: record.with(|it, _| it.can_be_repaired()),
+                has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
                 unapplied: first_paths(shown.unapplied, &mut bytes_left),
             };
@@ -55,7 +55,7 @@ impl Registry {
     ) -> DeviceMarks {
         let mut paths = Vec::new();
         for record in lock(&self.state).records() {
-            record.with(|it, _| paths.extend(it.uncreated().map(str::to_owned)));
+            record.device(|it, _| paths.extend(it.uncreated().map(str::to_owned)));
         }
         if paths.is_empty() {
             return DeviceMarks::new();

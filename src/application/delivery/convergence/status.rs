@@ -30,7 +30,7 @@ pub(crate) struct StoredConvergence {
 
 impl Convergence {
     /// Returns the state after a restart.
-    pub(crate) fn of_stored(stored: StoredConvergence) -> Self {
+    pub(in crate::application::delivery) fn of_stored(stored: StoredConvergence) -> Self {
         let StoredConvergence { instance, versions, failure, unapplied, overdue } = stored;
         let versions = DeviceVersions::of_stored(versions);
         Self { instance, versions, failure, unapplied, overdue, ..Self::default() }
@@ -43,12 +43,29 @@ impl Convergence {
             versions: self.versions.stored(newest, self.link != Link::Absent),
             failure: self.failure.clone(),
             unapplied: self.unapplied.clone(),
-            overdue: self.overdue.or(self.hanging(now).map(|it| it.after.revision)),
+            overdue: self.overdue.or(self.hanging(now)),
         }
     }
 
+    /// Returns the state of a linked participant for the disk, if it has failed. It starts with the
+    /// agent, so it needs no revisions.
+    pub(crate) fn stored_failure(&self) -> Option<StoredConvergence> {
+        Some(StoredConvergence {
+            instance: None,
+            versions: DeviceVersions::default().stored(None, true),
+            failure: Some(self.failure.clone()?),
+            unapplied: self.unapplied.clone(),
+            overdue: None,
+        })
+    }
+
+    /// Returns whether the hooks are there, and get changes.
+    pub(in crate::application::delivery) fn is_connected(&self) -> bool {
+        self.link != Link::Absent
+    }
+
     /// Notes that the stored revisions belong to another history, as after a rejoin.
-    pub(crate) fn lose_history(&mut self) {
+    pub(in crate::application::delivery) fn lose_history(&mut self) {
         self.versions.lose();
         self.overdue = self.overdue.map(|_| Revision(0));
         for failure in self.failure.iter_mut() {
@@ -107,17 +124,13 @@ impl Convergence {
         }
     }
 
-    /// Returns whether it waits for current data to remove its leftovers.
-    pub(crate) fn owes_removal(&self) -> bool {
-        self.owes_removal
-    }
-
     /// Returns the paths that the application has named as not created.
     pub(crate) fn uncreated(&self) -> impl Iterator<Item = &str> {
         self.unapplied.uncreated()
     }
 
-    fn has_failed(&self) -> bool {
+    /// Returns whether the hooks have failed with something that the device still lacks.
+    pub(crate) fn has_failed(&self) -> bool {
         self.failure.is_some() || self.unapplied.failed_deletion().is_some()
     }
 
@@ -128,13 +141,21 @@ impl Convergence {
             || self.link == Link::Absent && self.wanted.is_some()
     }
 
-    fn hanging(&self, now: Timestamp) -> Option<&OpenCommit> {
-        let hangs = |it: &&OpenCommit| now.ms_since(it.since) >= self.terms.hang_ms;
-        self.open.front().filter(hangs).filter(|_| !is_planted(Bug::HangUnnoticed))
+    /// Returns the revision for which the hooks have had no answer for too long.
+    fn hanging(&self, now: Timestamp) -> Option<Revision> {
+        let commit = self.open.front().map(|it| (it.since, it.after.revision));
+        let vote = self.voting_since.zip(self.wanted.as_ref().map(|it| it.revision));
+        let (since, revision) = commit.or(vote)?;
+
+        let hangs = now.ms_since(since) >= self.terms.hang_ms && !is_planted(Bug::HangUnnoticed);
+        hangs.then_some(revision)
     }
 
     /// Returns the question whose answer `set_pending` needs, if the present list is outdated.
-    pub(crate) fn pending_needed(&self, now: Timestamp) -> Option<(Version, PathQuery)> {
+    pub(in crate::application::delivery) fn pending_needed(
+        &self,
+        now: Timestamp,
+    ) -> Option<(Version, PathQuery)> {
         let wanted = self.wanted.as_ref().filter(|_| self.versions.held().next().is_some())?;
         let is_known = self.pending.as_ref().is_some_and(|(known, _)| known.is(wanted));
         let query = || PathQuery::Pending {
@@ -144,13 +165,17 @@ impl Convergence {
         (self.is_held_up(now) && !is_known).then(|| (wanted.clone(), query()))
     }
 
-    pub(crate) fn set_pending(&mut self, version: Version, mut paths: ChangedPaths) {
+    pub(in crate::application::delivery) fn set_pending(
+        &mut self,
+        version: Version,
+        mut paths: ChangedPaths,
+    ) {
         paths.deletions.iter_mut().for_each(|it| it.text = String::new());
         self.pending = self.wanted.is_some().then_some((version, paths));
     }
 
     /// Returns the fitness of a required application. Call this regularly.
-    pub(crate) fn fitness(
+    pub(in crate::application::delivery) fn fitness(
         &mut self,
         now: Timestamp,
         newest: Revision,
@@ -160,7 +185,7 @@ impl Convergence {
         let failed = self.failure.as_ref().map(|it| it.first);
         let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
         let condition = match (self.hanging(now), failed) {
-            (Some(open), _) => Condition::Hangs(open.after.revision),
+            (Some(revision), _) => Condition::Hangs(revision),
             (None, Some(revision)) => Condition::Broken(revision),
             (None, None) if is_away => Condition::Broken(newest),
             (None, None) => Condition::Works(self.applied_through(newest)),
@@ -184,7 +209,7 @@ impl Convergence {
         // Every user can read the alarm, so it must not contain the reason.
         let failed = self.failure.as_ref().map(|it| it.last);
         let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
-        let hanging = self.hanging(now).map(|it| it.after.revision);
+        let hanging = self.hanging(now);
         shown.alarm = match (hanging, failed) {
             (Some(revision), _) => Some(format!(
                 "has not answered revision {revision} within {}",

@@ -1,6 +1,6 @@
 //! Holds a commit back until the applications in `after` have answered it.
 
-use super::registry::{Enrolment, Registry};
+use super::enrolment::Enrolment;
 use quorate_model::base::ids::Revision;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// The place of one connection in the order of commits.
 #[derive(Default)]
-pub(crate) struct CommitOrder {
+pub(super) struct CommitOrder {
     /// The applications that are not waited for until they have answered this revision.
     overtaken: BTreeMap<String, Revision>,
 }
@@ -16,13 +16,8 @@ pub(crate) struct CommitOrder {
 impl CommitOrder {
     /// Waits for the turn of an application, and returns the names of those that it overtakes. Half
     /// of its deadline is left for the commit itself, and for a vote behind it.
-    pub(crate) async fn turn(
-        &mut self,
-        registry: &Registry,
-        enrolment: &Enrolment,
-        revision: Revision,
-    ) -> Vec<&String> {
-        let Enrolment { attach, record, .. } = enrolment;
+    pub(super) async fn turn(&mut self, enrolment: &Enrolment, revision: Revision) -> Vec<&String> {
+        let Enrolment { registry, attach, record, .. } = enrolment;
         let deadline = Instant::now() + Duration::from_millis(attach.deadline_ms / 2);
         self.overtaken.retain(|name, missed| !registry.has_passed(name, *missed));
 

@@ -1,10 +1,14 @@
 //! The regular work for the applications: their reports to the other members, the paths that wait for
 //! them, and the file in which the node remembers them.
 
+use super::history::RunningHistory;
+use super::registry::Registry;
+use crate::application::delivery::Inquiry;
 use crate::limits::{APPLICATIONS_REPORT_PAUSE_MS, APPLICATIONS_STORE_MS, REPORT_LOOK_MS};
 use crate::runtime::clock;
+use crate::runtime::handle::AgentHandle;
+use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
-use crate::service::SessionService;
 use quorate_cluster::agent::event::SessionEvent;
 use quorate_cluster::agent::sharing::ShareRequest;
 use quorate_model::base::unapplied::Fitness;
@@ -12,23 +16,22 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Does this work until the shutdown signal.
-pub(in crate::service) async fn run(sessions: SessionService) {
-    let mut shutdown = sessions.shutdown();
+pub(crate) async fn run(applications: Registry, history: RunningHistory, mut shutdown: Shutdown) {
     tokio::select! {
         biased;
         () = shutdown.requested() => {}
-        () = tell_members(&sessions) => {}
-        () = keep_records(&sessions) => {}
+        () = tell_members(&applications, &history.agent) => {}
+        () = complete_records(&applications, &history) => {}
+        () = keep_file(&applications) => {}
     }
 }
 
 /// Passes each change of the applications to the agent, which tells the other members (PROTOCOL E5).
-async fn tell_members(sessions: &SessionService) {
-    let applications = &sessions.applications;
+async fn tell_members(applications: &Registry, agent: &AgentHandle) {
     let mut last_reports = Vec::new();
     loop {
         let (is_alone, is_other_stuck) = {
-            let cluster = sessions.cluster();
+            let cluster = &agent.view().cluster;
             let mut others = cluster.member_applications.iter();
             (
                 cluster.members.len() <= 1,
@@ -40,7 +43,7 @@ async fn tell_members(sessions: &SessionService) {
         if reports != last_reports {
             let event = SessionEvent::Share(ShareRequest::Applications(reports.clone()));
             // An agent that refuses it takes no part in the cluster any more.
-            drop(sessions.agent.ask(event).await);
+            drop(agent.ask(event).await);
             last_reports = reports;
             sleep(Duration::from_millis(APPLICATIONS_REPORT_PAUSE_MS)).await;
         }
@@ -53,28 +56,45 @@ async fn tell_members(sessions: &SessionService) {
     }
 }
 
-async fn keep_records(sessions: &SessionService) {
-    let applications = &sessions.applications;
-    let mut had_any = false;
+/// Answers the inquiries of the records.
+async fn complete_records(applications: &Registry, history: &RunningHistory) {
     loop {
-        if sessions.has_caught_up() {
+        if history.has_caught_up() {
             applications.become_current();
         }
 
+        let is_switch_near = history.schema.offered.get().is_some();
         for (record, attach) in applications.registered() {
-            sessions.recall_versions(&record, &attach).await;
-            sessions.note_outline(&record, &attach).await;
-            if let Some((version, query)) = record.with(|it, now| it.pending_needed(now)) {
-                let paths = sessions.changed_paths(&attach, query).await;
-                record.with(|it, _| it.set_pending(version, paths));
+            while let Some(inquiry) = record.with(|it, now| it.next_inquiry(now, is_switch_near)) {
+                // Under a stream of commits, the pending paths are outdated at once.
+                let is_last = matches!(inquiry, Inquiry::Pending(..));
+                record.handle(history.answer(&attach, inquiry).await);
+                if is_last {
+                    break;
+                }
             }
         }
+        clock::next_multiple(APPLICATIONS_STORE_MS).await;
+    }
+}
 
+async fn keep_file(applications: &Registry) {
+    let mut had_any = false;
+    loop {
         if std::mem::replace(&mut had_any, applications.has_any()) || had_any {
             let applications = applications.clone();
             // The write reports its own faults.
             drop(spawn_blocking(move || applications.store()).await);
         }
-        clock::next_multiple(APPLICATIONS_STORE_MS).await;
+
+        let pause = clock::next_multiple(APPLICATIONS_STORE_MS);
+        let failure = async {
+            applications.signals.failure.notified().await;
+            sleep(Duration::from_millis(APPLICATIONS_REPORT_PAUSE_MS)).await;
+        };
+        tokio::select! {
+            () = pause => {}
+            () = failure, if had_any => {}
+        }
     }
 }

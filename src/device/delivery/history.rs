@@ -2,21 +2,30 @@
 
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
-use crate::application::convergence::{RevisionSpan, Version};
+use crate::application::delivery::{Event, Inquiry, Recall, Recalled, RevisionSpan, Version};
 use crate::application::outline::Outline;
-use crate::device::record::ApplicationRecord;
-use crate::service::SessionService;
+use crate::runtime::computations::Computations;
+use crate::runtime::handle::AgentHandle;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
 use quorate_model::management::request::RevisionName;
 use quorate_model::management::view::NodePhase;
+use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
-impl SessionService {
+/// The revisions of running, and the threads that compare them.
+#[derive(Clone)]
+pub(crate) struct RunningHistory {
+    pub(crate) agent: AgentHandle,
+    pub(crate) schema: Arc<Schema>,
+    pub(crate) computations: Computations,
+}
+
+impl RunningHistory {
     /// Returns whether the node has the data of its cluster.
     pub(super) fn has_caught_up(&self) -> bool {
-        self.cluster().phase == NodePhase::Ready
+        self.agent.view().cluster.phase == NodePhase::Ready
     }
 
     pub(super) async fn changed_paths(
@@ -24,22 +33,29 @@ impl SessionService {
         attach: &Arc<Attach>,
         query: PathQuery,
     ) -> ChangedPaths {
-        let (schema, own) = (Arc::clone(&self.server.schema), Arc::clone(attach));
+        let (schema, own) = (Arc::clone(&self.schema), Arc::clone(attach));
         self.computations.work(&Arc::from(&*attach.name), move || query.run(&schema, &own)).await
     }
 
-    /// Gives the record the versions that the device may hold since before the start of the agent,
-    /// unless it has them.
-    pub(super) async fn recall_versions(&self, record: &ApplicationRecord, attach: &Arc<Attach>) {
-        let Some(RevisionSpan { first, last }) = record.with(|it, _| it.to_recall()) else {
-            return;
-        };
-        let Some(newest) = self.applications.newest().map(|it| it.version()) else { return };
+    /// Returns the event that answers an inquiry.
+    pub(super) async fn answer(&self, attach: &Arc<Attach>, inquiry: Inquiry) -> Event {
+        match inquiry {
+            Inquiry::Recall(recall) => Event::Recalled(self.recall(attach, recall).await),
+            Inquiry::Outline(version) => Event::Outlined(self.outline(attach, version).await),
+            Inquiry::Pending(version, query) => {
+                Event::PendingFound(version, self.changed_paths(attach, query).await)
+            }
+        }
+    }
+
+    /// Returns the versions that the device may hold.
+    pub(super) async fn recall(&self, attach: &Arc<Attach>, recall: Recall) -> Recalled {
+        let Recall { span: RevisionSpan { first, last }, outline, newest } = recall;
         if !attach.has(ChangePhase::Commit) {
-            return record.with(|it, _| it.recalled(Vec::new(), true, None));
+            return Recalled { versions: Vec::new(), is_complete: true, newest: None };
         }
 
-        let (first, last) = match self.renamed_revision(record, attach, first).await {
+        let (first, last) = match self.renamed_revision(attach, first, outline).await {
             Some(renamed) => (renamed, Some(renamed)),
             None => (first, last),
         };
@@ -66,29 +82,17 @@ impl SessionService {
         found.retain(|it| attach.may_be_concerned(&it.tree, &newest.tree));
         found.reverse();
         let is_behind = !is_complete || !found.is_empty();
-        record.with(|it, _| it.recalled(found, is_complete, is_behind.then_some(newest)));
-    }
-
-    /// Notes the outline of what the device of an absent application holds, if a switch of models is
-    /// near. That switch can make the earlier revisions unreadable.
-    pub(super) async fn note_outline(&self, record: &ApplicationRecord, attach: &Arc<Attach>) {
-        if self.server.offered().is_some()
-            && let Some(newest) = self.applications.newest()
-            && record.with(|it, _| it.needs_outline())
-        {
-            let outline = self.outline(attach, newest.version()).await;
-            record.with(|it, _| it.set_outline(outline));
-        }
+        Recalled { versions: found, is_complete, newest: is_behind.then_some(newest) }
     }
 
     /// Returns the revision after `held`, if a switch of models has made it without any deletion.
     async fn renamed_revision(
         &self,
-        record: &ApplicationRecord,
         attach: &Arc<Attach>,
         held: Revision,
+        outline: Option<Outline>,
     ) -> Option<Revision> {
-        let outline = record.with(|it, _| it.outline())?;
+        let outline = outline?;
         if self.version_at(held, &attach.name).await.is_some() {
             return None;
         }
@@ -110,7 +114,8 @@ impl SessionService {
             self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision.0))).await?;
         let Answer::Earlier(_, recall) = answer else { return None };
 
-        let (schema, member) = (Arc::clone(&self.server.schema), self.cluster().node_name.clone());
+        let schema = Arc::clone(&self.schema);
+        let member = self.agent.view().cluster.node_name.clone();
         let compute = move || {
             let running = recall.compute(&schema, &Steps::only(u64::MAX)).ok()?.ok()?;
             Some(Version { revision, tree: running.view(&member) })

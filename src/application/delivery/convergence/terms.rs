@@ -15,6 +15,8 @@ pub(crate) struct Terms {
     /// True if it remembers the applied entries, repeats the failed ones with each commit, and
     /// deletes those that a whole content lacks.
     pub(super) remembers_entries: bool,
+    /// True if only a repair ends a failure, and no start.
+    pub(super) needs_repair: bool,
     pub(super) hang_ms: u64,
     /// The subscriptions, each as a deletion of unknown nodes.
     pub(super) roots: Vec<Deletion>,
@@ -41,6 +43,7 @@ impl Terms {
             repairs: if is_periodic { Repairs::Periodic } else { Repairs::OnDemand },
             leftovers: attach.leftovers,
             remembers_entries: attach.instance.is_some() || is_earlier_library,
+            needs_repair: false,
             hang_ms: COMMIT_HANGS_MS.max(attach.deadline_ms),
             roots,
         }
@@ -56,6 +59,7 @@ impl Terms {
             repairs: if can_repair { Repairs::Periodic } else { Repairs::Never },
             leftovers: Leftovers::Sweep,
             remembers_entries: false,
+            needs_repair: can_repair,
             hang_ms: COMMIT_HANGS_MS.max(deadline_ms),
             roots: roots.collect(),
         }

@@ -1,15 +1,19 @@
 //! The file `applications.json`, with which a node remembers its applications across a restart.
 
+use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::attach::Attach;
-use crate::application::convergence::{Convergence, StoredConvergence};
+use crate::application::delivery::{Delivery, Event, StoredConvergence};
 use crate::runtime::lock;
 use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 const FILE: &str = "applications.json";
+/// Users filter log lines by this name, so it does not follow the path of the module.
+const LOG_TARGET: &str = "quorate::device::remembered";
 
 /// The file, and the member whose history its revisions refer to.
 pub(super) struct ApplicationsFile {
@@ -21,15 +25,18 @@ pub(super) struct ApplicationsFile {
 
 #[derive(Default)]
 struct LastWrite {
-    applications: Vec<StoredApplication>,
+    content: FileContent,
     has_failed: bool,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct FileContent {
     lineage: String,
     incarnation: u64,
     applications: Vec<StoredApplication>,
+    /// The linked participants that have failed, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    linked: BTreeMap<String, StoredConvergence>,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -48,28 +55,33 @@ impl Registry {
     ) {
         let lineage = format!("{lineage:x}");
         let content = read(&*disk).unwrap_or_else(|error| {
-            tracing::warn!(file = FILE, error, "could not read what the applications have applied");
+            tracing::warn!(
+                target: LOG_TARGET,
+                file = FILE,
+                error,
+                "could not read what the applications have applied"
+            );
             None
         });
+        let empty = FileContent { lineage: lineage.clone(), incarnation, ..FileContent::default() };
+        let content = content.unwrap_or(empty);
 
         // A takeover changes only the lineage, and a rejoin of the same cluster only the incarnation.
-        let is_foreign = |it: &FileContent| it.lineage != lineage && it.incarnation != incarnation;
-        let is_foreign = content.as_ref().is_some_and(is_foreign);
-        let applications = content.map(|it| it.applications).unwrap_or_default();
-        for StoredApplication { attach, state } in applications.iter().cloned() {
+        let is_foreign = content.lineage != lineage && content.incarnation != incarnation;
+        for StoredApplication { attach, state } in content.applications.iter().cloned() {
             let Some(attach) = Attach::of_remembered(schema, attach) else { continue };
-            let mut convergence = Convergence::of_stored(state);
+            let record = Arc::clone(&lock(&self.state).know(&attach.name, &self.signals).record);
+            record.with(|delivery, _| *delivery = Delivery::of_stored(state));
             if is_foreign {
-                convergence.lose_history();
+                record.handle(Event::HistoryLost);
             }
 
-            let record = Arc::clone(&lock(&self.state).know(&attach.name, &self.signals).record);
-            record.with(|it, _| *it = convergence);
             record.update(|it| (it.is_remembered, it.votes) = (true, attach.votes()));
             self.expect(attach);
         }
+        lock(&self.state).linked_failures.clone_from(&content.linked);
 
-        let last_write = Mutex::new(LastWrite { applications, has_failed: false });
+        let last_write = Mutex::new(LastWrite { content, has_failed: false });
         self.file = Some(Arc::new(ApplicationsFile { disk, lineage, incarnation, last_write }));
     }
 
@@ -77,38 +89,49 @@ impl Registry {
     pub(crate) fn store(&self) {
         let Some(file) = &self.file else { return };
         let mut last_write = lock(&file.last_write);
-        let applications = self.stored();
-        if applications == last_write.applications {
+        let content = self.stored(file);
+        if content == last_write.content {
             return;
         }
 
-        let ApplicationsFile { disk, lineage, incarnation, .. } = &**file;
-        let content =
-            FileContent { lineage: lineage.clone(), incarnation: *incarnation, applications };
         let bytes = serde_json::to_vec(&content).unwrap_or_default();
-        match replace_file(&**disk, FILE, &bytes) {
-            Ok(()) => {
-                *last_write = LastWrite { applications: content.applications, has_failed: false }
-            }
+        match replace_file(&*file.disk, FILE, &bytes) {
+            Ok(()) => *last_write = LastWrite { content, has_failed: false },
             Err(_) if last_write.has_failed => {}
             Err(error) => {
-                tracing::warn!(%error, "could not store what the applications have applied");
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    %error,
+                    "could not store what the applications have applied"
+                );
                 last_write.has_failed = true;
             }
         }
     }
 
-    fn stored(&self) -> Vec<StoredApplication> {
+    fn stored(&self, file: &ApplicationsFile) -> FileContent {
         // The revision must be read first: an application may have got a later one, but no earlier one.
         let newest = lock(&self.state).revision();
-        let mut all = Vec::new();
+        let mut applications = Vec::new();
         for (record, attach) in self.registered() {
             if record.update(|it| it.is_remembered) {
-                let state = record.with(|it, now| it.stored(now, newest));
-                all.push(StoredApplication { attach: attach.remembered(), state });
+                let state = record.device(|it, now| it.stored(now, newest));
+                applications.push(StoredApplication { attach: attach.remembered(), state });
             }
         }
-        all
+
+        let records =
+            Vec::from_iter(lock(&self.state).linked.values().map(|(it, _)| Arc::clone(it)));
+        let failure = |record: &Arc<ApplicationRecord>| {
+            Some((record.name.clone(), record.device(|it, _| it.stored_failure())?))
+        };
+        let linked = records.iter().filter_map(failure).collect();
+        FileContent {
+            lineage: file.lineage.clone(),
+            incarnation: file.incarnation,
+            applications,
+            linked,
+        }
     }
 }
 

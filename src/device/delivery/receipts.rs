@@ -2,7 +2,7 @@
 
 use super::record::ApplicationRecord;
 use super::registry::Registry;
-use crate::application::convergence::{Convergence, Occasion};
+use crate::application::delivery::{Convergence, Event, Occasion, Remark};
 use crate::application::message::{invalid, printable};
 use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
 use crate::runtime::lock;
@@ -53,7 +53,7 @@ impl Laggard {
             ApplicationPresence::Absent => {
                 Some(format!("{} is not attached to the agent", record.name))
             }
-            _ => record.with(|it, _| it.reason().map(printable)),
+            _ => record.device(|it, _| it.reason().map(printable)),
         };
         Self { application: record.name.clone(), reason }
     }
@@ -87,12 +87,12 @@ impl Registry {
             let outcome = |it: &Convergence, now| it.outcome(now, revision);
             let is_applied = match self.await_record(&record, began + deadline, outcome).await {
                 Some(is_applied) => is_applied,
-                None if record.with(|it, _| it.miss_deadline(revision)) => {
+                None if record.handle(Event::DeadlineMissed(revision)) == Some(Remark::Overdue) => {
                     record.note_missed_deadline();
                     record.note_error("did not apply a change within its deadline");
                     false
                 }
-                None => record.with(|it, _| it.has_applied(revision)),
+                None => record.device(|it, _| it.has_applied(revision)),
             };
             laggards.extend((!is_applied).then(|| Laggard::of(&record)));
         }
@@ -114,7 +114,7 @@ impl Registry {
 
         let mut receipts = Vec::new();
         for (record, deadline) in self.awaited() {
-            if record.with(|it, _| it.is_concerned_since(revision)) {
+            if record.device(|it, _| it.is_concerned_since(revision)) {
                 receipts.push(Receipt { record, revision, deadline });
             }
         }
@@ -126,7 +126,7 @@ impl Registry {
         let state = lock(&self.state);
         let newest = state.revision().unwrap_or_default();
         let awaited = state.with_waits().filter(|(_, wait)| wait.is_some());
-        let each = awaited.map(|(record, _)| record.with(|it, _| it.applied_through(newest)));
+        let each = awaited.map(|(record, _)| record.device(|it, _| it.applied_through(newest)));
         each.min().unwrap_or(newest)
     }
 
@@ -134,8 +134,8 @@ impl Registry {
     /// Returns those that an ok waits for, and that do not have running.
     pub(crate) async fn repeat(&self) -> Vec<Laggard> {
         let records: Vec<_> = lock(&self.state).records().cloned().collect();
-        for record in records.iter().filter(|record| record.with(|it, _| it.can_be_repaired())) {
-            record.advance(|it, now| it.request_repair(now, Occasion::Change));
+        for record in records.iter().filter(|record| record.device(|it, _| it.can_be_repaired())) {
+            record.handle(Event::RepairWanted(Occasion::Change));
         }
 
         let (began, mut laggards) = (Instant::now(), Vec::new());
@@ -151,7 +151,7 @@ impl Registry {
     /// This node does not know the application.
     pub(crate) async fn retry(&self, name: &str) -> Result<Option<Laggard>, RequestError> {
         let record = self.record_named(name)?;
-        record.advance(|it, now| it.request_repair(now, Occasion::Command));
+        record.handle(Event::RepairWanted(Occasion::Command));
 
         let until = Instant::now() + Duration::from_millis(RETRY_WAIT_MS);
         let laggard = self.await_repair(&record, until).await;
@@ -165,7 +165,7 @@ impl Registry {
     /// # Errors
     /// This node does not know the application.
     pub(crate) fn forget(&self, name: &str) -> Result<(), RequestError> {
-        self.record_named(name)?.advance(|convergence, _| convergence.forget());
+        self.record_named(name)?.handle(Event::Forgotten);
 
         let known = &mut lock(&self.state).known;
         known.retain(|other, it| other != name || !it.is_removable());
@@ -187,7 +187,7 @@ impl Registry {
     async fn await_repair(&self, record: &ApplicationRecord, until: Instant) -> Option<Laggard> {
         let has_ended = |it: &Convergence, now| (!it.is_being_repaired(now)).then_some(());
         self.await_record(record, until, has_ended).await;
-        record.with(|it, now| it.is_out_of_step(now)).then(|| Laggard::of(record))
+        record.device(|it, now| it.is_out_of_step(now)).then(|| Laggard::of(record))
     }
 
     async fn await_record<T>(
@@ -196,7 +196,7 @@ impl Registry {
         until: Instant,
         look: impl Fn(&Convergence, Timestamp) -> Option<T>,
     ) -> Option<T> {
-        self.await_progress(until, || record.with(|it, now| look(it, now))).await
+        self.await_progress(until, || record.device(|it, now| look(it, now))).await
     }
 
     /// Waits until `look` finds something, or returns `None` at `until`.

@@ -1,30 +1,42 @@
-//! The messages about changes that wait for one application, in their order.
+//! The tasks that wait for the hooks of one application or linked participant, in their order.
 
-use super::attach::ChangePhase;
 use super::convergence::Version;
-use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
+use crate::application::attach::{Attach, ChangePhase};
+use crate::limits::{APPLICATION_BACKLOG_REVISIONS_MAX, PARTICIPANT_CALLS_MAX};
 use quorate_model::api::hook::{CallId, Proposed};
 use quorate_model::base::ids::Revision;
-use quorate_model::base::limits::APPLICATION_BACKLOG_BYTES_MAX;
 use quorate_model::yang::tree::Tree;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The tasks of one application.
+/// The tasks of one application or linked participant.
 ///
-/// Invariant: the revisions in it have no gap that concerns the application, except before a
+/// Invariant: the revisions in it have no gap that concerns the hooks, except before a
 /// `First`. `revisions` and `bytes` are the number and the size of its `Commit` tasks.
-pub(crate) struct Backlog {
+pub(super) struct Backlog {
     tasks: VecDeque<ChangeTask>,
     revisions: usize,
     bytes: u64,
     bytes_max: u64,
+    /// True if the tasks keep the order of the agent, as `Participant` promises.
+    is_linked: bool,
+    merges: bool,
 }
 
-/// A message for an application.
+/// The place where hooks run.
+#[derive(Clone)]
+pub(crate) enum HookKind {
+    /// In an application with this registration.
+    Application(Arc<Attach>),
+    /// In a participant of this process.
+    Linked { has_pipeline: bool },
+}
+
+/// A task for the hooks.
 #[derive(Debug)]
-pub(crate) enum ChangeTask {
-    First(WholeContent),
+pub(super) enum ChangeTask {
+    /// A linked participant answers the call when it has started.
+    First(WholeContent, Option<CallId>),
     Commit(NewRevision),
     Vote {
         phase: ChangePhase,
@@ -57,11 +69,21 @@ pub(crate) struct NewRevision {
     /// The size of the change in the log or in memory, whichever is larger.
     pub(crate) bytes: u64,
     /// The call in which the application was asked to prepare the change.
-    pub(crate) prepared: Option<CallId>,
+    pub(super) prepared: Option<CallId>,
     /// True if the application has requested the change.
     pub(crate) is_own: bool,
     /// The oldest of the changes that are merged with this one.
     pub(crate) merged_since: Option<Arc<Proposed>>,
+}
+
+impl HookKind {
+    pub(super) fn attach(&self) -> Option<&Attach> {
+        if let Self::Application(attach) = self { Some(attach) } else { None }
+    }
+
+    pub(super) fn is_linked(&self) -> bool {
+        self.attach().is_none()
+    }
 }
 
 impl WholeContent {
@@ -71,6 +93,16 @@ impl WholeContent {
 }
 
 impl NewRevision {
+    /// Returns a revision that another session than that of the application has made.
+    pub(crate) fn new(revision: Revision, change: Arc<Proposed>, bytes: u64) -> Self {
+        Self { revision, change, bytes, prepared: None, is_own: false, merged_since: None }
+    }
+
+    /// Returns the configuration before it, and before those that are merged with it.
+    pub(crate) fn before(&self) -> &Tree {
+        &self.merged_since.as_ref().unwrap_or(&self.change).before
+    }
+
     /// Returns false if its `commit` has a mark that must not be lost.
     fn is_plain(&self) -> bool {
         !self.is_own && !self.change.is_provisional
@@ -88,74 +120,75 @@ impl ChangeTask {
     }
 }
 
-impl Default for Backlog {
-    fn default() -> Self {
-        Self::new(APPLICATION_BACKLOG_BYTES_MAX)
-    }
-}
-
 impl Backlog {
     /// Creates an empty backlog for revisions with this many bytes.
-    pub(crate) fn new(bytes_max: u64) -> Self {
-        Self { tasks: VecDeque::new(), revisions: 0, bytes: 0, bytes_max }
+    pub(super) fn new(kind: &HookKind, bytes_max: u64) -> Self {
+        let (is_linked, merges) =
+            (kind.is_linked(), kind.attach().is_some_and(|it| it.merge_ms > 0));
+        Self { tasks: VecDeque::new(), revisions: 0, bytes: 0, bytes_max, is_linked, merges }
     }
 
-    /// Adds a task. Returns false if the application is too far behind, so that it gets the whole
-    /// configuration in place of its revisions.
-    pub(crate) fn push(&mut self, task: ChangeTask) -> bool {
-        let mut keeps_up = true;
-        if let ChangeTask::Commit(NewRevision { bytes, .. }) = &task {
-            self.revisions += 1;
-            self.bytes = self.bytes.saturating_add(*bytes);
-            keeps_up = self.revisions <= APPLICATION_BACKLOG_REVISIONS_MAX
-                && (self.bytes <= self.bytes_max || self.revisions == 1);
+    /// Adds a task. Returns false if the hooks are too far behind, so that they get the whole
+    /// configuration in place of their revisions.
+    pub(super) fn push(&mut self, task: ChangeTask) -> bool {
+        match task {
+            ChangeTask::Commit(new) => return self.push_revision(new),
+            ChangeTask::First(content, _) if !self.is_linked => self.start_again(content),
+            // A linked participant that hangs is still asked, but its answer would come too late.
+            ChangeTask::Vote { .. } if self.is_linked && self.is_full() => {}
+            task => self.tasks.push_back(task),
         }
-        let first = match &task {
-            ChangeTask::Commit(NewRevision { revision, change, .. }) if !keeps_up => {
-                let (revision, tree) = (*revision, change.after.clone());
-                Some(WholeContent { revision, tree, is_stale: false })
-            }
-            ChangeTask::First(content) => Some(content.clone()),
-            ChangeTask::Commit(_)
-            | ChangeTask::Vote { .. }
-            | ChangeTask::NeedlessVote(_)
-            | ChangeTask::Abort(_)
-            | ChangeTask::Committed(_)
-            | ChangeTask::Voting => None,
-        };
-        // A revision comes before the votes that wait, because they are about later changes.
-        let is_commit = matches!(task, ChangeTask::Commit(_));
-        let overtaken = self.tasks.iter().rev().take_while(|it| is_commit && it.vote().is_some());
-        self.tasks.insert(self.tasks.len() - overtaken.count(), task);
-        if let Some(first) = first {
-            self.start_again(first);
-        }
-        keeps_up
+        true
     }
 
-    /// Does the same, but merges a revision with the one that waits before it.
-    pub(crate) fn merge(&mut self, task: ChangeTask) -> bool {
-        match (self.tasks.back_mut(), task) {
-            (Some(ChangeTask::Commit(last)), ChangeTask::Commit(new))
-                if last.is_plain() && new.is_plain() =>
-            {
-                let earlier = std::mem::replace(&mut last.change, new.change);
-                last.merged_since.get_or_insert(earlier);
-                last.revision = new.revision;
-                true
-            }
-            (_, task) => self.push(task),
+    fn push_revision(&mut self, new: NewRevision) -> bool {
+        if let Some(ChangeTask::Commit(last)) = self.tasks.back_mut()
+            && self.merges
+            && last.is_plain()
+            && new.is_plain()
+        {
+            let earlier = std::mem::replace(&mut last.change, new.change);
+            last.merged_since.get_or_insert(earlier);
+            last.revision = new.revision;
+            return true;
+        }
+
+        self.bytes = self.bytes.saturating_add(new.bytes);
+        let is_too_far = self.is_full() || self.revisions > 0 && self.bytes > self.bytes_max;
+        let whole = is_too_far.then(|| WholeContent {
+            revision: new.revision,
+            tree: new.change.after.clone(),
+            is_stale: false,
+        });
+
+        // For an application, a revision comes before the votes that wait. They are about later changes.
+        let waiting = self.tasks.iter().rev();
+        let overtaken = waiting.take_while(|it| !self.is_linked && it.vote().is_some()).count();
+        self.tasks.insert(self.tasks.len() - overtaken, ChangeTask::Commit(new));
+        self.revisions += 1;
+
+        whole.into_iter().for_each(|content| self.start_again(content));
+        !is_too_far
+    }
+
+    fn is_full(&self) -> bool {
+        match self.is_linked {
+            true => self.tasks.len() >= PARTICIPANT_CALLS_MAX,
+            false => self.revisions >= APPLICATION_BACKLOG_REVISIONS_MAX,
         }
     }
 
     /// Replaces all revisions by the whole configuration. Votes that wait are about changes of the
     /// left-out revisions, or of this one, so they come after it. An abort comes before it, because
     /// the application would otherwise release what it has just applied.
-    fn start_again(&mut self, first: WholeContent) {
-        let (mut ends, mut rest) = (VecDeque::new(), Vec::new());
-        for task in std::mem::replace(self, Self::new(self.bytes_max)).tasks {
+    fn start_again(&mut self, content: WholeContent) {
+        let (mut ends, mut rest, mut start) = (VecDeque::new(), Vec::new(), None);
+        for task in std::mem::take(&mut self.tasks) {
             match task {
-                ChangeTask::First(_) => {}
+                // The agent waits only for the answer to the newest start.
+                ChangeTask::First(_, call) => start = call.or(start),
+                // The start of a linked participant ends all that it has prepared.
+                _ if self.is_linked => {}
                 ChangeTask::Commit(it) => ends.extend(it.prepared.map(ChangeTask::Committed)),
                 ChangeTask::Abort(_) | ChangeTask::Committed(_) => ends.push_back(task),
                 ChangeTask::Vote { .. } | ChangeTask::NeedlessVote(_) | ChangeTask::Voting => {
@@ -163,13 +196,23 @@ impl Backlog {
                 }
             }
         }
-        ends.push_back(ChangeTask::First(first));
+
+        ends.push_back(ChangeTask::First(content, start));
         ends.extend(rest);
-        self.tasks = ends;
+        (self.tasks, self.revisions, self.bytes) = (ends, 0, 0);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.tasks.is_empty()
+    }
+
+    /// Returns the task that `pop` would take.
+    pub(super) fn next(&self) -> Option<&ChangeTask> {
+        self.tasks.front()
     }
 
     /// Takes the next task.
-    pub(crate) fn pop(&mut self) -> Option<ChangeTask> {
+    pub(super) fn pop(&mut self) -> Option<ChangeTask> {
         let task = self.tasks.pop_front()?;
         if let ChangeTask::Commit(NewRevision { bytes, .. }) = &task {
             self.revisions -= 1;
@@ -179,38 +222,48 @@ impl Backlog {
     }
 
     /// Takes the next task if it is a revision or a vote. These need no answer to the ones before.
-    pub(crate) fn pop_change(&mut self) -> Option<ChangeTask> {
+    pub(super) fn pop_change(&mut self) -> Option<ChangeTask> {
         let is_change =
             matches!(self.tasks.front()?, ChangeTask::Commit(_) | ChangeTask::Vote { .. });
         if is_change { self.pop() } else { None }
     }
 
     /// Removes all votes, and returns their calls. The caller must answer them.
-    pub(crate) fn take_votes(&mut self) -> Vec<CallId> {
+    pub(super) fn take_votes(&mut self) -> Vec<CallId> {
         let calls = self.tasks.iter().filter_map(ChangeTask::vote).collect();
         self.tasks.retain(|task| task.vote().is_none());
         calls
     }
 
-    /// Spares the application a vote that it has not been asked for yet. Returns whether there was
-    /// one.
-    pub(crate) fn withdraw(&mut self, of: CallId) -> bool {
-        let is_it =
-            |it: &&mut ChangeTask| matches!(it, ChangeTask::Vote { call, .. } if *call == of);
-        self.tasks.iter_mut().find(is_it).map(|it| *it = ChangeTask::NeedlessVote(of)).is_some()
+    /// Spares the hooks a vote that they have not been asked for yet. Returns whether there was one.
+    pub(super) fn withdraw(&mut self, of: CallId) -> bool {
+        let is_it = |it: &ChangeTask| matches!(it, ChangeTask::Vote { call, .. } if *call == of);
+        let Some(at) = self.tasks.iter().rposition(is_it) else { return false };
+
+        // Only for an application does the agent count the calls without an answer.
+        self.tasks.remove(at);
+        if !self.is_linked {
+            self.tasks.insert(at, ChangeTask::NeedlessVote(of));
+        }
+        true
     }
 }
 
 #[cfg(test)]
 mod tests {
 
-    use super::{Backlog, ChangeTask, NewRevision, WholeContent};
+    use super::{Backlog, ChangeTask, HookKind, NewRevision, WholeContent};
     use crate::limits::APPLICATION_BACKLOG_REVISIONS_MAX;
     use quorate_model::api::hook::{CallId, Proposed};
     use quorate_model::base::ids::Revision;
     use quorate_model::base::limits::APPLICATION_BACKLOG_BYTES_MAX;
     use quorate_model::yang::tree::Tree;
     use std::sync::Arc;
+
+    fn backlog() -> Backlog {
+        let linked = HookKind::Linked { has_pipeline: false };
+        Backlog { is_linked: false, ..Backlog::new(&linked, APPLICATION_BACKLOG_BYTES_MAX) }
+    }
 
     fn commit(revision: u64, bytes: u64) -> ChangeTask {
         let (before, after, user, origin) =
@@ -232,12 +285,12 @@ mod tests {
     /// Adds revisions of these sizes, of which the first was prepared, and compares the last tasks.
     #[track_caller]
     fn check(sizes: &[u64], expected: &[&str]) {
-        let mut backlog = Backlog::default();
+        let mut backlog = backlog();
         for (bytes, revision) in sizes.iter().copied().zip(1..) {
             backlog.push(commit(revision, bytes));
         }
         let text = |task| match task {
-            ChangeTask::First(it) => format!("first {}", it.revision.0),
+            ChangeTask::First(it, _) => format!("first {}", it.revision.0),
             ChangeTask::Commit(it) => format!("commit {}", it.revision.0),
             other => format!("{other:?}"),
         };
@@ -248,7 +301,7 @@ mod tests {
 
     #[test]
     fn a_revision_overtakes_waiting_votes_but_no_abort() {
-        let mut backlog = Backlog::default();
+        let mut backlog = backlog();
         let vote = |call| ChangeTask::NeedlessVote(CallId(call));
         for task in [vote(1), ChangeTask::Abort(CallId(1)), vote(2), vote(3), commit(1, 1)] {
             backlog.push(task);
@@ -259,10 +312,10 @@ mod tests {
 
     #[test]
     fn the_whole_content_overtakes_no_abort() {
-        let mut backlog = Backlog::default();
+        let mut backlog = backlog();
         backlog.push(ChangeTask::Abort(CallId(1)));
         let (revision, tree) = (Revision(1), Tree::default());
-        backlog.push(ChangeTask::First(WholeContent { revision, tree, is_stale: false }));
+        backlog.push(ChangeTask::First(WholeContent { revision, tree, is_stale: false }, None));
         assert!(matches!(backlog.pop(), Some(ChangeTask::Abort(_))));
     }
 

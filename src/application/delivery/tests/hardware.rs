@@ -1,6 +1,6 @@
 //! A device with bridges and ports, and a driver that is as naive as the manual allows.
 
-use crate::application::attach::Leftovers;
+use crate::application::attach::{Attach, Leftovers};
 use crate::application::message::NamedFailures;
 use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::datastore::testing::Dice;
@@ -18,6 +18,8 @@ pub(super) struct Driver {
     pub(super) fails: bool,
     pub(super) hangs: bool,
     pub(super) names_paths: bool,
+    /// True if it is linked, and its start has no way to fail.
+    pub(super) starts_without_result: bool,
     /// True if it remembers its entries like a library.
     pub(super) has_memory: bool,
     memory: BTreeMap<String, Value>,
@@ -55,7 +57,8 @@ impl Driver {
     }
 
     /// Carries out a commit. Returns the paths that have failed, if anything has.
-    pub(super) fn apply(&mut self, request: &Value, leftovers: Leftovers) -> Option<NamedFailures> {
+    pub(super) fn apply(&mut self, request: &Value, attach: &Attach) -> Option<NamedFailures> {
+        let leftovers = attach.leftovers;
         let changes = request["params"]["changes"].as_array().unwrap().iter();
         let mut entries: Vec<Value> =
             changes.flat_map(|it| it["entries"].as_array().cloned().unwrap_or_default()).collect();

@@ -1,0 +1,233 @@
+//! The inputs and outputs of `Delivery`.
+
+use super::backlog::{NewRevision, WholeContent};
+use super::convergence::{CommitError, CommitOutcome, Occasion, RevisionSpan, Terms, Version};
+use super::sequence::Sequence;
+use crate::application::attach::ChangePhase;
+use crate::application::changed_paths::{ChangedPaths, PathQuery};
+use crate::application::changes::MissedDeletions;
+use crate::application::message::NamedFailures;
+use crate::application::outline::Outline;
+use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
+use quorate_model::base::ids::Revision;
+use quorate_model::yang::tree::Tree;
+
+/// Something that has happened to the configuration, the application or its hooks.
+pub(crate) enum Event {
+    /// The node hands out the whole configuration. A linked participant answers the call.
+    Content {
+        content: WholeContent,
+        call: Option<CallId>,
+        is_concerned: bool,
+    },
+    /// A revision concerns the hooks. `bytes_max` limits the memory that an absent application holds.
+    Committed {
+        revision: NewRevision,
+        bytes_max: u64,
+    },
+    /// A revision with a change of this size does not concern them.
+    Passed {
+        version: Version,
+        bytes: u64,
+        bytes_max: u64,
+    },
+    /// The node has caught up with its cluster.
+    BecameCurrent,
+
+    /// The agent asks about a change.
+    Vote {
+        phase: ChangePhase,
+        call: CallId,
+        change: Box<Proposed>,
+    },
+    /// The next revision is the change that was prepared in this call.
+    Decided(CallId),
+    /// The change of this call will not be committed.
+    Aborted(CallId),
+    /// This call has missed its deadline.
+    Late(CallId),
+    /// The application takes part in votes from now on.
+    Admitted,
+
+    /// The application is absent, and has had these terms.
+    Expected(Terms),
+    /// The stored revisions belong to another history.
+    HistoryLost,
+    /// The hooks are there. An unknown `instance` counts as a new process.
+    Connected {
+        sequence: Box<Sequence>,
+        terms: Terms,
+        instance: Option<String>,
+        running: Option<WholeContent>,
+    },
+    /// The application is there, but its generated code gets no changes before the switch of models.
+    Withheld {
+        sequence: Box<Sequence>,
+        reason: String,
+    },
+    /// The generated code of the absent application does not fit the models.
+    Misfit(String),
+    Disconnected,
+    /// Another application waits for this one, so revisions are not merged any longer.
+    Hurried,
+    /// The node stops. The hooks still get the tasks that wait.
+    Closed,
+
+    /// The oldest open request is a commit, and has this answer.
+    Answered(CommitAnswer),
+    /// It is a vote. `reservation` is set if the hook holds something until the change ends.
+    Voted {
+        answer: HookAnswer,
+        reservation: Option<Reservation>,
+    },
+    /// The result of `Action::FindPaths`.
+    Found(ChangedPaths),
+    /// The application states a later outcome of a revision.
+    Restated(Revision, Option<String>),
+
+    /// A client or an operator asks for a repair.
+    RepairWanted(Occasion),
+    /// An ok no longer waits for this revision.
+    DeadlineMissed(Revision),
+    /// An operator has corrected the device.
+    Forgotten,
+
+    /// The results of the inquiries.
+    Recalled(Recalled),
+    Outlined(Outline),
+    PendingFound(Version, ChangedPaths),
+}
+
+/// A consequence of an event that operators should see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Remark {
+    /// The hooks get the whole configuration in place of their revisions.
+    TooFarBehind,
+    /// The late vote was still waiting behind an earlier request.
+    NotAskedYet,
+    /// The application has not answered the revision. Otherwise only its repair takes long.
+    Overdue,
+}
+
+/// The next step of the loop that serves the hooks.
+pub(crate) enum Action {
+    /// Send a request, or call a hook. The loop may answer at once, or wait for `AwaitAnswer`.
+    Request(HookRequest),
+    /// Wait for the answer to the oldest open request: `Event::Answered` or `Event::Voted`.
+    AwaitAnswer,
+    /// Answer with `Event::Found`. This can take long.
+    FindPaths(PathQuery),
+    /// Answer with `Event::Recalled`.
+    Recall(Recall),
+    /// Let the hook release a prepared change.
+    Abort(Reservation),
+    /// Tell the application that its prepared change is committed, and that no `commit` comes.
+    Release(Reservation),
+    /// Answer a call of the agent.
+    Tell(CallId, HookAnswer),
+    /// Tell the agent that the application has processed the whole configuration.
+    Announce,
+    /// Tell the application that it takes part in votes.
+    Admit,
+    /// End the loop.
+    End,
+}
+
+/// A request that needs an answer.
+pub(crate) enum HookRequest {
+    Whole(WholeRequest),
+    /// The reservation is that of its `prepare`.
+    Commit(NewRevision, Option<Reservation>),
+    Vote {
+        phase: ChangePhase,
+        call: CallId,
+        change: Box<Proposed>,
+    },
+}
+
+/// The whole configuration for the hooks.
+pub(crate) struct WholeRequest {
+    pub(crate) content: WholeContent,
+    pub(crate) is_repair: bool,
+    pub(crate) missed: MissedDeletions,
+}
+
+/// A change that the hooks have prepared.
+#[derive(Default)]
+pub(crate) struct Reservation {
+    /// The id of the request to an application.
+    pub(crate) question: u64,
+    pub(crate) printed: Option<PrintedChange>,
+}
+
+/// The text of a change that needs no parts. Its `commit` usually has the same one as its `prepare`.
+pub(crate) struct PrintedChange {
+    pub(crate) sides: [Tree; 2],
+    pub(crate) changes: Vec<u8>,
+}
+
+/// The answer to a commit, or to the whole configuration.
+#[derive(Debug)]
+pub(crate) enum CommitAnswer {
+    Applied,
+    /// The revision has changed nothing that the application follows, so it was not sent.
+    Skipped,
+    Failed {
+        reason: String,
+        named: Option<Box<NamedFailures>>,
+    },
+}
+
+/// A question whose answer takes long, and for which no hook waits.
+pub(crate) enum Inquiry {
+    /// Answer with `Event::Recalled`.
+    Recall(Recall),
+    /// Answer with `Event::Outlined`.
+    Outline(Version),
+    /// Answer with `Event::PendingFound`.
+    Pending(Version, PathQuery),
+}
+
+/// The question for the revisions in the history that a device may hold.
+pub(crate) struct Recall {
+    pub(crate) span: RevisionSpan,
+    /// The outline of the only one of them, if it was noted before a switch of models.
+    pub(crate) outline: Option<Outline>,
+    pub(crate) newest: Version,
+}
+
+/// Those of these revisions that matter.
+pub(crate) struct Recalled {
+    pub(crate) versions: Vec<Version>,
+    pub(crate) is_complete: bool,
+    /// Running, if it differs from one of them.
+    pub(crate) newest: Option<Version>,
+}
+
+impl Event {
+    /// Returns false if the event cannot end a wait for the device, or change its alarms.
+    pub(crate) fn may_be_news(&self) -> bool {
+        !matches!(
+            self,
+            Self::Committed { .. }
+                | Self::Passed { .. }
+                | Self::Vote { .. }
+                | Self::Decided(_)
+                | Self::Aborted(_)
+                | Self::Voted { .. }
+                | Self::Hurried
+        )
+    }
+}
+
+impl CommitAnswer {
+    pub(super) fn outcome(&self) -> CommitOutcome<'_> {
+        match self {
+            Self::Applied => CommitOutcome::Applied,
+            Self::Skipped => CommitOutcome::Skipped,
+            Self::Failed { reason, named } => {
+                CommitOutcome::Failed(CommitError { reason, named: named.as_deref() })
+            }
+        }
+    }
+}

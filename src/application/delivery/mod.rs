@@ -1,0 +1,197 @@
+//! Decides what the hooks of one application or linked participant get next.
+//!
+//! `Delivery` takes events, and returns actions. The loops in `device/delivery` and the model test only
+//! carry these out. `sequence` has the order of the actions, and `convergence` knows what the device lacks.
+
+mod backlog;
+mod convergence;
+mod event;
+mod sequence;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::backlog::{HookKind, NewRevision, WholeContent};
+pub(crate) use self::convergence::{
+    Convergence, Occasion, RevisionSpan, StoredConvergence, Terms, Version,
+};
+pub(crate) use self::event::{
+    Action, CommitAnswer, Event, HookRequest, Inquiry, PrintedChange, Recall, Recalled, Remark,
+    Reservation, WholeRequest,
+};
+pub(crate) use self::sequence::Sequence;
+
+use self::backlog::ChangeTask;
+use quorate_model::api::hook::CallId;
+use quorate_model::base::ids::Revision;
+use quorate_model::base::time::Timestamp;
+use quorate_model::base::unapplied::Fitness;
+use quorate_model::management::view::ApplicationPresence;
+
+/// The state of one application or linked participant. It outlasts the connections of an application.
+#[derive(Default)]
+pub(crate) struct Delivery {
+    convergence: Convergence,
+    /// `None` until the node has a configuration that it may hand out.
+    running: Option<WholeContent>,
+    /// `None` while the application is absent.
+    sequence: Option<Box<Sequence>>,
+}
+
+impl Delivery {
+    /// Returns the state after a restart.
+    pub(crate) fn of_stored(stored: StoredConvergence) -> Self {
+        Self { convergence: Convergence::of_stored(stored), ..Self::default() }
+    }
+
+    /// Returns the knowledge about the device.
+    pub(crate) fn device(&self) -> &Convergence {
+        &self.convergence
+    }
+
+    /// Takes an event. Returns what its sender may want to tell an operator.
+    pub(crate) fn handle(&mut self, now: Timestamp, event: Event) -> Option<Remark> {
+        let device = &mut self.convergence;
+        match event {
+            Event::Content { content, call, is_concerned } => {
+                self.replace_content(content, call, is_concerned);
+            }
+            Event::Committed { revision, bytes_max } => return self.commit(revision, bytes_max),
+            Event::Passed { version, bytes, bytes_max } => self.pass(version, bytes, bytes_max),
+            Event::BecameCurrent => {
+                self.running.iter_mut().for_each(|running| running.is_stale = false);
+                device.became_current(now);
+            }
+
+            Event::Expected(terms) => device.expect(terms),
+            Event::HistoryLost => device.lose_history(),
+            Event::Connected { sequence, terms, instance, running } => {
+                device.connected(terms, instance);
+                self.sequence = Some(sequence);
+                self.running.clone_from(&running);
+                running.into_iter().for_each(|content| self.replace_content(content, None, true));
+            }
+            Event::Withheld { sequence, reason } => {
+                device.withhold(&reason);
+                self.sequence = Some(sequence);
+            }
+            Event::Misfit(reason) => device.refuse(&reason),
+            Event::Disconnected => {
+                device.disconnected();
+                self.sequence = None;
+            }
+
+            Event::Restated(revision, error) => device.restate(revision, error),
+            Event::RepairWanted(occasion) => device.request_repair(now, occasion),
+            Event::DeadlineMissed(revision) => {
+                return device.miss_deadline(revision).then_some(Remark::Overdue);
+            }
+            Event::Forgotten => device.forget(),
+
+            Event::Recalled(Recalled { versions, is_complete, newest }) => {
+                device.recalled(versions, is_complete, newest);
+            }
+            Event::Outlined(outline) => device.set_outline(outline),
+            Event::PendingFound(version, paths) => device.set_pending(version, paths),
+
+            Event::Vote { .. }
+            | Event::Decided(_)
+            | Event::Aborted(_)
+            | Event::Late(_)
+            | Event::Admitted
+            | Event::Hurried
+            | Event::Closed
+            | Event::Answered(_)
+            | Event::Found(_)
+            | Event::Voted { .. } => return self.sequence.as_mut()?.handle(now, event, device),
+        }
+        None
+    }
+
+    /// Returns the next thing to do for the hooks. Without one, wait for an event, or until `due`.
+    pub(crate) fn next_action(&mut self, now: Timestamp) -> Option<Action> {
+        self.sequence.as_mut()?.next_action(now, &mut self.convergence, self.running.as_ref())
+    }
+
+    /// Returns from when `next_action` may have an action without a further event.
+    pub(crate) fn due(&self, now: Timestamp) -> Option<Timestamp> {
+        self.sequence.as_ref()?.due(now, &self.convergence)
+    }
+
+    /// Returns the next question whose answer completes the status. Ask regularly.
+    pub(crate) fn next_inquiry(&self, now: Timestamp, is_switch_near: bool) -> Option<Inquiry> {
+        let (device, running) = (&self.convergence, self.running.as_ref()?);
+        if let Some(recall) = device.to_recall(running.version()) {
+            return Some(Inquiry::Recall(recall));
+        }
+
+        // A switch of models can make the earlier revisions unreadable.
+        if is_switch_near && device.needs_outline() {
+            return Some(Inquiry::Outline(running.version()));
+        }
+        device.pending_needed(now).map(|(version, query)| Inquiry::Pending(version, query))
+    }
+
+    /// Removes the votes that the hooks have not been asked for. The caller must answer these calls.
+    pub(crate) fn take_votes(&mut self) -> Vec<CallId> {
+        self.sequence.as_mut().map(|sequence| sequence.take_votes()).unwrap_or_default()
+    }
+
+    /// Returns the fitness of a required application. Call this regularly.
+    pub(crate) fn fitness(
+        &mut self,
+        now: Timestamp,
+        newest: Revision,
+        presence: ApplicationPresence,
+    ) -> Fitness {
+        self.convergence.fitness(now, newest, presence)
+    }
+
+    /// Returns whether an answer waits for its paths.
+    #[cfg(test)]
+    fn is_settling(&self) -> bool {
+        self.sequence.as_ref().is_some_and(|sequence| sequence.unsettled.is_some())
+    }
+
+    /// Returns the sequence of hooks that get changes. Those of withheld generated code do not.
+    fn follower(&mut self) -> Option<&mut Sequence> {
+        self.sequence.as_deref_mut().filter(|_| self.convergence.is_connected())
+    }
+
+    fn replace_content(&mut self, content: WholeContent, call: Option<CallId>, is_concerned: bool) {
+        let before = self.running.replace(content.clone());
+        if is_concerned {
+            self.convergence.told(before.map(|it| it.version()), content.version());
+        }
+
+        if let Some(sequence) = self.follower().filter(|_| is_concerned) {
+            sequence.push(ChangeTask::First(content, call));
+        }
+    }
+
+    fn commit(&mut self, new: NewRevision, bytes_max: u64) -> Option<Remark> {
+        let after = Version { revision: new.revision, tree: new.change.after.clone() };
+        let before = self.move_on(after.clone());
+        self.convergence.told(before, after.clone());
+
+        let Some(sequence) = self.follower() else {
+            self.convergence.outlasted(&after.tree, new.bytes, bytes_max);
+            return None;
+        };
+        (!sequence.commit(new)).then_some(Remark::TooFarBehind)
+    }
+
+    fn pass(&mut self, after: Version, bytes: u64, bytes_max: u64) {
+        match self.follower() {
+            Some(sequence) => sequence.pass(),
+            None => self.convergence.outlasted(&after.tree, bytes, bytes_max),
+        }
+        self.move_on(after);
+    }
+
+    /// Makes a version running, and returns the one before.
+    fn move_on(&mut self, Version { revision, tree }: Version) -> Option<Version> {
+        let is_stale = self.running.as_ref().is_some_and(|running| running.is_stale);
+        let before = self.running.replace(WholeContent { revision, tree, is_stale })?;
+        Some(Version { revision: before.revision, tree: before.tree })
+    }
+}

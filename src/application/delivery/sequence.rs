@@ -1,0 +1,369 @@
+//! The order of the requests to the hooks, during one connection of an application or one run of a
+//! linked participant.
+
+use super::backlog::{Backlog, ChangeTask, HookKind, NewRevision, WholeContent};
+use super::convergence::{Convergence, Freshness, Version, WholePurpose};
+use super::event::{Action, CommitAnswer, Event, HookRequest, Remark, Reservation, WholeRequest};
+use crate::application::attach::ChangePhase;
+use crate::application::changed_paths::ChangedPaths;
+use crate::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
+use quorate_model::api::hook::{CallId, HookAnswer};
+use quorate_model::base::time::Timestamp;
+use quorate_model::yang::schema::Schema;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// The tasks, the open requests and the prepared changes of connected hooks.
+///
+/// Invariant: the commits in `open` are those that `Convergence` has open. While `unsettled` is set, it
+/// has one more.
+pub(crate) struct Sequence {
+    kind: HookKind,
+    schema: Arc<Schema>,
+    backlog: Backlog,
+    /// The actions that follow from the last event. They precede all others.
+    ready: VecDeque<Action>,
+    /// The requests without an answer, oldest first.
+    open: VecDeque<OpenRequest>,
+    /// The answer that waits for its paths, with its request.
+    pub(super) unsettled: Option<(OpenRequest, CommitAnswer)>,
+    /// The prepared changes, oldest first.
+    prepared: VecDeque<(CallId, Reservation)>,
+    /// The call in which the hooks have prepared the revision that comes next.
+    decided: Option<CallId>,
+    batch: Batch,
+    /// The end of the pause in which revisions are merged.
+    pause_end: Option<Timestamp>,
+    /// True if the next such pause is left out.
+    is_hurried: bool,
+    is_announced: bool,
+    is_closed: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum OpenRequest {
+    /// A linked participant answers this call with its start.
+    Whole(Option<CallId>),
+    Commit,
+    Vote(ChangePhase, CallId),
+}
+
+/// The requests that an application gets before it has answered one of them. One write for several
+/// requests saves most of the work of both sides.
+#[derive(Default)]
+struct Batch {
+    began: Timestamp,
+    /// True if the last batch was answered so soon that this one may have several requests.
+    is_quick: bool,
+    /// True until the first answer is awaited.
+    is_growing: bool,
+}
+
+impl Sequence {
+    /// Returns the sequence of new hooks. The revisions that wait for them may take `bytes_max`.
+    pub(crate) fn new(kind: HookKind, schema: Arc<Schema>, bytes_max: u64) -> Box<Self> {
+        let is_withheld = kind.attach().is_some_and(|attach| attach.withheld.is_some());
+        Box::new(Self {
+            backlog: Backlog::new(&kind, bytes_max),
+            kind,
+            schema,
+            // No whole content comes to withheld code, so there is nothing to wait for.
+            ready: is_withheld.then_some(Action::Announce).into_iter().collect(),
+            open: VecDeque::new(),
+            unsettled: None,
+            prepared: VecDeque::new(),
+            decided: None,
+            batch: Batch::default(),
+            pause_end: None,
+            is_hurried: false,
+            is_announced: false,
+            is_closed: false,
+        })
+    }
+
+    /// Adds a task. Returns false if the hooks are too far behind.
+    pub(super) fn push(&mut self, task: ChangeTask) -> bool {
+        self.backlog.push(task)
+    }
+
+    /// Does the same for a revision that concerns the hooks.
+    pub(super) fn commit(&mut self, revision: NewRevision) -> bool {
+        let prepared = self.decided.take();
+        self.push(ChangeTask::Commit(NewRevision { prepared, ..revision }))
+    }
+
+    /// Takes a revision for which the hooks get no `commit`.
+    pub(super) fn pass(&mut self) {
+        if let Some(call) = self.decided.take() {
+            self.push(ChangeTask::Committed(call));
+        }
+    }
+
+    pub(super) fn take_votes(&mut self) -> Vec<CallId> {
+        self.backlog.take_votes()
+    }
+
+    /// Takes the events that `Delivery::handle` passes on.
+    pub(super) fn handle(
+        &mut self,
+        now: Timestamp,
+        event: Event,
+        device: &mut Convergence,
+    ) -> Option<Remark> {
+        match event {
+            Event::Vote { phase, call, change } => {
+                self.push(ChangeTask::Vote { phase, call, change });
+            }
+            Event::Decided(call) => self.decided = Some(call),
+            Event::Aborted(call) if !self.backlog.withdraw(call) => {
+                self.push(ChangeTask::Abort(call));
+            }
+            Event::Late(call) => return self.backlog.withdraw(call).then_some(Remark::NotAskedYet),
+            Event::Admitted => drop(self.push(ChangeTask::Voting)),
+            Event::Hurried => self.is_hurried = self.pause_end.take().is_none_or(|end| end <= now),
+            Event::Closed => (self.is_closed, self.pause_end) = (true, None),
+            Event::Answered(answer) => self.answered(now, answer, device),
+            Event::Found(paths) => self.settle(now, paths, device),
+            Event::Voted { answer, reservation } => {
+                self.voted(now, answer, reservation);
+                let has_vote = self.open.iter().any(|it| matches!(it, OpenRequest::Vote(..)));
+                device.set_voting(has_vote.then_some(now));
+            }
+            _ => {}
+        }
+        None
+    }
+
+    pub(super) fn due(&self, now: Timestamp, device: &Convergence) -> Option<Timestamp> {
+        if let Some(end) = self.pause_end {
+            return Some(end);
+        }
+        if !self.ready.is_empty() || !self.backlog.is_empty() || self.is_closed {
+            return Some(now);
+        }
+        device.repair_due().filter(|_| self.prepared.is_empty())
+    }
+
+    pub(super) fn next_action(
+        &mut self,
+        now: Timestamp,
+        device: &mut Convergence,
+        running: Option<&WholeContent>,
+    ) -> Option<Action> {
+        if let Some(action) = self.ready.pop_front() {
+            return Some(action);
+        }
+        if !self.open.is_empty() {
+            return Some(self.next_in_batch(now, device, running));
+        }
+
+        self.pause_end.take_if(|end| *end <= now);
+        if self.pause_end.is_some() {
+            return None;
+        }
+
+        self.batch.began = now;
+        self.batch.is_growing = self.batch.is_quick;
+        loop {
+            if let Some(action) = self.repair(now, device, running) {
+                return Some(action);
+            }
+            if let Some(action) = self.precondition(device, running) {
+                return Some(action);
+            }
+
+            let Some(task) = self.backlog.pop() else {
+                return self.is_closed.then_some(Action::End);
+            };
+            if let Some(action) = self.begin(now, task, device, running) {
+                return Some(action);
+            }
+        }
+    }
+
+    fn next_in_batch(
+        &mut self,
+        now: Timestamp,
+        device: &mut Convergence,
+        running: Option<&WholeContent>,
+    ) -> Action {
+        // If an ok waits for the application, its `commit` must not queue up behind many votes.
+        let is_awaited = self.kind.attach().is_some_and(|attach| attach.is_awaited);
+        let is_behind_vote = is_awaited && matches!(self.open.back(), Some(OpenRequest::Vote(..)));
+        let may_grow =
+            self.batch.is_growing && !is_behind_vote && self.open.len() < APPLICATION_PIPELINE_MAX;
+
+        let task = may_grow.then(|| self.backlog.pop_change()).flatten();
+        let action = task.and_then(|task| self.begin(now, task, device, running));
+        self.batch.is_growing = action.is_some();
+        action.unwrap_or(Action::AwaitAnswer)
+    }
+
+    /// Begins a repair, if one is due. The whole content would end what is prepared, so it waits for that.
+    fn repair(
+        &mut self,
+        now: Timestamp,
+        device: &mut Convergence,
+        running: Option<&WholeContent>,
+    ) -> Option<Action> {
+        let is_due = device.repair_due().is_some_and(|due| due <= now);
+        let content = running.filter(|_| is_due && self.prepared.is_empty() && !self.is_closed)?;
+
+        self.open.push_back(OpenRequest::Whole(None));
+        Some(self.whole(now, content.clone(), WholePurpose::Repair, device))
+    }
+
+    /// Returns what must happen before the next task.
+    fn precondition(
+        &mut self,
+        device: &Convergence,
+        running: Option<&WholeContent>,
+    ) -> Option<Action> {
+        let oldest = self.prepared.front().map(|(call, _)| *call);
+        let needs_empty_pipeline = match self.backlog.next()? {
+            ChangeTask::First(..) => {
+                let recall = running.and_then(|running| device.to_recall(running.version()));
+                if let Some(recall) = recall {
+                    return Some(Action::Recall(recall));
+                }
+                true
+            }
+            ChangeTask::Commit(revision) => revision.prepared != oldest,
+            _ => false,
+        };
+
+        // Something is left in a linked pipeline only if the whole content has replaced revisions.
+        let is_pipeline = matches!(self.kind, HookKind::Linked { has_pipeline: true });
+        let left = (is_pipeline && needs_empty_pipeline).then(|| self.prepared.pop_back())?;
+        left.map(|(_, reservation)| Action::Abort(reservation))
+    }
+
+    /// Returns the action for a task, if it needs one.
+    fn begin(
+        &mut self,
+        now: Timestamp,
+        task: ChangeTask,
+        device: &mut Convergence,
+        running: Option<&WholeContent>,
+    ) -> Option<Action> {
+        match task {
+            ChangeTask::First(mut content, call) => {
+                // Content that was taken before the node caught up stays stale.
+                content.is_stale &=
+                    running.is_none_or(|it| it.is_stale || it.revision != content.revision);
+                self.end_single_reservation();
+                self.open.push_back(OpenRequest::Whole(call));
+                Some(self.whole(now, content, WholePurpose::Start, device))
+            }
+            ChangeTask::Commit(new) => {
+                let reservation = new.prepared.and_then(|call| self.take_reservation(call));
+                self.end_single_reservation();
+                let after = Version { revision: new.revision, tree: new.change.after.clone() };
+                device.begin_change(now, new.before().clone(), after);
+                self.open.push_back(OpenRequest::Commit);
+                Some(Action::Request(HookRequest::Commit(new, reservation)))
+            }
+            ChangeTask::Vote { phase, call, change } => {
+                device.set_voting(Some(now));
+                self.open.push_back(OpenRequest::Vote(phase, call));
+                Some(Action::Request(HookRequest::Vote { phase, call, change }))
+            }
+            ChangeTask::NeedlessVote(call) => {
+                Some(Action::Tell(call, HookAnswer::No("it was not asked in time".to_owned())))
+            }
+            ChangeTask::Abort(call) => {
+                // The `abort` of a linked participant has no argument, and means the newest change.
+                let is_newest = self.prepared.back().is_some_and(|(newest, _)| *newest == call);
+                let may_abort = is_newest || !self.kind.is_linked();
+                may_abort.then(|| self.take_reservation(call))?.map(Action::Abort)
+            }
+            ChangeTask::Committed(_) if self.kind.is_linked() => None,
+            ChangeTask::Committed(call) => self.take_reservation(call).map(Action::Release),
+            ChangeTask::Voting => Some(Action::Admit),
+        }
+    }
+
+    fn whole(
+        &self,
+        now: Timestamp,
+        content: WholeContent,
+        purpose: WholePurpose,
+        device: &mut Convergence,
+    ) -> Action {
+        // A linked participant gets no repair only because its start had stale data.
+        let is_stale = content.is_stale && !self.kind.is_linked();
+        let freshness = if is_stale { Freshness::Stale } else { Freshness::Current };
+
+        let missed = device.begin_whole(now, &self.schema, content.version(), (purpose, freshness));
+        let is_repair = purpose == WholePurpose::Repair;
+        Action::Request(HookRequest::Whole(WholeRequest { content, is_repair, missed }))
+    }
+
+    fn take_reservation(&mut self, call: CallId) -> Option<Reservation> {
+        let at = self.prepared.iter().position(|(other, _)| *other == call)?;
+        self.prepared.remove(at).map(|(_, reservation)| reservation)
+    }
+
+    /// Without a pipeline, any `commit` or `start` of a linked participant ends what it has prepared.
+    fn end_single_reservation(&mut self) {
+        if matches!(self.kind, HookKind::Linked { has_pipeline: false }) {
+            self.prepared.clear();
+        }
+    }
+
+    fn voted(&mut self, now: Timestamp, answer: HookAnswer, reservation: Option<Reservation>) {
+        let Some(OpenRequest::Vote(phase, call)) = self.open.pop_front() else { return };
+        let reservation = reservation.filter(|_| phase == ChangePhase::Prepare);
+        self.prepared.extend(reservation.map(|reservation| (call, reservation)));
+
+        self.ready.push_back(Action::Tell(call, answer));
+        self.note_pace(now);
+    }
+
+    fn answered(&mut self, now: Timestamp, answer: CommitAnswer, device: &mut Convergence) {
+        let Some(request) = self.open.pop_front() else { return };
+        let query = device.paths_needed(answer.outcome());
+        self.unsettled = Some((request, answer));
+
+        match query {
+            Some(query) => self.ready.push_back(Action::FindPaths(query)),
+            None => self.settle(now, ChangedPaths::default(), device),
+        }
+    }
+
+    /// Hands the last answer to `Convergence`, with its paths.
+    fn settle(&mut self, now: Timestamp, paths: ChangedPaths, device: &mut Convergence) {
+        let Some((request, answer)) = self.unsettled.take() else { return };
+        device.answered(now, &self.schema, answer.outcome(), paths);
+        self.note_pace(now);
+
+        match request {
+            OpenRequest::Whole(Some(call)) => {
+                self.ready.push_back(Action::Tell(call, HookAnswer::Yes));
+            }
+            OpenRequest::Whole(None) if !self.is_announced && !self.kind.is_linked() => {
+                self.is_announced = true;
+                self.ready.push_back(Action::Announce);
+            }
+            OpenRequest::Commit if !matches!(answer, CommitAnswer::Skipped) => self.pause(now),
+            OpenRequest::Whole(None) | OpenRequest::Commit | OpenRequest::Vote(..) => {}
+        }
+    }
+
+    /// While a commit waits for its turn in `after`, the answers to earlier requests would not be handled.
+    fn note_pace(&mut self, now: Timestamp) {
+        let has_pipeline =
+            self.kind.attach().is_some_and(|it| it.has_pipeline && it.after.is_empty());
+        self.batch.is_growing = false;
+        self.batch.is_quick =
+            has_pipeline && now.ms_since(self.batch.began) <= APPLICATION_PIPELINE_MS;
+    }
+
+    /// Lets revisions collect for the time that the application has asked for.
+    fn pause(&mut self, now: Timestamp) {
+        let merge_ms = self.kind.attach().map_or(0, |attach| attach.merge_ms);
+        if merge_ms > 0 && !self.is_closed && !std::mem::take(&mut self.is_hurried) {
+            self.pause_end = Some(now.plus_ms(merge_ms));
+        }
+    }
+}

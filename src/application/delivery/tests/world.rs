@@ -1,0 +1,340 @@
+//! An agent with one application or linked participant, and the loop that carries out its actions.
+
+use super::hardware::{Driver, MODULE};
+use crate::application::attach::{Attach, ChangePhase};
+use crate::application::changes::{ChangeRequest, MissedDeletions, last_line};
+use crate::application::delivery::{
+    Action, CommitAnswer, Delivery, Event, HookKind, HookRequest, Inquiry, NewRevision, Recall,
+    Recalled, Reservation, RevisionSpan, Sequence, Terms, Version, WholeContent,
+};
+use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::steps::Steps;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::view::ApplicationState;
+use quorate_model::yang::build::ParsedContent;
+use quorate_model::yang::json::parse::JsonParser;
+use quorate_model::yang::libyang::compile_for_test;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Seed, Tree};
+use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+pub(super) struct World {
+    pub(super) schema: Arc<Schema>,
+    pub(super) attach: Attach,
+    /// Set for a linked participant: true if it has a pipeline.
+    pub(super) linked: Option<bool>,
+    pub(super) now: Timestamp,
+    pub(super) machine: Delivery,
+    pub(super) is_connected: bool,
+    /// The requests that the driver has got, and not answered.
+    open: VecDeque<OpenRequest>,
+    /// The content of each revision.
+    pub(super) history: Vec<(Value, Tree)>,
+    /// The changes that are prepared and not decided, each on top of the one before.
+    pub(super) undecided: VecDeque<(CallId, Value)>,
+    /// The calls in which the driver has prepared a change that has not ended.
+    pub(super) reserved: Vec<u64>,
+    calls: u64,
+    pub(super) driver: Driver,
+}
+
+enum OpenRequest {
+    /// `hides_failure` is true for a start that has no way to fail.
+    Commit {
+        text: Value,
+        hides_failure: bool,
+    },
+    Prepare(CallId),
+}
+
+pub(super) fn schema() -> Arc<Schema> {
+    compile_for_test(&[("m", MODULE)])
+}
+
+impl World {
+    /// `terms` are further parameters of `attach`, or `linked`.
+    pub(super) fn new(schema: &Arc<Schema>, mut terms: Value, driver: Driver) -> Self {
+        terms["application"] = json!("driver");
+        terms["phases"] = json!(["prepare", "commit"]);
+        if terms["protocol"].is_null() {
+            terms["protocol"] = json!(2);
+        }
+        if terms["subscriptions"].is_null() {
+            terms["subscriptions"] = json!([{ "path": "/m:c/bridge" }, { "path": "/m:c/port" }]);
+        }
+
+        let mut world = Self {
+            attach: Attach::parse(schema, &terms.to_string()).unwrap(),
+            linked: terms["linked"].as_bool(),
+            schema: Arc::clone(schema),
+            now: Timestamp(1),
+            machine: Delivery::default(),
+            is_connected: false,
+            open: VecDeque::new(),
+            history: vec![(json!({}), Tree::empty(Seed(1)))],
+            undecided: VecDeque::new(),
+            reserved: Vec::new(),
+            calls: 0,
+            driver,
+        };
+        world.connect();
+        world
+    }
+
+    pub(super) fn handle(&mut self, event: Event) {
+        self.machine.handle(self.now, event);
+    }
+
+    fn version(&self, at: usize) -> Version {
+        Version { revision: Revision(at.try_into().unwrap()), tree: self.history[at].1.clone() }
+    }
+
+    pub(super) fn newest(&self) -> Version {
+        self.version(self.history.len() - 1)
+    }
+
+    pub(super) fn running(&self) -> WholeContent {
+        let Version { revision, tree } = self.newest();
+        WholeContent { revision, tree, is_stale: false }
+    }
+
+    fn change_to(&self, content: &Value) -> Proposed {
+        let (mut after, top) = (Tree::empty(Seed(1)), self.schema.top[0]);
+        let parser = JsonParser::new(&self.schema, after.seed, ParsedContent::Configuration);
+        let child = parser.value(top, &content.to_string()).unwrap();
+        child.into_iter().for_each(|child| after.root.set(top, child));
+
+        let (before, user, origin) = (self.newest().tree, String::new(), "".into());
+        Proposed { before, after, user, session: None, origin, is_provisional: false }
+    }
+
+    /// Commits a change without a vote.
+    pub(super) fn commit(&mut self, content: Value) {
+        while self.abort() {}
+        self.apply(content);
+    }
+
+    fn apply(&mut self, content: Value) {
+        let change = self.change_to(&content);
+        self.history.push((content, change.after.clone()));
+        let revision = NewRevision::new(self.newest().revision, Arc::new(change), 1);
+        self.handle(Event::Committed { revision, bytes_max: u64::MAX });
+    }
+
+    /// Begins the vote on a change, if the hooks may be asked.
+    pub(super) fn prepare(&mut self, content: Value) {
+        if !self.is_connected || self.linked == Some(false) && !self.undecided.is_empty() {
+            return;
+        }
+
+        self.calls += 1;
+        let (call, change) = (CallId(self.calls), Box::new(self.change_to(&content)));
+        self.undecided.push_back((call, content));
+        self.handle(Event::Vote { phase: ChangePhase::Prepare, call, change });
+    }
+
+    /// Commits the oldest undecided change, if the driver has prepared it.
+    pub(super) fn decide(&mut self) {
+        if self.undecided.front().is_some_and(|(call, _)| self.reserved.contains(&call.0)) {
+            let (call, content) = self.undecided.pop_front().unwrap();
+            if self.linked != Some(false) {
+                self.handle(Event::Decided(call));
+            }
+            self.apply(content);
+        }
+    }
+
+    /// Aborts the newest undecided change. Returns false if there is none.
+    pub(super) fn abort(&mut self) -> bool {
+        let newest = self.undecided.pop_back();
+        newest.map(|(call, _)| self.handle(Event::Aborted(call))).is_some()
+    }
+
+    fn terms(&self) -> Terms {
+        let paths = Vec::from_iter(self.attach.subscriptions.iter().map(|it| it.text.clone()));
+        match self.linked {
+            Some(_) => Terms::of_linked(&paths, self.attach.deadline_ms, true),
+            None => Terms::of(&self.attach),
+        }
+    }
+
+    pub(super) fn connect(&mut self) {
+        self.connect_with(self.running());
+    }
+
+    pub(super) fn connect_with(&mut self, running: WholeContent) {
+        if std::mem::replace(&mut self.is_connected, true) {
+            return;
+        }
+
+        let instance = self.driver.process.to_string();
+        self.attach.instance = self.driver.has_memory.then(|| instance.clone());
+        // The short backlog of an application also overflows.
+        let (kind, bytes_max) = match self.linked {
+            Some(has_pipeline) => (HookKind::Linked { has_pipeline }, u64::MAX),
+            None => (HookKind::Application(Arc::new(self.attach.clone())), 3),
+        };
+
+        let sequence = Sequence::new(kind, Arc::clone(&self.schema), bytes_max);
+        let (terms, instance, running) = (self.terms(), Some(instance), Some(running));
+        self.handle(Event::Connected { sequence, terms, instance, running });
+    }
+
+    /// The driver may have applied the oldest open request, whose answer is lost.
+    pub(super) fn disconnect(&mut self, has_applied: bool) {
+        if let Some(OpenRequest::Commit { text, .. }) = std::mem::take(&mut self.open).front()
+            && has_applied
+            && !self.driver.hangs
+        {
+            self.driver.apply(text, &self.attach);
+        }
+
+        self.is_connected = false;
+        self.undecided.clear();
+        self.reserved.clear();
+        self.handle(Event::Disconnected);
+    }
+
+    pub(super) fn restart_agent(&mut self) {
+        let device = self.machine.device();
+        let stored = match self.linked {
+            Some(_) => device.stored_failure(),
+            None => Some(device.stored(self.now, Some(self.newest().revision))),
+        };
+        self.disconnect(true);
+
+        let read = stored.map(|stored| serde_json::from_value(json!(stored)).unwrap());
+        self.machine = read.map(Delivery::of_stored).unwrap_or_default();
+        if self.linked.is_some() {
+            self.driver.restart();
+            return self.connect();
+        }
+
+        self.handle(Event::Expected(self.terms()));
+        self.handle(Event::Content { content: self.running(), call: None, is_concerned: false });
+    }
+
+    fn recall(&self, Recall { span: RevisionSpan { first, last }, newest, .. }: Recall) -> Event {
+        let all = (0..self.history.len()).map(|at| self.version(at));
+        let is_held = |it: &Version| (first..=last.unwrap_or(it.revision)).contains(&it.revision);
+        let versions = all.filter(is_held).collect();
+        Event::Recalled(Recalled { versions, is_complete: true, newest: Some(newest) })
+    }
+
+    /// Sends the next request, or takes the answer to an open one. Returns false if neither can happen.
+    pub(super) fn step(&mut self) -> bool {
+        let mut has_answered = false;
+        // Only the paths of an answer belong to its step.
+        while !has_answered || self.machine.is_settling() {
+            match self.machine.next_action(self.now) {
+                None => return false,
+                Some(Action::Request(request)) => {
+                    self.send(request);
+                    return true;
+                }
+                Some(Action::AwaitAnswer) if self.driver.hangs => return false,
+                Some(Action::AwaitAnswer) => {
+                    let answer = self.answer();
+                    self.handle(answer);
+                    has_answered = true;
+                }
+                Some(Action::FindPaths(query)) => {
+                    self.handle(Event::Found(query.run(&self.schema, &self.attach)));
+                }
+                Some(Action::Recall(recall)) => self.handle(self.recall(recall)),
+                Some(Action::Abort(Reservation { question, .. })) => {
+                    let is_newest = self.reserved.last() == Some(&question);
+                    assert!(is_newest || self.linked.is_none(), "an abort ends the newest change");
+                    self.end_reservation(question);
+                }
+                Some(Action::Release(prepared)) => self.end_reservation(prepared.question),
+                Some(Action::Tell(..) | Action::Announce | Action::Admit | Action::End) => {}
+            }
+        }
+        true
+    }
+
+    fn end_reservation(&mut self, question: u64) {
+        let at = self.reserved.iter().position(|it| *it == question);
+        self.reserved.remove(at.expect("only a prepared change ends"));
+    }
+
+    fn send(&mut self, request: HookRequest) {
+        let request = match request {
+            HookRequest::Vote { call, .. } => OpenRequest::Prepare(call),
+            HookRequest::Commit(new, reservation) => {
+                match reservation {
+                    Some(prepared) => self.end_reservation(prepared.question),
+                    None if self.linked == Some(false) => self.reserved.clear(),
+                    None => assert!(self.linked.is_none() || self.reserved.is_empty()),
+                }
+                let text = self.print([new.before(), &new.change.after], None);
+                OpenRequest::Commit { text, hides_failure: false }
+            }
+            HookRequest::Whole(whole) => {
+                assert!(!whole.is_repair || self.reserved.is_empty(), "a repair ends no change");
+                let sides = [&Tree::empty(Seed(1)), &whole.content.tree];
+                let mut text = self.print(sides, Some(&whole.missed));
+                text["params"]["stale"] = json!(whole.content.is_stale);
+
+                let is_linked_start = self.linked.is_some() && !whole.is_repair;
+                let hides_failure = is_linked_start && self.driver.starts_without_result;
+                OpenRequest::Commit { text, hides_failure }
+            }
+        };
+        self.open.push_back(request);
+    }
+
+    fn print(&self, [before, after]: [&Tree; 2], whole: Option<&MissedDeletions>) -> Value {
+        let (schema, attach) = (&*self.schema, &self.attach);
+        let (id, method, members) =
+            (1, "commit", if whole.is_some() { "\"first\":true," } else { "" });
+        let request = ChangeRequest { schema, attach, id, method, members, before, after, whole };
+        let changes = request.write(&Steps::only(u64::MAX), &mut |_| panic!("a part")).unwrap();
+        serde_json::from_slice(&last_line(id, method, members, &changes)).unwrap()
+    }
+
+    fn answer(&mut self) -> Event {
+        let (text, hides_failure) = match self.open.pop_front().unwrap() {
+            OpenRequest::Commit { text, hides_failure } => (text, hides_failure),
+            OpenRequest::Prepare(CallId(question)) => {
+                self.reserved.push(question);
+                let reservation = Some(Reservation { question, printed: None });
+                return Event::Voted { answer: HookAnswer::Yes, reservation };
+            }
+        };
+
+        let failures = self.driver.apply(&text, &self.attach).filter(|_| !hides_failure);
+        Event::Answered(failures.map_or(CommitAnswer::Applied, |failures| {
+            let is_named = self.driver.names_paths && !failures.paths.is_empty();
+            let named = is_named.then(|| Box::new(failures));
+            CommitAnswer::Failed { reason: "it has failed".to_owned(), named }
+        }))
+    }
+
+    pub(super) fn run_for(&mut self, seconds: u64) {
+        for _ in 0..=seconds {
+            while self.step() {}
+            self.now = self.now.plus_ms(1000);
+        }
+
+        while let Some(inquiry) = self.machine.next_inquiry(self.now, false) {
+            self.handle(match inquiry {
+                Inquiry::Recall(recall) => self.recall(recall),
+                Inquiry::Pending(version, query) => {
+                    Event::PendingFound(version, query.run(&self.schema, &self.attach))
+                }
+                Inquiry::Outline(_) => panic!("no switch of models is near"),
+            });
+        }
+    }
+
+    pub(super) fn shown(&self) -> ApplicationState {
+        let mut shown = ApplicationState::default();
+        self.machine.device().show(self.now, &mut shown);
+        shown
+    }
+}

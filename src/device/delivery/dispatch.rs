@@ -1,0 +1,181 @@
+//! Turns the calls of the agent into events for the records. This runs on the thread of the agent, so it
+//! only compares pointers, and never waits for a hook.
+
+use super::mailbox::Mailbox;
+use super::receipts::Receipt;
+use super::record::ApplicationRecord;
+use super::registry::{KnownApplication, Registry, RegistryState};
+use crate::application::attach::{Attach, ChangePhase};
+use crate::application::delivery::{Event, NewRevision, Remark, Version, WholeContent};
+use crate::runtime::{lock, memory};
+use quorate_cluster::agent::input::Input;
+use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+use quorate_model::base::ids::Revision;
+use quorate_model::management::view::ApplicationPresence;
+use quorate_model::yang::tree::Tree;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Users filter log lines by this name, so it does not follow the path of the module.
+const LOG_TARGET: &str = "quorate::service::applications::registry";
+
+impl Registry {
+    /// Hands a call of the agent to its linked participant or application, or to all applications.
+    pub(crate) fn deliver(&self, HookCall { participant, call }: HookCall) {
+        let mut state = lock(&self.state);
+        if participant < ParticipantId::FIRST_CONNECTION {
+            return state.call_linked(participant, call);
+        }
+
+        match call {
+            Hook::Start { revision, tree, stale: is_stale, .. } => {
+                state.start(&WholeContent { revision, tree, is_stale });
+                self.signals.progress.notify_waiters();
+                self.signals.news.notify_one();
+            }
+            Hook::Commit { revision, change, bytes } => {
+                state.commit(revision, change, bytes);
+                if state.records().next().is_some() {
+                    self.signals.progress.notify_waiters();
+                }
+            }
+            call => {
+                if let Some(mailbox) = state.connected.get(&participant) {
+                    self.call_application(mailbox, call);
+                }
+            }
+        }
+    }
+
+    /// Notes that the node has caught up with its cluster.
+    pub(super) fn become_current(&self) {
+        let mut state = lock(&self.state);
+        state.newest.iter_mut().for_each(|newest| newest.is_stale = false);
+        for record in state.records() {
+            record.handle(Event::BecameCurrent);
+        }
+    }
+
+    fn call_application(&self, mailbox: &Mailbox, call: Hook) {
+        let vote = |phase, call, change| {
+            let agree = || self.inputs.try_send(Input::Participant(call, HookAnswer::Yes)).is_ok();
+            mailbox.vote(phase, call, change, agree);
+        };
+
+        let record = &mailbox.record;
+        match call {
+            Hook::Rewrite { id, change } => vote(ChangePhase::Amend, id, change),
+            Hook::Validate { id, change } => vote(ChangePhase::Validate, id, change),
+            Hook::Prepare { id, change } => vote(ChangePhase::Prepare, id, change),
+            Hook::Abort { of } => drop(record.handle(Event::Aborted(of))),
+            Hook::Decided { of } => drop(record.handle(Event::Decided(of))),
+            Hook::Voting => drop(record.handle(Event::Admitted)),
+            Hook::Late { of } => note_late(record, of),
+            Hook::Refused => record.update(|shown| shown.refusals += 1),
+            // All applications get these together.
+            Hook::Start { .. } | Hook::Commit { .. } => {}
+        }
+    }
+}
+
+impl RegistryState {
+    fn call_linked(&mut self, id: ParticipantId, call: Hook) {
+        let Some((record, deadline)) = self.linked.get(&id) else { return };
+        let vote = |phase, call, change| Event::Vote { phase, call, change: Box::new(change) };
+
+        let event = match call {
+            Hook::Start { id, revision, tree, stale: is_stale } => {
+                let content = WholeContent { revision, tree, is_stale };
+                Event::Content { content, call: Some(id), is_concerned: true }
+            }
+            Hook::Commit { revision, change, bytes } => {
+                let client = change.session.and_then(|session| self.requests.get_mut(&session));
+                let receipts = client.map(Option::get_or_insert_default);
+                if let Some((receipts, deadline)) = receipts.zip(*deadline) {
+                    receipts.push(Receipt::new(record, revision, deadline));
+                }
+                let revision = NewRevision::new(revision, Arc::new(change), bytes);
+                Event::Committed { revision, bytes_max: 0 }
+            }
+            Hook::Rewrite { id, change } => vote(ChangePhase::Amend, id, change),
+            Hook::Validate { id, change } => vote(ChangePhase::Validate, id, change),
+            Hook::Prepare { id, change } => vote(ChangePhase::Prepare, id, change),
+            Hook::Abort { of } => Event::Aborted(of),
+            Hook::Decided { of } => Event::Decided(of),
+            // Only applications get these.
+            Hook::Voting | Hook::Late { .. } | Hook::Refused => return,
+        };
+        record.handle(event);
+    }
+
+    fn start(&mut self, content: &WholeContent) {
+        let before = self.newest.replace(content.clone());
+        for KnownApplication { record, attach, mailbox } in self.known.values() {
+            let differs = |(attach, before): (&Attach, &WholeContent)| {
+                needs_commit(attach, [&before.tree, &content.tree])
+            };
+            let is_concerned =
+                mailbox.is_some() || attach.as_deref().zip(before.as_ref()).is_some_and(differs);
+            record.handle(Event::Content { content: content.clone(), call: None, is_concerned });
+        }
+    }
+
+    fn commit(&mut self, revision: Revision, change: Proposed, bytes: u64) {
+        let is_stale = self.newest.as_ref().is_some_and(|newest| newest.is_stale);
+        self.newest = Some(WholeContent { revision, tree: change.after.clone(), is_stale });
+
+        let request = change.session.and_then(|session| self.requests.get_mut(&session));
+        // The confirmation of a confirmed commit changes nothing, so it counts as a repetition.
+        let is_new = |_: &_| !change.before.root.known_equal(&change.after.root);
+        let mut receipts = request.filter(is_new).map(Option::get_or_insert_default);
+
+        // The linked participants that it concerns have got it already.
+        let version = || Version { revision, tree: change.after.clone() };
+        for (record, _) in self.linked.values() {
+            record.handle(Event::Passed { version: version(), bytes, bytes_max: 0 });
+        }
+        if self.known.is_empty() {
+            return;
+        }
+
+        let (change, bytes_max) = (Arc::new(change), memory::shares().backlog());
+        for KnownApplication { record, attach, mailbox } in self.known.values() {
+            let sides = [&change.before, &change.after];
+            let Some(attach) = attach.as_deref().filter(|it| needs_commit(it, sides)) else {
+                let version = Version { revision, tree: change.after.clone() };
+                record.handle(Event::Passed { version, bytes, bytes_max });
+                continue;
+            };
+
+            let mut new = NewRevision::new(revision, Arc::clone(&change), bytes);
+            new.is_own = mailbox.as_ref().is_some_and(|mailbox| mailbox.is_own(&change));
+            if let Some(all) = receipts.as_deref_mut().filter(|_| attach.is_awaited && !new.is_own)
+            {
+                all.push(Receipt::new(record, revision, Duration::from_millis(attach.deadline_ms)));
+            }
+
+            let remark = record.handle(Event::Committed { revision: new, bytes_max });
+            if remark == Some(Remark::TooFarBehind) {
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    application = attach.name,
+                    "an application is too far behind, sending the whole configuration instead"
+                );
+            }
+        }
+    }
+}
+
+fn needs_commit(attach: &Attach, [before, after]: [&Tree; 2]) -> bool {
+    attach.has(ChangePhase::Commit) && attach.may_be_concerned(before, after)
+}
+
+fn note_late(record: &ApplicationRecord, call: CallId) {
+    record.note_missed_deadline();
+    record.note_error(if record.handle(Event::Late(call)) == Some(Remark::NotAskedYet) {
+        "missed the deadline of a vote, because it had not answered an earlier request"
+    } else {
+        "missed the deadline of a vote"
+    });
+    record.becomes(ApplicationPresence::Late);
+}

@@ -1,0 +1,284 @@
+//! The loop that carries out the actions for one connected application.
+
+use super::enrolment::Enrolment;
+use super::history::RunningHistory;
+use super::requests::{ChangeSubject, RequestSender, SentChange};
+use crate::application::attach::ChangePhase;
+use crate::application::delivery::{
+    Action, CommitAnswer, Event, HookRequest, PrintedChange, Reservation,
+};
+use crate::application::message::{self, ApplicationError, ResponsePiece};
+use crate::device::link::{ApplicationLink, Asking, Disconnected};
+use crate::limits::COMMIT_SLOW_MS;
+use quorate_cluster::agent::input::Input;
+use quorate_model::api::hook::{Attached, HookAnswer, VoterEvent, registered_paths};
+use quorate_model::datastore::edit::Edit;
+use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::view::ApplicationPresence;
+use quorate_model::yang::path_text;
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Users filter log lines by this name, so it does not follow the path of the module.
+const LOG_TARGET: &str = "quorate::service::applications::follower";
+
+/// Carries out the actions for one connected application.
+pub(crate) struct Follower<'a, A> {
+    enrolment: &'a Enrolment,
+    link: &'a ApplicationLink,
+    history: &'a RunningHistory,
+    amendments: &'a A,
+    /// True while the agent knows that a commit holds up the votes, so that this time does not count
+    /// against their deadlines.
+    is_applying: AtomicBool,
+}
+
+/// Reads amendments. They can contain passwords, whose rules are those of a session.
+pub(crate) trait AmendmentReader {
+    /// Returns the edit in the result of `amend`, if there is one.
+    fn read_amendment(
+        &self,
+        result: String,
+    ) -> impl Future<Output = Result<Option<Edit>, RequestError>> + Send;
+}
+
+/// The answer of an application to a request with a change.
+enum ChangeAnswer {
+    /// The change touches no subscription, so the request was not sent.
+    NotAsked,
+    /// The application has accepted the request with this id, with this result.
+    Accepted(u64, String),
+    Failed(ApplicationError),
+}
+
+impl<'a, A: AmendmentReader> Follower<'a, A> {
+    pub(crate) fn new(
+        enrolment: &'a Enrolment,
+        link: &'a ApplicationLink,
+        history: &'a RunningHistory,
+        amendments: &'a A,
+    ) -> Self {
+        Self { enrolment, link, history, amendments, is_applying: AtomicBool::new(false) }
+    }
+
+    /// Carries out the actions until the mailbox is closed.
+    ///
+    /// # Errors
+    /// The connection or the agent has ended.
+    pub(crate) async fn run(self) -> Result<(), Disconnected> {
+        let Enrolment { registry, record, attach, .. } = self.enrolment;
+        if self.history.has_caught_up() {
+            registry.become_current();
+        }
+
+        let mut requests = RequestSender::new(self.enrolment, self.link, &self.history.schema);
+        let mut sent = VecDeque::new();
+        loop {
+            match record.next_action().await {
+                Action::Request(vote @ HookRequest::Vote { .. }) => {
+                    sent.push_back(requests.send(vote).await?);
+                }
+                Action::Request(commit) => {
+                    sent.push_back(self.applying(requests.send(commit)).await??)
+                }
+                Action::AwaitAnswer => {
+                    let request = sent.pop_front().ok_or(Disconnected)?;
+                    record.handle(self.answer_to(request).await?);
+                }
+                Action::FindPaths(query) => {
+                    let search = Box::pin(self.history.changed_paths(attach, query));
+                    record.handle(Event::Found(self.applying(search).await?));
+                    self.resume_votes().await?;
+                }
+                Action::Recall(recall) => {
+                    let search = Box::pin(self.history.recall(attach, recall));
+                    record.handle(Event::Recalled(self.applying(search).await?));
+                }
+                Action::Abort(prepared) => self.end("abort", &prepared).await?,
+                Action::Release(prepared) => self.end("committed", &prepared).await?,
+                Action::Tell(call, answer) => {
+                    self.tell_agent(Input::Participant(call, answer)).await?
+                }
+                Action::Announce => self.announce().await?,
+                Action::Admit => self.admit().await?,
+                Action::End => return Ok(()),
+            }
+        }
+    }
+
+    /// Runs a step of a commit. If that takes long, the time for the votes behind it stands still.
+    async fn applying<T>(&self, step: impl Future<Output = T>) -> Result<T, Disconnected> {
+        let mut step = pin!(step);
+        let attach = &self.enrolment.attach;
+        if attach.votes() && !self.is_applying.load(Ordering::Relaxed) {
+            let patience = Duration::from_millis(COMMIT_SLOW_MS.min(attach.deadline_ms / 4));
+            if let Ok(result) = timeout(patience, &mut step).await {
+                return Ok(result);
+            }
+            self.is_applying.store(true, Ordering::Relaxed);
+            self.tell_of_voter(VoterEvent::Applying).await?;
+        }
+        Ok(step.await)
+    }
+
+    /// Lets the time run again, because the commit is answered.
+    async fn resume_votes(&self) -> Result<(), Disconnected> {
+        if self.is_applying.swap(false, Ordering::Relaxed) {
+            self.tell_of_voter(VoterEvent::Applied).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the answer to a request, and returns it as an event.
+    async fn answer_to(&self, request: SentChange) -> Result<Event, Disconnected> {
+        let SentChange { subject, asking, printed } = request;
+        if let ChangeSubject::Vote(phase, _) = subject {
+            return Ok(self.vote_of(phase, response_to(asking).await?, printed).await);
+        }
+
+        let answer = self.applying(response_to(asking)).await??;
+        self.resume_votes().await?;
+        self.note_outcome(subject, &answer);
+        Ok(Event::Answered(match answer {
+            ChangeAnswer::NotAsked => CommitAnswer::Skipped,
+            ChangeAnswer::Accepted(..) => CommitAnswer::Applied,
+            ChangeAnswer::Failed(ApplicationError { message: reason, named, .. }) => {
+                CommitAnswer::Failed { reason, named }
+            }
+        }))
+    }
+
+    /// A repair that fails is no news, and may come every minute.
+    fn note_outcome(&self, subject: ChangeSubject, answer: &ChangeAnswer) {
+        if let ChangeSubject::Revision(revision) | ChangeSubject::Repair(revision) = subject
+            && let ChangeAnswer::Failed(error) = answer
+        {
+            self.enrolment.record.note_failure(revision, &error.message);
+        }
+
+        let application = &self.enrolment.attach.name;
+        match (subject, answer) {
+            (ChangeSubject::Revision(revision), ChangeAnswer::Failed(error)) => tracing::error!(
+                target: LOG_TARGET,
+                application,
+                revision = revision.0,
+                reason = error.message,
+                "an application could not apply a committed change, which stays in the configuration"
+            ),
+            (ChangeSubject::Repair(revision), ChangeAnswer::Failed(error)) => tracing::debug!(
+                target: LOG_TARGET,
+                application,
+                revision = revision.0,
+                reason = error.message,
+                "a repair has failed"
+            ),
+            (ChangeSubject::Repair(revision), ChangeAnswer::Accepted(..)) => tracing::info!(
+                target: LOG_TARGET,
+                application,
+                revision = revision.0,
+                "an application has applied the whole configuration again"
+            ),
+            _ => {}
+        }
+    }
+
+    async fn vote_of(
+        &self,
+        phase: ChangePhase,
+        answer: ChangeAnswer,
+        printed: Option<PrintedChange>,
+    ) -> Event {
+        let (answer, reservation) = match answer {
+            ChangeAnswer::Accepted(_, result) if phase == ChangePhase::Amend => {
+                (Box::pin(self.amendment(result)).await, None)
+            }
+            ChangeAnswer::Accepted(question, _) => {
+                (HookAnswer::Yes, Some(Reservation { question, printed }))
+            }
+            ChangeAnswer::NotAsked => (HookAnswer::Yes, None),
+            ChangeAnswer::Failed(error) => (self.refusal(error), None),
+        };
+        Event::Voted { answer, reservation }
+    }
+
+    fn refusal(&self, error: ApplicationError) -> HookAnswer {
+        let ApplicationError { message: reason, tag, app_tag, path, .. } = error;
+        let ignored = tag.as_ref().filter(|it| ErrorTag::of_application(it).as_str() != *it);
+        let ignored = ignored.map(|it| format!(" (applications cannot use the tag {it})"));
+        let note = format!("refused a change: {reason}{}", ignored.unwrap_or_default());
+        self.enrolment.record.note_error(&note);
+
+        let path = path.and_then(|path| path_text::parse(&self.history.schema, &path));
+        HookAnswer::Refuses { reason, tag, app_tag, path }
+    }
+
+    async fn amendment(&self, result: String) -> HookAnswer {
+        match self.amendments.read_amendment(result).await {
+            Ok(edit) => edit.map_or(HookAnswer::Yes, HookAnswer::Amend),
+            Err(error) => {
+                let reason =
+                    format!("its amendment is not valid: {}", message::printable(&error.message));
+                self.enrolment.record.note_error(&reason);
+                HookAnswer::Refuses { reason, tag: None, app_tag: None, path: error.path }
+            }
+        }
+    }
+
+    async fn announce(&self) -> Result<(), Disconnected> {
+        let Enrolment { attach, record, is_known_to_agent, .. } = self.enrolment;
+        if !is_known_to_agent {
+            record.becomes(ApplicationPresence::Present);
+            return Ok(());
+        }
+        let attached = Attached {
+            name: attach.name.clone(),
+            paths: registered_paths(attach.paths()),
+            priority: attach.priority,
+            deadline_ms: attach.deadline_ms,
+            validates: attach.has(ChangePhase::Validate),
+            prepares: attach.has(ChangePhase::Prepare),
+            // The leader of every release stacks no vote on another if a voter may amend them.
+            rewrites: attach.has(ChangePhase::Amend) || attach.is_serial,
+        };
+        self.tell_of_voter(VoterEvent::Present(attached)).await
+    }
+
+    async fn admit(&self) -> Result<(), Disconnected> {
+        self.enrolment.record.becomes(ApplicationPresence::Present);
+        self.link.send(message::notification("voting", "{}")).await?;
+
+        // Its member is ready now, so that the upgrade can go on. But no change may pass a
+        // required application unchecked, so it counts as absent until the switch.
+        if self.enrolment.attach.withheld.is_some() {
+            self.tell_of_voter(VoterEvent::Gone).await?;
+        }
+        Ok(())
+    }
+
+    async fn end(&self, method: &str, prepared: &Reservation) -> Result<(), Disconnected> {
+        self.link.send(message::about_question(method, prepared.question)).await
+    }
+
+    async fn tell_of_voter(&self, event: VoterEvent) -> Result<(), Disconnected> {
+        self.tell_agent(Input::Voter(self.enrolment.id, event)).await
+    }
+
+    async fn tell_agent(&self, input: Input) -> Result<(), Disconnected> {
+        self.enrolment.registry.inputs.send(input).await.map_err(|_ended| Disconnected)
+    }
+}
+
+async fn response_to(asking: Option<Asking>) -> Result<ChangeAnswer, Disconnected> {
+    let Some(mut asking) = asking else { return Ok(ChangeAnswer::NotAsked) };
+    loop {
+        match asking.next().await {
+            ResponsePiece::Part(_) => {}
+            ResponsePiece::Done(result) => return Ok(ChangeAnswer::Accepted(asking.id(), result)),
+            ResponsePiece::Failed(failure) => return Ok(ChangeAnswer::Failed(failure)),
+            ResponsePiece::Gone => return Err(Disconnected),
+        }
+    }
+}

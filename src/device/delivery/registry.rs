@@ -1,0 +1,230 @@
+//! The list of the applications and linked participants of this node.
+
+use super::mailbox::Mailbox;
+use super::receipts::Receipt;
+use super::record::{ApplicationRecord, RecordSignals};
+use super::remembered::ApplicationsFile;
+use crate::application::attach::Attach;
+use crate::application::delivery::{Delivery, Event, StoredConvergence, Terms, WholeContent};
+use crate::limits::APPLICATION_RECORDS_MAX;
+use crate::runtime::lock;
+use quorate_cluster::agent::input::Input;
+use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId};
+use quorate_model::base::ids::{Revision, SessionId};
+use quorate_model::management::view::{ApplicationPresence, ApplicationState};
+use quorate_model::yang::schema::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// The applications and the linked participants of this node.
+#[derive(Clone)]
+pub(crate) struct Registry {
+    pub(super) state: Arc<Mutex<RegistryState>>,
+    /// The answers and events for the agent.
+    pub(crate) inputs: mpsc::Sender<Input>,
+    pub(crate) signals: Arc<RecordSignals>,
+    /// `None` if the node remembers nothing across a restart.
+    pub(super) file: Option<Arc<ApplicationsFile>>,
+}
+
+#[derive(Default)]
+pub(super) struct RegistryState {
+    /// `None` until the node has a configuration that it may hand out. It is stale from a start
+    /// without a leader until `become_current`.
+    pub(super) newest: Option<WholeContent>,
+    /// The required applications, and those that have been connected, by their names.
+    pub(super) known: BTreeMap<String, KnownApplication>,
+    /// The mailboxes of the connected ones.
+    pub(super) connected: BTreeMap<ParticipantId, Arc<Mailbox>>,
+    pub(super) linked: BTreeMap<ParticipantId, (Arc<ApplicationRecord>, Option<Duration>)>,
+    /// The failures of linked participants before the start of the agent, until these are linked.
+    pub(super) linked_failures: BTreeMap<String, StoredConvergence>,
+    /// The nodes that linked participants follow. `None` is the root.
+    followed_by_linked: BTreeSet<Option<NodeId>>,
+    pub(super) connections_so_far: u32,
+    /// The sessions with an open request. They are listed only if some member has applications.
+    /// The receipts exist when the request has made a revision.
+    pub(super) requests: BTreeMap<SessionId, Option<Vec<Receipt>>>,
+}
+
+pub(super) struct KnownApplication {
+    pub(super) record: Arc<ApplicationRecord>,
+    /// The last registration, if there was one.
+    pub(super) attach: Option<Arc<Attach>>,
+    /// `None` while it is absent, or its changes are withheld.
+    pub(super) mailbox: Option<Arc<Mailbox>>,
+}
+
+impl Registry {
+    /// Refuses a vote in the name of its application.
+    pub(crate) fn refuse_vote(&self, call: CallId, reason: &str) {
+        // If the queue of the agent is full, the vote ends at its deadline.
+        drop(self.inputs.try_send(Input::Participant(call, HookAnswer::No(reason.to_owned()))));
+    }
+
+    /// Creates a registry in which the required applications are absent.
+    pub(crate) fn new<'a>(
+        inputs: mpsc::Sender<Input>,
+        required: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let registry = Self { state: Arc::default(), inputs, signals: Arc::default(), file: None };
+        for name in required {
+            let mut state = lock(&registry.state);
+            state.know(name, &registry.signals).record.update(|it| it.is_required = true);
+        }
+        registry
+    }
+
+    /// Lists the application that checks logins, also before it attaches.
+    pub(crate) fn expect_logins(&self, name: &str) {
+        lock(&self.state).know(name, &self.signals).record.update(|it| it.checks_logins = true);
+    }
+
+    /// Treats an application as if it had been attached in this way, and were absent now.
+    pub(crate) fn expect(&self, attach: Attach) {
+        let mut state = lock(&self.state);
+        let known = state.know(&attach.name, &self.signals);
+        known.record.handle(Event::Expected(Terms::of(&attach)));
+        known.attach = Some(Arc::new(attach));
+    }
+
+    /// Adds a linked participant, and returns its record. With a deadline, the ok waits for it.
+    pub(super) fn link(
+        &self,
+        id: ParticipantId,
+        name: &str,
+        deadline: Option<Duration>,
+        followed: Vec<Option<NodeId>>,
+    ) -> Arc<ApplicationRecord> {
+        let record = Arc::new(ApplicationRecord::new(name, Arc::clone(&self.signals)));
+        record.becomes(ApplicationPresence::Linked);
+
+        let mut state = lock(&self.state);
+        if let Some(stored) = state.linked_failures.remove(name) {
+            record.with(|delivery, _| *delivery = Delivery::of_stored(stored));
+        }
+        state.followed_by_linked.extend(followed);
+        state.linked.insert(id, (Arc::clone(&record), deadline));
+        record
+    }
+
+    /// Notes why an application of this name could not attach, if it is known and absent.
+    pub(crate) fn note_refused_attach(&self, name: &str, reason: &str) {
+        if let Some(known) = lock(&self.state).known.get(name).filter(|it| it.mailbox.is_none()) {
+            known.record.note_error(&format!("could not attach: {reason}"));
+        }
+    }
+
+    /// Raises an alarm for an application that would follow the configuration, if its generated code
+    /// fitted. The node may have forgotten it, because the new models lack its paths.
+    pub(crate) fn note_misfit(&self, name: &str, reason: &str) {
+        let mut state = lock(&self.state);
+        if !state.records().any(|it| it.name == name && !it.is_absent()) {
+            state.make_room();
+            state.know(name, &self.signals).record.handle(Event::Misfit(reason.to_owned()));
+            self.signals.news.notify_one();
+        }
+    }
+
+    /// Returns whether an application has answered everything up to a revision.
+    pub(super) fn has_passed(&self, name: &str, revision: Revision) -> bool {
+        lock(&self.state)
+            .known
+            .get(name)
+            .is_some_and(|it| it.record.device(|it, _| it.has_passed(revision)))
+    }
+
+    /// Lets an application get its merged revisions now, because another one waits for it.
+    pub(super) fn hurry(&self, name: &str) {
+        if let Some(mailbox) = lock(&self.state).known.get(name).and_then(|it| it.mailbox.as_ref())
+        {
+            mailbox.record.handle(Event::Hurried);
+        }
+    }
+
+    /// Returns the state of each application and linked participant.
+    pub(crate) fn shown(&self) -> Vec<ApplicationState> {
+        let records: Vec<_> = lock(&self.state).records().cloned().collect();
+        records.iter().map(|record| record.shown()).collect()
+    }
+
+    /// Returns whether the node has an application or a linked participant.
+    pub(crate) fn has_any(&self) -> bool {
+        lock(&self.state).records().next().is_some()
+    }
+
+    /// Returns the applications that have had a registration, each with the last one.
+    pub(super) fn registered(&self) -> Vec<(Arc<ApplicationRecord>, Arc<Attach>)> {
+        let state = lock(&self.state);
+        let all = state.known.values();
+        all.filter_map(|it| Some((Arc::clone(&it.record), it.attach.clone()?))).collect()
+    }
+
+    /// Returns the nodes that connected applications and linked participants follow.
+    pub(crate) fn followed_nodes(&self) -> BTreeSet<Option<NodeId>> {
+        let state = lock(&self.state);
+        let connected = state.known.values().filter(|known| known.mailbox.is_some());
+
+        let mut nodes = state.followed_by_linked.clone();
+        for attach in connected.filter_map(|known| known.attach.as_ref()) {
+            nodes.extend(attach.subscriptions.iter().map(|it| it.path.last().copied()));
+        }
+        nodes
+    }
+}
+
+impl KnownApplication {
+    /// Returns whether an operator or the lack of room can remove it from the list.
+    pub(super) fn is_removable(&self) -> bool {
+        self.record.is_absent() && self.record.update(|it| !it.is_required && !it.checks_logins)
+    }
+}
+
+impl RegistryState {
+    /// Returns the application with this name, which is added if necessary.
+    pub(super) fn know(
+        &mut self,
+        name: &str,
+        signals: &Arc<RecordSignals>,
+    ) -> &mut KnownApplication {
+        self.known.entry(name.to_owned()).or_insert_with(|| KnownApplication {
+            record: Arc::new(ApplicationRecord::new(name, Arc::clone(signals))),
+            attach: None,
+            mailbox: None,
+        })
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &Arc<ApplicationRecord>> {
+        self.with_waits().map(|(record, _)| record)
+    }
+
+    /// Returns all records, each with the time for which the ok of a client waits for it.
+    pub(super) fn with_waits(
+        &self,
+    ) -> impl Iterator<Item = (&Arc<ApplicationRecord>, Option<Duration>)> {
+        let wait = |it: &Attach| it.is_awaited.then(|| Duration::from_millis(it.deadline_ms));
+        let linked = self.linked.values().map(|(record, deadline)| (record, *deadline));
+        let known =
+            self.known.values().map(move |it| (&it.record, it.attach.as_deref().and_then(wait)));
+        linked.chain(known)
+    }
+
+    /// Returns the revision of running.
+    pub(super) fn revision(&self) -> Option<Revision> {
+        self.newest.as_ref().map(|newest| newest.revision)
+    }
+
+    /// Forgets the optional application that has been absent for the longest time, if there are
+    /// too many.
+    pub(super) fn make_room(&mut self) {
+        if self.known.len() >= APPLICATION_RECORDS_MAX {
+            let removable = self.known.values().filter(|known| known.is_removable());
+            let oldest = removable.min_by_key(|known| known.record.update(|it| it.since));
+            if let Some(name) = oldest.map(|known| known.record.name.clone()) {
+                self.known.remove(&name);
+            }
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! Prints the requests with changes for one application, and sends them.
+
+use super::enrolment::Enrolment;
+use super::order::CommitOrder;
+use crate::application::attach::ChangePhase;
+use crate::application::changes::{ChangeRequest, MissedDeletions, PieceSink, last_line};
+use crate::application::delivery::{
+    HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
+};
+use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenQuestion};
+use crate::device::output::{Printed, Printing};
+use quorate_model::api::hook::{CallId, Proposed};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::steps::Steps;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
+use serde_json::json;
+use std::sync::Arc;
+
+/// Sends the requests of one connection.
+pub(super) struct RequestSender<'a> {
+    enrolment: &'a Enrolment,
+    link: &'a ApplicationLink,
+    schema: &'a Arc<Schema>,
+    order: CommitOrder,
+}
+
+/// A request with a change, whose answer is not handled yet.
+pub(super) struct SentChange {
+    pub(super) subject: ChangeSubject,
+    /// `None` if the application need not be asked.
+    pub(super) asking: Option<Asking>,
+    pub(super) printed: Option<PrintedChange>,
+}
+
+/// The purpose of a request with a change.
+#[derive(Clone, Copy)]
+pub(super) enum ChangeSubject {
+    Revision(Revision),
+    Repair(Revision),
+    Vote(ChangePhase, CallId),
+}
+
+/// Whether a change that touches no subscription is sent.
+enum IfEmpty {
+    /// It is the whole content, and these deletions come with it.
+    SendAsFirst(MissedDeletions),
+    Send,
+    Skip,
+}
+
+impl<'a> RequestSender<'a> {
+    pub(super) fn new(
+        enrolment: &'a Enrolment,
+        link: &'a ApplicationLink,
+        schema: &'a Arc<Schema>,
+    ) -> Self {
+        Self { enrolment, link, schema, order: CommitOrder::default() }
+    }
+
+    /// Sends a request, unless it has nothing for the application.
+    pub(super) async fn send(&mut self, request: HookRequest) -> Result<SentChange, Disconnected> {
+        match request {
+            HookRequest::Whole(whole) => Box::pin(self.whole(whole)).await,
+            HookRequest::Commit(revision, reservation) => self.commit(revision, reservation).await,
+            HookRequest::Vote { phase, call, change } => self.vote(phase, call, *change).await,
+        }
+    }
+
+    /// Waits until a revision may be sent. Returns the member `overtaken`, if the request needs it.
+    async fn turn(&mut self, revision: Revision) -> String {
+        let names = self.order.turn(self.enrolment, revision).await;
+        if names.is_empty() { String::new() } else { format!("\"overtaken\":{},", json!(names)) }
+    }
+
+    async fn whole(&mut self, whole: WholeRequest) -> Result<SentChange, Disconnected> {
+        let WholeRequest { content, is_repair, missed } = whole;
+        let WholeContent { revision, tree, is_stale } = content;
+        let subject = match is_repair {
+            true => ChangeSubject::Repair(revision),
+            false => ChangeSubject::Revision(revision),
+        };
+        if !self.enrolment.attach.has(ChangePhase::Commit) {
+            return Ok(SentChange { subject, asking: None, printed: None });
+        }
+
+        let members = [
+            "\"first\":true,",
+            if is_repair { "\"repair\":true," } else { "" },
+            if is_stale { "\"stale\":true," } else { "" },
+            &self.turn(revision).await,
+            &format!("\"revision\":{},", revision.0),
+        ];
+        let sides = [Tree::empty(tree.seed), tree];
+        self.ask(subject, members.concat(), sides, IfEmpty::SendAsFirst(missed)).await
+    }
+
+    async fn commit(
+        &mut self,
+        commit: NewRevision,
+        reservation: Option<Reservation>,
+    ) -> Result<SentChange, Disconnected> {
+        let sides = [commit.before().clone(), commit.change.after.clone()];
+        let NewRevision { revision, change, is_own, merged_since, .. } = commit;
+        let (question, printed) = reservation.map(|it| (it.question, it.printed)).unzip();
+        let members = [
+            self.turn(revision).await,
+            format!("\"revision\":{},", revision.0),
+            question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
+            if is_own { "\"own\":true," } else { "" }.to_owned(),
+            if change.is_provisional { "\"provisional\":true," } else { "" }.to_owned(),
+            if merged_since.is_some() { "\"merged\":true,".to_owned() } else { author(&change) },
+        ];
+        let if_empty = if question.is_some() { IfEmpty::Send } else { IfEmpty::Skip };
+        let (subject, members) = (ChangeSubject::Revision(revision), members.concat());
+        let is_same = |it: &PrintedChange| {
+            it.sides.iter().zip(&sides).all(|(one, other)| one.root.known_equal(&other.root))
+        };
+        let Some(PrintedChange { changes, .. }) = printed.flatten().filter(is_same) else {
+            return self.ask(subject, members, sides, if_empty).await;
+        };
+        let asking = self.link.expect_response();
+        self.link.add_question(OpenQuestion { id: asking.id(), vote: None, sides });
+        self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
+        Ok(SentChange { subject, asking: Some(asking), printed: None })
+    }
+
+    async fn vote(
+        &self,
+        phase: ChangePhase,
+        call: CallId,
+        change: Proposed,
+    ) -> Result<SentChange, Disconnected> {
+        if !self.enrolment.attach.has(phase) {
+            return Ok(SentChange {
+                subject: ChangeSubject::Vote(phase, call),
+                asking: None,
+                printed: None,
+            });
+        }
+
+        let deadline_ms = self.enrolment.attach.deadline_ms;
+        let members = format!("\"deadline-ms\":{deadline_ms},{}", author(&change));
+        let sides = [change.before, change.after];
+        self.ask(ChangeSubject::Vote(phase, call), members, sides, IfEmpty::Skip).await
+    }
+
+    /// Sends the change between two configurations.
+    async fn ask(
+        &self,
+        subject: ChangeSubject,
+        members: String,
+        sides: [Tree; 2],
+        if_empty: IfEmpty,
+    ) -> Result<SentChange, Disconnected> {
+        let (phase, call) = match subject {
+            ChangeSubject::Revision(_) | ChangeSubject::Repair(_) => (ChangePhase::Commit, None),
+            ChangeSubject::Vote(phase, call) => (phase, Some(call)),
+        };
+        let asking = self.link.expect_response();
+        let (id, schema) = (asking.id(), Arc::clone(self.schema));
+        let (attach, [before, after]) = (Arc::clone(&self.enrolment.attach), sides.clone());
+        let repeated = members.clone();
+        let may_skip = matches!(if_empty, IfEmpty::Skip);
+        let whole = if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
+        let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+            let (schema, attach, method) = (&*schema, &*attach, phase.name());
+            let (members, before, after, whole) = (&repeated, &before, &after, whole.as_ref());
+            ChangeRequest { schema, attach, id, method, members, before, after, whole }
+                .write(steps, sink)
+        });
+
+        // The libraries run their hooks on each part, and a hook may read the sides.
+        self.link.add_question(OpenQuestion { id, vote: call, sides: sides.clone() });
+        let changes = loop {
+            match printing.next().await.ok_or(Disconnected)? {
+                Printed::More(line) => self.link.send(line).await?,
+                Printed::Last(changes) => break changes,
+            }
+        };
+        if changes.is_empty() && may_skip {
+            self.link.remove_question(id);
+            return Ok(SentChange { subject, asking: None, printed: None });
+        }
+        self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
+        let is_whole = matches!(printing, Printing::Short(_));
+        let printed = is_whole.then_some(PrintedChange { sides, changes });
+        Ok(SentChange { subject, asking: Some(asking), printed })
+    }
+}
+
+/// Returns the members of a request that say who has requested a change.
+fn author(Proposed { user, session, origin, .. }: &Proposed) -> String {
+    let text =
+        |name, text: &str| (!text.is_empty()).then(|| format!("\"{name}\":{},", json!(text)));
+    let session = session.map(|session| format!("\"session\":{},", session.0));
+    [text("user", user), session, text("node", origin)].into_iter().flatten().collect()
+}

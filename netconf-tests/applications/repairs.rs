@@ -198,3 +198,24 @@ fn a_commit_hook_reads_its_revision_also_during_the_parts() {
     };
     assert_eq!([count("before"), count("after")], [0, 3000]);
 }
+
+#[test]
+fn a_loss_needs_a_path_that_the_application_applies() {
+    let agent = Agent::start_with(plant::settings());
+    set(&mut agent.session(), "lan lan/a1 lan/a2");
+    let (mut socket, _) = ports(&agent, json!({ "protocol": 3 }));
+    for (path, reason) in [
+        ("/plant:plant/prot", "is not a data node"),
+        ("/plant:plant/port[slot='1']", "is not a key"),
+        ("/plant:plant/bridge", "applies nothing"),
+    ] {
+        let error = socket.request("lost", json!({ "paths": [path] })).unwrap_err();
+        assert!(error["message"].as_str().unwrap().contains(reason), "{error}");
+    }
+
+    let report = json!({ "paths": [format!("{PORT}[name='a2']")], "number": 7 });
+    socket.request("lost", report).unwrap();
+    let repair = socket.accept("commit")["params"].take();
+    let marks = [0, 1].map(|at| repair["changes"][0]["entries"][at]["lost"].clone());
+    assert_eq!((&repair["lost"], marks), (&json!(7), [Value::Null, json!(true)]));
+}

@@ -7,7 +7,8 @@ use crate::support::alarms::await_no_alarm;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::session::Session;
-use crate::support::socket::{Socket, command};
+use crate::support::small_disk::SmallDisk;
+use crate::support::socket::{Socket, await_listed, command};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -147,4 +148,52 @@ fn a_leader_whose_required_application_is_stuck_hands_over_to_a_voter_that_has_a
 
     session.ok("<commit><persist-id>p</persist-id></commit>");
     eventually("the new leader", || (cluster.leader() == healthy).then_some(()));
+}
+
+#[test]
+fn an_application_of_another_member_that_has_missed_a_deadline_is_named_at_once() {
+    let cluster = Cluster::start_like(3, &plant::settings());
+    let (mut socket, _) =
+        ports(&cluster.nodes[2].agent, json!({ "wait": true, "deadline-ms": 1000 }));
+    let (mut session, mut count) = (cluster.session(0), 0);
+    let mut change = || {
+        count += 1;
+        set(&mut session, &format!("lan lan/a{count}")).raw.contains("member=\"node-2\"")
+    };
+    let missed = |count: u64| {
+        await_listed(&cluster.nodes[2].agent, "ports", "missed-deadlines", count.into())
+    };
+
+    // Each wait would count as a missed deadline.
+    eventually("the first deadline", || change().then_some(()));
+    assert!((0..5).all(|_| change()));
+    missed(1);
+
+    while steps(&socket.accept("commit")).rsplit(' ').next() != Some(&format!("+a{count}")) {}
+    await_no_alarm(&cluster.nodes[2].agent, "participant-failed");
+    assert!(set(&mut session, "lan").raw.contains("member=\"node-2\""));
+    missed(2);
+}
+
+#[test]
+fn a_member_with_a_full_disk_is_named_with_that_reason_until_it_has_caught_up() {
+    let Some(disk) = SmallDisk::mount() else { return };
+    let mut cluster = Cluster::start_like(2, &plant::settings());
+    let node = cluster.add_like(&plant::settings());
+    cluster.nodes[node].agent.add_arguments(&["--data-dir", disk.data().to_str().unwrap()]);
+    cluster.nodes[node].agent.settings().file +=
+        "[storage]\nreserve-mib = 1\nlog-segment-kib = 64\n";
+    cluster.start_node(node);
+    let _driver = Driver::start(&cluster, node, json!({ "wait": true }));
+
+    disk.fill();
+    let (mut session, mut count) = (cluster.session(0), 0);
+    let mut change = |bytes: usize| {
+        count += 1;
+        set(&mut session, &format!("lan lan/a{count}{}", "0".repeat(bytes))).raw
+    };
+    eventually("the full disk", || change(900).find("node-2: the disk of its member is full"));
+
+    disk.free();
+    eventually("a plain ok", || (!change(0).contains("applied=")).then_some(()));
 }

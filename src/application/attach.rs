@@ -1,5 +1,6 @@
 //! The request `attach`, with which an application says what it takes part in.
 
+use super::losses::LossReport;
 use super::message::{invalid, parameters, printable};
 use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
@@ -21,6 +22,8 @@ use std::collections::BTreeMap;
 const PROTOCOL: u64 = 1;
 /// From this version on, the deletions of all subscriptions come before the other changes.
 const DELETIONS_FIRST: u64 = 2;
+/// From this version on, a failed entry comes again only with a repair, or with a change of that entry.
+const FAILURES_WAIT: u64 = 3;
 
 /// The part of an application in the changes of running.
 ///
@@ -49,6 +52,8 @@ pub(crate) struct Attach {
     pub(crate) leftovers: Leftovers,
     /// The name of its memory of the applied entries, if it has one.
     pub(crate) instance: Option<String>,
+    /// The entries that its hardware has lost while it was not connected.
+    pub(crate) lost: Option<LossReport>,
     /// True if the application offers state or operations, or follows subscribers.
     pub(crate) has_offers: bool,
     pub(crate) checks_logins: bool,
@@ -139,6 +144,7 @@ struct AttachParameters {
     #[serde(default)]
     leftovers: Leftovers,
     instance: Option<String>,
+    lost: Option<LossReport>,
     #[serde(default)]
     providers: Vec<IgnoredAny>,
     #[serde(default)]
@@ -219,7 +225,7 @@ impl Attach {
             let subscriptions = given.subscriptions.into_iter();
             return Ok(Self {
                 name: given.application,
-                protocol: given.protocol.min(DELETIONS_FIRST),
+                protocol: given.protocol.min(FAILURES_WAIT),
                 phases,
                 subscriptions: subscriptions
                     .map(|it| Subscription::of(schema, it).map_err(invalid))
@@ -234,6 +240,7 @@ impl Attach {
                 accepts_retries: given.retry,
                 leftovers: given.leftovers,
                 instance: given.instance.as_deref().map(printable),
+                lost: given.lost,
                 has_offers: offers > 0,
                 checks_logins: given.logins,
                 notifications: given.notifications,
@@ -288,9 +295,14 @@ impl Attach {
         self.protocol >= DELETIONS_FIRST
     }
 
+    /// Returns whether its failed entries wait for a repair, so that other commits do not repeat them.
+    pub(super) fn lets_failures_wait(&self) -> bool {
+        self.protocol >= FAILURES_WAIT
+    }
+
     /// Returns the same registration with the newest version of the protocol.
     pub(super) fn with_newest_protocol(self) -> Self {
-        Self { protocol: DELETIONS_FIRST, ..self }
+        Self { protocol: FAILURES_WAIT, ..self }
     }
 
     /// Returns whether the application is asked about changes.
@@ -383,7 +395,10 @@ pub(crate) fn configuration_path(schema: &Schema, text: &str) -> Result<Vec<Node
         .ok_or_else(|| format!("{} must be a path without keys", printable(text)))
 }
 
-fn keyed_configuration(schema: &Schema, text: &str) -> Result<(Vec<NodeId>, PathKeys), String> {
+pub(super) fn keyed_configuration(
+    schema: &Schema,
+    text: &str,
+) -> Result<(Vec<NodeId>, PathKeys), String> {
     let path = KeyedPath::parse(schema, text).map_err(|why| printable(&why))?;
     match path.filter(|it| is_data(schema, it.node)) {
         Some(path) if schema.node(path.node).config => {

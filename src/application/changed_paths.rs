@@ -1,7 +1,7 @@
 //! The paths of a change, for the list of what an application has not applied.
 
 use super::attach::{Attach, ChangeForm, Subscription};
-use super::changes::{ChangeRequest, MissedDeletions, last_line};
+use super::changes::{ChangeRequest, WholeAdditions, last_line};
 use crate::limits::UNAPPLIED_PATHS_MAX;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::unapplied::UnappliedChange;
@@ -23,6 +23,17 @@ pub(crate) struct ChangedPaths {
     pub(crate) has_more_others: bool,
     /// The deletions inside entries that still exist. No `commit` can state them.
     pub(crate) inner: Vec<Deletion>,
+    /// The answer to `PathQuery::Touched`.
+    pub(crate) touched: Option<TouchedPaths>,
+}
+
+/// The listed paths that a change concerns.
+#[derive(Debug, Default)]
+pub(crate) struct TouchedPaths {
+    /// Those at, above or below one of its entries and items.
+    pub(crate) overlapped: BTreeSet<String>,
+    /// Those that it has as entries.
+    pub(crate) entries: BTreeSet<String>,
 }
 
 /// A deleted entry or item.
@@ -48,6 +59,8 @@ pub(crate) enum PathQuery {
     Pending { versions: Vec<Tree>, after: Tree },
     /// The deleted nodes, with those inside entries.
     Missed { versions: Vec<Tree>, after: Tree },
+    /// Those of these paths that a change concerns, and the answer to another question.
+    Touched { sides: [Tree; 2], listed: BTreeSet<String>, other: Option<Box<Self>> },
 }
 
 #[derive(Deserialize)]
@@ -95,48 +108,85 @@ impl PathQuery {
             Self::All([before, after]) => (before, after, None),
             Self::Pending { versions, after } => return pending(schema, attach, versions, after),
             Self::Missed { versions, after } => return missed(schema, attach, versions, after),
+            Self::Touched { sides, listed, other } => {
+                let paths = other.as_ref().map(|it| it.run(schema, attach)).unwrap_or_default();
+                return ChangedPaths { touched: touched(schema, attach, sides, listed), ..paths };
+            }
             Self::Deleted { versions, after, .. } => {
                 let of_versions = versions.clone();
-                (after, after, Some(MissedDeletions { of_versions, repeated: Vec::new() }))
+                (after, after, Some(WholeAdditions { of_versions, ..WholeAdditions::default() }))
             }
         };
-        let attach = &attach.clone().with_newest_protocol();
-        let (id, method, members, whole) = (0, "commit", "", missed.as_ref());
-        let request = ChangeRequest { schema, attach, id, method, members, before, after, whole };
 
         let mut paths = ChangedPaths::default();
-        let mut read = |line: Vec<u8>| self.read(&line, &mut paths);
+        let mut add = |subscription: &str, text: &str| self.add(subscription, text, &mut paths);
         // An error only says that no more paths are needed.
-        let rest = request.write(&Steps::only(u64::MAX), &mut read);
-        rest.and_then(|rest| read(last_line(id, method, members, &rest))).unwrap_or_default();
+        each_element(schema, attach, [before, after], missed.as_ref(), &mut add)
+            .unwrap_or_default();
         paths
     }
 
-    /// Adds the paths in a line. The deletions come first.
-    fn read(&self, line: &[u8], paths: &mut ChangedPaths) -> Result<(), Stopped> {
-        let PrintedLine { params } = serde_json::from_slice(line).map_err(|_invalid| Stopped)?;
-        for PrintedSubscription { path: subscription, entries } in params.changes {
-            for text in entries.into_iter().map(RawValue::get) {
-                let element: PrintedElement =
-                    serde_json::from_str(text).map_err(|_invalid| Stopped)?;
-                match (element.change(), self) {
-                    (UnappliedChange::Delete, Self::Deleted { only: Some(only), .. })
-                        if !only.contains(&element.path) => {}
-                    (UnappliedChange::Delete, _) => paths.add_deletion(Deletion {
-                        path: element.path,
-                        subscription: subscription.clone(),
-                        is_item: element.op.is_some(),
-                        text: text.to_owned(),
-                    })?,
-                    (change, Self::All(_)) => paths.add_other(element.path, change)?,
-                    (_, Self::Deleted { .. } | Self::Pending { .. } | Self::Missed { .. }) => {
-                        return Err(Stopped);
-                    }
-                }
+    /// Adds the path of an entry or item. The deletions come first.
+    fn add(&self, subscription: &str, text: &str, paths: &mut ChangedPaths) -> Result<(), Stopped> {
+        let element = PrintedElement::parse(text)?;
+        match (element.change(), self) {
+            (UnappliedChange::Delete, Self::Deleted { only: Some(only), .. })
+                if !only.contains(&element.path) =>
+            {
+                Ok(())
             }
+            (UnappliedChange::Delete, _) => paths.add_deletion(Deletion {
+                path: element.path,
+                subscription: subscription.to_owned(),
+                is_item: element.op.is_some(),
+                text: text.to_owned(),
+            }),
+            (change, Self::All(_)) => paths.add_other(element.path, change),
+            _ => Err(Stopped),
         }
-        Ok(())
     }
+}
+
+/// Visits the text of each entry and item of a `commit`, with the path of its subscription.
+fn each_element(
+    schema: &Schema,
+    attach: &Attach,
+    [before, after]: [&Tree; 2],
+    whole: Option<&WholeAdditions>,
+    visit: &mut dyn FnMut(&str, &str) -> Result<(), Stopped>,
+) -> Result<(), Stopped> {
+    let attach = &attach.clone().with_newest_protocol();
+    let (id, method, members) = (0, "commit", "");
+    let request = ChangeRequest { schema, attach, id, method, members, before, after, whole };
+
+    let mut read = |line: Vec<u8>| {
+        let PrintedLine { params } = serde_json::from_slice(&line).map_err(|_invalid| Stopped)?;
+        params.changes.iter().try_for_each(|PrintedSubscription { path, entries }| {
+            entries.iter().try_for_each(|text| visit(path, text.get()))
+        })
+    };
+    let rest = request.write(&Steps::only(u64::MAX), &mut read)?;
+    read(last_line(id, method, members, &rest))
+}
+
+/// Answers `PathQuery::Touched`. Its cost depends on the change, and not on the length of the list.
+fn touched(
+    schema: &Schema,
+    attach: &Attach,
+    [before, after]: &[Tree; 2],
+    listed: &BTreeSet<String>,
+) -> Option<TouchedPaths> {
+    let mut touched = TouchedPaths::default();
+    let mut visit = |_: &str, text: &str| {
+        let PrintedElement { path, op, .. } = PrintedElement::parse(text)?;
+        let above = path.match_indices('/').filter_map(|(end, _)| listed.get(path.get(..end)?));
+        let later = listed.range(path.clone()..).take_while(|it| it.starts_with(&path));
+        touched.overlapped.extend(above.chain(later.filter(|it| lies_in(it, &path))).cloned());
+        touched.entries.extend(listed.get(&path).filter(|_| op.is_none()).cloned());
+        Ok(())
+    };
+    each_element(schema, attach, [before, after], None, &mut visit).ok()?;
+    Some(touched)
 }
 
 /// Answers `PathQuery::Pending`. A path can occur twice.
@@ -216,6 +266,10 @@ impl ChangedPaths {
 }
 
 impl PrintedElement {
+    fn parse(text: &str) -> Result<Self, Stopped> {
+        serde_json::from_str(text).map_err(|_invalid| Stopped)
+    }
+
     fn change(&self) -> UnappliedChange {
         match (self.op.as_deref(), &self.before, &self.after) {
             (Some("deleted"), ..) | (None | Some("default"), _, None) => UnappliedChange::Delete,

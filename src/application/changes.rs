@@ -2,6 +2,7 @@
 
 use super::attach::{Attach, ChangeForm, Subscription};
 use super::changed_paths::Deletion;
+use super::losses::Losses;
 use super::planted::{Bug, is_planted};
 use super::state::key_name;
 use crate::limits::APPLICATION_PART_BYTES;
@@ -32,15 +33,16 @@ pub(crate) struct ChangeRequest<'a> {
     pub(crate) before: &'a Tree,
     pub(crate) after: &'a Tree,
     /// Set for the whole content. Before it, not even defaults exist.
-    pub(crate) whole: Option<&'a MissedDeletions>,
+    pub(crate) whole: Option<&'a WholeAdditions>,
 }
 
-/// The deletions that come with the whole content.
+/// The deletions and the marks that come with the whole content.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct MissedDeletions {
+pub(crate) struct WholeAdditions {
     /// The nodes of these versions that are no longer configured.
     pub(crate) of_versions: Vec<Tree>,
     pub(crate) repeated: Vec<Deletion>,
+    pub(crate) lost: Losses,
 }
 
 /// One of the two walks through a change.
@@ -452,6 +454,10 @@ impl<'a> EntryWriter<'a, '_, '_> {
         }
         self.parts.place(&self.path, previous);
         let (schema, out) = (self.parts.request.schema, &mut self.parts.text);
+        let is_lost = |whole: &WholeAdditions| whole.lost.include(schema, &self.path);
+        if self.pass == Pass::Others && self.parts.request.whole.is_some_and(is_lost) {
+            out.extend_from_slice(b",\"lost\":true");
+        }
         let Some((own, enclosing)) = self.path.0.split_last() else { return Ok(()) };
         push_keys(out, schema, enclosing, own.node);
         let names: [&[u8]; 2] = [b",\"before\":", b",\"after\":"];

@@ -15,6 +15,7 @@ mod edits_tests;
 mod fuzz;
 pub(crate) mod home_target;
 pub(crate) mod later_paths;
+pub(crate) mod losses;
 pub(crate) mod masking;
 pub(crate) mod message;
 pub(crate) mod offers;

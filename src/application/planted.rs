@@ -13,6 +13,10 @@ pub(super) enum Bug {
     HangUnnoticed,
     /// The start of a linked participant ends its failure, although only a repair can.
     StartEndsFailure,
+    /// The reply to a change names the failure of another entry.
+    FailureTaintsAll,
+    /// The whole content does not mark the entries that the hardware has lost.
+    LossUnmarked,
 }
 
 #[cfg(test)]

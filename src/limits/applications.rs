@@ -82,8 +82,14 @@ pub(crate) const DEVICE_VERSIONS_MAX: usize = 32;
 pub(crate) const REPAIR_PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=60_000;
 /// A repair delays votes, so the pause after it is this many times as long as the repair.
 pub(crate) const REPAIR_REST_FACTOR: u64 = 10;
-/// The longest such pause, in milliseconds.
+/// The longest such pause, in milliseconds, unless the repair has taken more than half as long.
 pub(crate) const REPAIR_REST_MS_MAX: u64 = 100_000;
+/// Milliseconds for which a repair that is due lets revisions and votes go first.
+pub(crate) const REPAIR_PATIENCE_MS: u64 = 1_000;
+/// Milliseconds for which it then holds new votes back, so that the prepared changes can end.
+pub(crate) const REPAIR_HOLD_MS: u64 = 100;
+/// Ranges of revisions for which the agent knows that no fault of an application concerns them.
+pub(crate) const SPARED_RANGES_MAX: usize = 1024;
 /// Milliseconds after which a commit without an answer raises an alarm, unless the deadline is longer.
 pub(crate) const COMMIT_HANGS_MS: u64 = 30_000;
 /// Milliseconds after which the agent is told that a commit holds up the votes of its application.
@@ -95,6 +101,10 @@ pub(crate) const STUCK_BACK_OFF_MS: std::ops::RangeInclusive<u64> = 5_000..=600_
 /// Milliseconds that another member has to report an outcome, in addition to the deadlines of its
 /// applications.
 pub(crate) const OUTCOME_REPORT_MS: u64 = 2_000;
+/// Such questions that are open at one member.
+pub(crate) const OUTCOME_QUESTIONS_MAX: usize = 6;
+/// Milliseconds for which a client waits for the answer to another client's question, before it asks itself.
+pub(crate) const OUTCOME_TURN_MS: u64 = 20;
 /// Milliseconds for which `retry-application` waits for the repair.
 pub(crate) const RETRY_WAIT_MS: u64 = 20_000;
 /// Milliseconds between two writes of the file about applications.

@@ -101,6 +101,18 @@ static int release(quorate_call *call, const quorate_value *before, const quorat
     return say("abort", call, before, after);
 }
 
+static void report_loss(quorate *agent)                                 /* NEWER */
+{                                                                       /* NEWER */
+    char name[TEXT], lost[TEXT] = {0};                                  /* NEWER */
+    snprintf(name, sizeof name, "lost-%s", list);                       /* NEWER */
+    FILE *file = fopen(name, "r");                                      /* NEWER */
+    if (!file)                                                          /* NEWER */
+        return;                                                         /* NEWER */
+    if (fgets(lost, sizeof lost, file) && !quorate_lost(agent, lost))   /* NEWER */
+        remove(name);                                                   /* NEWER */
+    fclose(file);                                                       /* NEWER */
+}                                                                       /* NEWER */
+
 int main(void)
 {
     const char *hardware = getenv("HARDWARE");
@@ -119,5 +131,10 @@ int main(void)
         quorate_leftovers(agent, QUORATE_LEFTOVERS_SEND); /* NEWER */
     else                                                  /* NEWER */
         quorate_sweep(agent, sweep, NULL);                /* NEWER */
+    while (quorate_dispatch(agent) == 0) {                /* NEWER */
+        struct pollfd input = {.fd = quorate_fd(agent), .events = POLLIN}; /* NEWER */
+        poll(&input, 1, quorate_timeout_ms(agent) ? 20 : 0); /* NEWER */
+        report_loss(agent);                               /* NEWER */
+    }                                                     /* NEWER */
     return quorate_run(agent);
 }

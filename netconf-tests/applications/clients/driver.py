@@ -3,6 +3,7 @@
 import contextlib
 import os
 import sys
+import threading  # NEWER
 import time
 from pathlib import Path
 
@@ -71,6 +72,18 @@ def sweep():
 
 if "SEND" not in os.environ:  # NEWER
     app.sweep(sweep)  # NEWER
+
+
+def report_losses():  # NEWER
+    while True:  # NEWER
+        with contextlib.suppress(FileNotFoundError):  # NEWER
+            path = Path(f"lost-{LIST}").read_text()  # NEWER
+            app.lost(path)  # NEWER
+            Path(f"lost-{LIST}").unlink()  # NEWER
+        time.sleep(0.02)  # NEWER
+
+
+threading.Thread(target=report_losses, daemon=True).start()  # NEWER
 if "VOTES" in os.environ:
     app.prepare(PATH)(lambda before, after: say("prepare", before, after))
     app.abort(PATH)(lambda before, after: say("abort", before, after))

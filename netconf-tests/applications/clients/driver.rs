@@ -3,7 +3,8 @@
 //! The directory `HARDWARE` outlives the program. Below `slots`, a bridge is a directory, and a port is a
 //! link in it, which has the name of the slot and points to the name of the port. So a port needs its
 //! bridge and a free slot, and only an empty bridge can be deleted. The files `fail-NAME` and `hang-NAME`
-//! are faults of a driver or an entry.
+//! are faults of a driver or an entry. The file `lost-DRIVER` has a path that the hardware has lost; the
+//! driver deletes it when it has said so.
 //!
 //! Without the lines that are marked as newer, the three drivers work with the libraries of 0.1.6.
 
@@ -103,6 +104,18 @@ fn sweep(change: &Transaction<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
+#[rustfmt::skip] // NEWER
+fn report_losses(client: &quorate_client::Client) { // NEWER
+    let file = format!("lost-{}", list()); // NEWER
+    loop { // NEWER
+        if let Ok(path) = fs::read_to_string(&file) { // NEWER
+            client.lost(&path).unwrap(); // NEWER
+            fs::remove_file(&file).unwrap(); // NEWER
+        } // NEWER
+        std::thread::sleep(Duration::from_millis(20)); // NEWER
+    } // NEWER
+} // NEWER
+
 pub(crate) fn main() {
     std::env::set_current_dir(std::env::var("HARDWARE").unwrap()).unwrap();
     let path = &*format!("/plant:plant/{}", list());
@@ -121,5 +134,7 @@ pub(crate) fn main() {
         };
         driver = driver.prepare(path, prepare).abort(path, |entry: Entry| say("abort", &entry));
     }
+    let client = driver.client(); // NEWER
+    std::thread::spawn(move || report_losses(&client)); // NEWER
     driver.run().unwrap();
 }

@@ -210,3 +210,27 @@ fn an_ordered_provider_begins_after_the_keys_and_is_stopped_at_the_limit() {
         }
     });
 }
+
+#[test]
+fn an_operation_in_c_answers_later_while_others_run() {
+    check(&[Language::C], |played| {
+        let [first, second] = [(); 2].map(|()| played.begin("later"));
+        assert_eq!(played.read(json!({})), [0, 1, 2, 3, 4]);
+        played.cancel(first);
+
+        played.call("finish");
+        let answer = played.agent.next().unwrap();
+        assert_eq!(
+            (&answer["id"], &answer["result"]["output"]["outcome"]),
+            (&json!(second), &json!("done"))
+        );
+        played.program.prints(&["later cancelled", "later done", "finish done"]);
+
+        played.agent.expect("progress");
+        played.agent.expect("progress");
+        played.agent.next().unwrap();
+        played.begin("later");
+        played.agent.stop_sending();
+        played.program.prints(&["later cancelled"]);
+    });
+}

@@ -1,12 +1,14 @@
 //! The libraries repeat what has failed, in the right order and place.
 
 use super::program::{Language, Program};
-use crate::applications::plant::{self, set, unapplied};
+use crate::applications::plant::{self, PORT, set, unapplied};
 use crate::support::agent::Agent;
 use crate::support::alarms::await_no_alarm;
+use crate::support::eventually;
 use crate::support::session::Session;
 use crate::support::socket::{await_listed, command};
 use std::fs;
+use std::path::Path;
 
 /// An agent with a driver for ports, whose hardware has the bridge `lan`.
 struct Bench {
@@ -33,6 +35,14 @@ impl Bench {
         let file = self.agent.path("hardware").join(format!("fail-{name}"));
         if is_on { fs::write(file, "").unwrap() } else { fs::remove_file(file).unwrap() }
     }
+}
+
+/// Lets a driver say that its hardware has lost a path, and waits until it has.
+pub(super) fn report_loss(hardware: &Path, list: &str, path: &str) {
+    let file = hardware.join(format!("lost-{list}"));
+    fs::write(hardware.join("report"), path).unwrap();
+    fs::rename(hardware.join("report"), &file).unwrap();
+    eventually("the report of the loss", || (!file.exists()).then_some(()));
 }
 
 fn driver(agent: &Agent, language: Language, list: &str, variables: &[(&str, &str)]) -> Program {
@@ -134,5 +144,69 @@ fn a_new_process_deletes_what_an_earlier_one_has_applied_also_after_failures() {
         assert_eq!(command(&bench.agent, &["applications", "--retry", "port"]).0, 0);
         let slots = fs::read_dir(bench.agent.path("hardware/slots/lan")).unwrap();
         assert_eq!((slots.count(), unapplied(&bench.agent).len()), (0, 0), "{language:?}");
+    }
+}
+
+#[test]
+fn a_failing_entry_stays_out_of_the_commits_and_the_replies_of_other_entries() {
+    for language in Language::ALL {
+        let mut bench = Bench::start(language, &[]);
+        set(&mut bench.session, "lan lan/a1");
+        bench.set_fault("a1", true);
+        let edit = |session: &mut Session, port: &str, slot: u8| {
+            let entry = format!("<name>{port}</name><bridge>lan</bridge><slot>{slot}</slot>");
+            let reply = session
+                .edit("running", &format!("<plant xmlns='urn:plant'><port>{entry}</port></plant>"));
+            reply.ok();
+            reply.raw.contains("applied=\"false\"")
+        };
+
+        assert!(edit(&mut bench.session, "a1", 9));
+        for slot in 2..6 {
+            assert!(!edit(&mut bench.session, "a2", slot), "{language:?}");
+        }
+        assert!(edit(&mut bench.session, "a2", 5), "a repetition is judged by the whole device");
+        assert!(edit(&mut bench.session, "a1", 8));
+
+        bench.set_fault("a1", false);
+        assert!(!edit(&mut bench.session, "a1", 7));
+        await_no_alarm(&bench.agent, "participant-failed");
+    }
+}
+
+#[test]
+fn lost_entries_come_again_as_new_ones_with_retries_and_across_a_restart_of_the_agent() {
+    for language in Language::ALL {
+        let mut bench = Bench::start(language, &[]);
+        let hardware = bench.agent.path("hardware");
+        set(&mut bench.session, "lan lan/a1 lan/a2");
+        bench.driver.prints(&["commit create a1", "commit create a2 behind a1"]);
+
+        for path in [format!("{PORT}[name=\"a2\"]"), format!("{PORT}[name='a2']/slot")] {
+            fs::remove_file(hardware.join("slots/lan/2")).unwrap();
+            report_loss(&hardware, "port", &path);
+            bench.driver.prints(&["commit create a2 behind a1"]);
+        }
+
+        bench.set_fault("a2", true);
+        report_loss(&hardware, "port", "/plant:plant");
+        bench.driver.prints(&["commit create a1"]);
+        eventually("the row", || {
+            unapplied(&bench.agent).pop().filter(|it| it.contains("failed create"))
+        });
+        bench.set_fault("a2", false);
+        bench.driver.prints(&["commit create a2 behind a1"]);
+        await_no_alarm(&bench.agent, "participant-failed");
+
+        bench.agent.kill();
+        report_loss(&hardware, "port", &format!("{PORT}[name='a2']"));
+        bench.agent.run();
+        bench.driver.prints(&["commit create a2 behind a1"]);
+
+        // The report has ended, so the next connection brings only what is new.
+        await_listed(&bench.agent, "port", "presence", "present".into());
+        bench.agent.crash();
+        set(&mut bench.agent.session(), "lan lan/a1 lan/a2 lan/a3");
+        bench.driver.prints(&["commit create a3 behind a2"]);
     }
 }

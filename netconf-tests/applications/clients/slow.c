@@ -44,9 +44,39 @@ static void run_child(quorate_call *call)
     }
 }
 
+/* The operations "later" wait here for an operation "finish". */
+static quorate_call *waiting[4];
+
+static int finish(quorate_call *call)
+{
+    const char *how = quorate_text(quorate_member(quorate_parameters(call), "input"), "how");
+    const char *outcome = quorate_cancelled(call) ? "cancelled" : "done";
+    *(quorate_call **)quorate_data(call) = NULL;
+    printf("%s %s\n", how, outcome);
+    quorate_put_text(call, "outcome", outcome);
+    quorate_finish(call, 0);
+    return 0;
+}
+
+static int defer(quorate_call *call)
+{
+    quorate_call **place = waiting;
+    while (*place)
+        place++;
+    *place = quorate_defer(call, finish, place);
+    quorate_progress(*place, "later ü\n");
+    return 0;
+}
+
 static int work(quorate_call *call)
 {
     const char *how = quorate_text(quorate_member(quorate_parameters(call), "input"), "how");
+    if (!strcmp(how, "later"))
+        return defer(call);
+    for (int i = 0; i < 4 && !strcmp(how, "finish"); i++)
+        if (waiting[i])
+            finish(waiting[i]);
+
     char line[32];
     snprintf(line, sizeof line, "%s ü\n", how);
     quorate_progress(call, line);

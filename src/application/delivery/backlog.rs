@@ -221,6 +221,24 @@ impl Backlog {
         Some(task)
     }
 
+    /// Returns whether the whole configuration waits.
+    pub(super) fn has_whole(&self) -> bool {
+        self.tasks.iter().any(|task| matches!(task, ChangeTask::First(..)))
+    }
+
+    /// Returns whether a task waits that is no vote.
+    pub(super) fn has_more_than_votes(&self) -> bool {
+        self.tasks.iter().any(|task| task.vote().is_none())
+    }
+
+    /// Lets the first such task overtake the votes before it.
+    pub(super) fn put_votes_back(&mut self) {
+        let at = self.tasks.iter().position(|task| task.vote().is_none());
+        if let Some(task) = at.and_then(|at| self.tasks.remove(at)) {
+            self.tasks.push_front(task);
+        }
+    }
+
     /// Takes the next task if it is a revision or a vote. These need no answer to the ones before.
     pub(super) fn pop_change(&mut self) -> Option<ChangeTask> {
         let is_change =

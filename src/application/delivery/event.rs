@@ -5,7 +5,8 @@ use super::convergence::{CommitError, CommitOutcome, Occasion, RevisionSpan, Ter
 use super::sequence::Sequence;
 use crate::application::attach::ChangePhase;
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
-use crate::application::changes::MissedDeletions;
+use crate::application::changes::WholeAdditions;
+use crate::application::losses::Losses;
 use crate::application::message::NamedFailures;
 use crate::application::outline::Outline;
 use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
@@ -82,6 +83,8 @@ pub(crate) enum Event {
     },
     /// The result of `Action::FindPaths`.
     Found(ChangedPaths),
+    /// The hardware has lost some entries.
+    Lost(Losses),
     /// The application states a later outcome of a revision.
     Restated(Revision, Option<String>),
 
@@ -149,7 +152,7 @@ pub(crate) enum HookRequest {
 pub(crate) struct WholeRequest {
     pub(crate) content: WholeContent,
     pub(crate) is_repair: bool,
-    pub(crate) missed: MissedDeletions,
+    pub(crate) additions: WholeAdditions,
 }
 
 /// A change that the hooks have prepared.

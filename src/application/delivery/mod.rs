@@ -98,6 +98,7 @@ impl Delivery {
             | Event::Aborted(_)
             | Event::Late(_)
             | Event::Admitted
+            | Event::Lost(_)
             | Event::Hurried
             | Event::Closed
             | Event::Answered(_)
@@ -181,6 +182,7 @@ impl Delivery {
     }
 
     fn pass(&mut self, after: Version, bytes: u64, bytes_max: u64) {
+        self.convergence.passed(after.revision);
         match self.follower() {
             Some(sequence) => sequence.pass(),
             None => self.convergence.outlasted(&after.tree, bytes, bytes_max),

@@ -2,11 +2,15 @@
 //! linked participant.
 
 use super::backlog::{Backlog, ChangeTask, HookKind, NewRevision, WholeContent};
-use super::convergence::{Convergence, Freshness, Version, WholePurpose};
+use super::convergence::{Convergence, Freshness, Version, WholeOccasion, WholePurpose};
 use super::event::{Action, CommitAnswer, Event, HookRequest, Remark, Reservation, WholeRequest};
 use crate::application::attach::ChangePhase;
 use crate::application::changed_paths::ChangedPaths;
-use crate::limits::{APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS};
+use crate::application::losses::Losses;
+use crate::application::planted::{Bug, is_planted};
+use crate::limits::{
+    APPLICATION_PIPELINE_MAX, APPLICATION_PIPELINE_MS, REPAIR_HOLD_MS, REPAIR_PATIENCE_MS,
+};
 use quorate_model::api::hook::{CallId, HookAnswer};
 use quorate_model::base::time::Timestamp;
 use quorate_model::yang::schema::Schema;
@@ -32,6 +36,12 @@ pub(crate) struct Sequence {
     /// The call in which the hooks have prepared the revision that comes next.
     decided: Option<CallId>,
     batch: Batch,
+    /// The entries that the hardware has lost since the last whole content.
+    lost: Losses,
+    /// They wait for as long as the last whole content has taken, so a flapping port leaves time for changes.
+    lost_due: Timestamp,
+    /// The end of the time in which new votes wait for a repair.
+    hold_end: Timestamp,
     /// The end of the pause in which revisions are merged.
     pause_end: Option<Timestamp>,
     /// True if the next such pause is left out.
@@ -63,7 +73,11 @@ impl Sequence {
     /// Returns the sequence of new hooks. The revisions that wait for them may take `bytes_max`.
     pub(crate) fn new(kind: HookKind, schema: Arc<Schema>, bytes_max: u64) -> Box<Self> {
         let is_withheld = kind.attach().is_some_and(|attach| attach.withheld.is_some());
+        let lost = kind.attach().map(|it| Losses::of_attach(&schema, it)).unwrap_or_default();
         Box::new(Self {
+            lost,
+            lost_due: Timestamp::default(),
+            hold_end: Timestamp::default(),
             backlog: Backlog::new(&kind, bytes_max),
             kind,
             schema,
@@ -122,6 +136,7 @@ impl Sequence {
             Event::Admitted => drop(self.push(ChangeTask::Voting)),
             Event::Hurried => self.is_hurried = self.pause_end.take().is_none_or(|end| end <= now),
             Event::Closed => (self.is_closed, self.pause_end) = (true, None),
+            Event::Lost(losses) => self.lost.add(losses),
             Event::Answered(answer) => self.answered(now, answer, device),
             Event::Found(paths) => self.settle(now, paths, device),
             Event::Voted { answer, reservation } => {
@@ -138,10 +153,39 @@ impl Sequence {
         if let Some(end) = self.pause_end {
             return Some(end);
         }
+        if self.is_holding(now) && !self.backlog.has_more_than_votes() {
+            return Some(self.hold_end);
+        }
         if !self.ready.is_empty() || !self.backlog.is_empty() || self.is_closed {
             return Some(now);
         }
-        device.repair_due().filter(|_| self.prepared.is_empty())
+        self.repair_due(device).filter(|_| self.prepared.is_empty())
+    }
+
+    fn repair_due(&self, device: &Convergence) -> Option<Timestamp> {
+        let for_loss = self.loss_due().filter(|_| device.may_get_repair());
+        device.repair_due().into_iter().chain(for_loss).min()
+    }
+
+    fn loss_due(&self) -> Option<Timestamp> {
+        (!self.lost.is_empty()).then_some(self.lost_due)
+    }
+
+    fn is_holding(&self, now: Timestamp) -> bool {
+        now < self.hold_end && !self.prepared.is_empty() && !self.is_closed
+    }
+
+    /// Holds new votes back for a moment, if a repair has waited too long for the prepared changes. Under
+    /// concurrent writes, there would always be one. A slow member can delay their end, so this gives up soon.
+    fn hold_votes(&mut self, now: Timestamp, device: &Convergence) {
+        let urgent = device.overdue_repair().into_iter().chain(self.loss_due()).min();
+        let is_urgent = urgent.is_some_and(|due| due <= now) && !self.prepared.is_empty();
+        if let Some(attach) = self.kind.attach().filter(|_| is_urgent)
+            && now >= self.hold_end.plus_ms(REPAIR_PATIENCE_MS)
+            && !self.backlog.is_empty()
+        {
+            self.hold_end = now.plus_ms(REPAIR_HOLD_MS.min(attach.deadline_ms / 4));
+        }
     }
 
     pub(super) fn next_action(
@@ -163,10 +207,15 @@ impl Sequence {
         }
 
         self.batch.began = now;
-        self.batch.is_growing = self.batch.is_quick;
+        self.batch.is_growing = self.batch.is_quick && now >= self.hold_end;
         loop {
             if let Some(action) = self.repair(now, device, running) {
                 return Some(action);
+            }
+
+            self.hold_votes(now, device);
+            if self.is_holding(now) {
+                self.backlog.has_more_than_votes().then(|| self.backlog.put_votes_back())?;
             }
             if let Some(action) = self.precondition(device, running) {
                 return Some(action);
@@ -206,11 +255,16 @@ impl Sequence {
         device: &mut Convergence,
         running: Option<&WholeContent>,
     ) -> Option<Action> {
-        let is_due = device.repair_due().is_some_and(|due| due <= now);
-        let content = running.filter(|_| is_due && self.prepared.is_empty() && !self.is_closed)?;
+        let is_due = self.repair_due(device).is_some_and(|due| due <= now);
+        if !is_due || !self.prepared.is_empty() || self.is_closed || self.backlog.has_whole() {
+            return None;
+        }
+
+        let Version { revision, tree } = device.version_for_repair(running?.version())?;
+        let content = WholeContent { revision, tree, is_stale: running?.is_stale };
 
         self.open.push_back(OpenRequest::Whole(None));
-        Some(self.whole(now, content.clone(), WholePurpose::Repair, device))
+        Some(self.whole(now, content, WholePurpose::Repair, device))
     }
 
     /// Returns what must happen before the next task.
@@ -284,7 +338,7 @@ impl Sequence {
     }
 
     fn whole(
-        &self,
+        &mut self,
         now: Timestamp,
         content: WholeContent,
         purpose: WholePurpose,
@@ -294,9 +348,11 @@ impl Sequence {
         let is_stale = content.is_stale && !self.kind.is_linked();
         let freshness = if is_stale { Freshness::Stale } else { Freshness::Current };
 
-        let missed = device.begin_whole(now, &self.schema, content.version(), (purpose, freshness));
+        let lost = Some(std::mem::take(&mut self.lost)).filter(|_| !is_planted(Bug::LossUnmarked));
+        let occasion = WholeOccasion { purpose, freshness, lost: lost.unwrap_or_default() };
+        let additions = device.begin_whole(now, &self.schema, content.version(), occasion);
         let is_repair = purpose == WholePurpose::Repair;
-        Action::Request(HookRequest::Whole(WholeRequest { content, is_repair, missed }))
+        Action::Request(HookRequest::Whole(WholeRequest { content, is_repair, additions }))
     }
 
     fn take_reservation(&mut self, call: CallId) -> Option<Reservation> {
@@ -336,6 +392,9 @@ impl Sequence {
         let Some((request, answer)) = self.unsettled.take() else { return };
         device.answered(now, &self.schema, answer.outcome(), paths);
         self.note_pace(now);
+        if let OpenRequest::Whole(_) = request {
+            self.lost_due = now.plus_ms(now.ms_since(self.batch.began));
+        }
 
         match request {
             OpenRequest::Whole(Some(call)) => {

@@ -6,14 +6,15 @@ mod world;
 
 use self::hardware::Driver;
 use self::world::World;
+use crate::application::attach::Leftovers;
 use crate::application::planted::{Bug, PLANTED};
-use quorate_model::base::unapplied::UnappliedChange;
+use quorate_model::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use quorate_model::datastore::testing::Dice;
 use quorate_model::yang::schema::Schema;
 use serde_json::json;
 use std::sync::Arc;
 
-const SEEDS: u64 = 160;
+const SEEDS: u64 = 400;
 const ROUNDS: usize = 25;
 
 impl World {
@@ -35,15 +36,58 @@ impl World {
                 it.path == path
                     || it.change == UnappliedChange::Unknown && path.starts_with(&it.path)
             });
-            if !is_named {
+            // The agent may not have heard of a loss. But it has an alarm for such a driver.
+            let is_away = !self.is_connected || self.driver.hangs;
+            if !(is_named || is_away && self.open_losses().contains(&path)) {
                 return Err(format!("{path} differs, but the list is {:?}", shown.unapplied));
             }
         }
         Ok(())
     }
 
+    /// Changes a bridge beside ports that may fail, and checks the reply.
+    fn check_plain_ok(&mut self) -> Result<(), String> {
+        let Driver { fails, hangs, names_paths, .. } = self.driver;
+        let is_port = |it: &UnappliedPath| it.path.starts_with("/m:c/port[");
+        let fails_only_ports = !fails && self.shown().unapplied.iter().all(is_port);
+        if hangs
+            || !names_paths
+            || !fails_only_ports
+            || !self.is_connected
+            || !self.undecided.is_empty()
+        {
+            return Ok(());
+        }
+
+        let mut content = self.history.last().unwrap().0.clone();
+        let has_bridges = content["bridge"].get(0).is_some();
+        content["bridge"] = if has_bridges { json!([]) } else { json!([{ "name": "lan0" }]) };
+        self.commit(content);
+        self.run_for(0);
+
+        match self.machine.device().outcome(self.now, self.newest().revision) {
+            Some(true) => Ok(()),
+            other => Err(format!("the change of a bridge has the outcome {other:?}")),
+        }
+    }
+
+    /// Checks that no client gets a plain ok for a change that the hardware lacks.
+    fn check_honest_ok(&self) -> Result<(), String> {
+        let [.., (before, _), (after, _)] = &*self.history else { return Ok(()) };
+        let is_ok = self.machine.device().outcome(self.now, self.newest().revision) == Some(true);
+        let is_changed = |path: &String| {
+            hardware::entries(after)
+                .get(path)
+                .is_some_and(|it| hardware::entries(before).get(path) != Some(it))
+        };
+        match self.driver.differences(after).into_iter().find(is_changed) {
+            Some(path) if is_ok => Err(format!("the change of {path} has a plain ok")),
+            _ => Ok(()),
+        }
+    }
+
     fn inject_fault(&mut self, dice: &mut Dice) {
-        match dice.below(16) {
+        match dice.below(18) {
             0 => self.driver.fails = !self.driver.fails,
             1 => self.driver.hangs = dice.below(2) == 0,
             2..=4 if self.linked.is_some() => self.restart_linked(dice),
@@ -58,6 +102,14 @@ impl World {
             9 | 10 => self.prepare(hardware::random_content(dice)),
             11 => self.decide(),
             12 => _ = self.abort(),
+            13 => self.driver.bad_slot = (dice.below(3) > 0).then(|| dice.below(3).to_string()),
+            14 if self.linked.is_none() && self.attach.protocol == 3 && !self.driver.hangs => {
+                // The driver notices that between two requests.
+                while self.abort() {}
+                self.connect();
+                self.run_for(0);
+                self.lose(&dice.below(3).to_string());
+            }
             _ => self.commit(hardware::random_content(dice)),
         }
     }
@@ -82,7 +134,12 @@ fn random_world(schema: &Arc<Schema>, dice: &mut Dice) -> World {
 
     let leftovers = ["report", "send", "sweep"][dice.below(3)];
     let driver = Driver::new(dice.below(2) == 0, dice.below(2) == 0);
-    World::new(schema, json!({ "leftovers": leftovers, "pipeline": dice.below(2) == 0 }), driver)
+    let (pipeline, protocol) = (dice.below(2) == 0, 2 + dice.below(2));
+    World::new(
+        schema,
+        json!({ "leftovers": leftovers, "pipeline": pipeline, "protocol": protocol }),
+        driver,
+    )
 }
 
 /// Returns the first violation of the rules.
@@ -93,21 +150,32 @@ fn run(schema: &Arc<Schema>, seed: u64) -> Result<(), String> {
     for round in 0..ROUNDS {
         (0..=dice.below(7)).for_each(|_| world.inject_fault(dice));
         world.run_for(31);
-        world.check_named().map_err(|why| format!("{}: {why}", world.describe(round)))?;
+        let checked = world.check_named().and_then(|()| world.check_plain_ok()).and_then(|()| {
+            world.commit(hardware::random_content(dice));
+            world.run_for(0);
+            world.check_honest_ok()
+        });
+        checked.map_err(|why| format!("{}: {why}", world.describe(round)))?;
     }
 
     world.driver.fails = false;
+    world.driver.bad_slot = None;
     world.driver.hangs = false;
     world.connect();
     while world.abort() {}
     world.run_for(120);
     world.check_named()?;
 
-    // Only a program that has not opted in may keep leftovers.
+    // Only a program that has not opted in may keep leftovers, and only a sweep works without the history.
     let shown = world.shown();
-    let may_keep = world.attach.leftovers == crate::application::attach::Leftovers::Report;
-    let is_equal =
-        shown.unapplied.iter().all(|it| may_keep && it.change == UnappliedChange::Delete);
+    let is_excused = |it: &UnappliedPath| match (world.attach.leftovers, it.change) {
+        (Leftovers::Report, UnappliedChange::Delete) => true,
+        (Leftovers::Report | Leftovers::Send, UnappliedChange::Unknown) => {
+            it.cause == UnappliedCause::Missed
+        }
+        _ => false,
+    };
+    let is_equal = shown.unapplied.iter().all(is_excused);
     if !is_equal || shown.alarm.is_some() && shown.unapplied.is_empty() {
         return Err(format!("the hooks work, but the state is {shown:?}"));
     }
@@ -138,6 +206,8 @@ fn each_planted_bug_is_found() {
         Bug::DeletionsForgotten,
         Bug::HangUnnoticed,
         Bug::StartEndsFailure,
+        Bug::FailureTaintsAll,
+        Bug::LossUnmarked,
     ] {
         assert!(violations(Some(bug)).next().is_some(), "{bug:?}");
     }

@@ -5,7 +5,8 @@ use super::record::ApplicationRecord;
 use super::registry::{Registry, RegistryState};
 use crate::application::attach::Attach;
 use crate::application::delivery::{Event, HookKind, Sequence, Terms};
-use crate::application::message::invalid;
+use crate::application::losses::Losses;
+use crate::application::message::{invalid, parameters};
 use crate::runtime::tasks::spawn;
 use crate::runtime::{lock, memory};
 use quorate_cluster::agent::input::Input;
@@ -129,6 +130,19 @@ impl Enrolment {
             it.is_remembered = !self.attach.subscriptions.is_empty();
             it.votes = self.attach.votes();
         });
+    }
+
+    /// Takes the request `lost`.
+    ///
+    /// # Errors
+    /// A parameter is wrong.
+    pub(crate) fn note_loss(&self, schema: &Schema, params: &str) -> Result<(), RequestError> {
+        // After the switch of models, withheld code attaches again, and repeats its report.
+        if self.attach.withheld.is_none() {
+            let losses = Losses::of(schema, &self.attach, &parameters(params)?)?;
+            self.record.handle(Event::Lost(losses));
+        }
+        Ok(())
     }
 
     /// Restores the earlier registration, because the `attach` is refused after all.

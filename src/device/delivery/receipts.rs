@@ -22,6 +22,14 @@ pub(crate) struct Receipt {
     deadline: Duration,
 }
 
+/// The member of the client whose ok waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Asker {
+    Own,
+    /// Its client does not wait for an application here that has missed a deadline before.
+    Other,
+}
+
 /// A request of a session whose ok may have to wait for applications.
 pub(crate) struct AwaitedRequest<'a> {
     registry: &'a Registry,
@@ -81,11 +89,21 @@ impl Registry {
     }
 
     /// Waits for each receipt up to its deadline. Returns the applications that have not kept theirs.
-    pub(crate) async fn await_receipts(&self, receipts: Vec<Receipt>) -> Vec<Laggard> {
+    pub(crate) async fn await_receipts(
+        &self,
+        receipts: Vec<Receipt>,
+        asker: Asker,
+    ) -> Vec<Laggard> {
         let (began, mut laggards) = (Instant::now(), Vec::new());
         for Receipt { record, revision, deadline } in receipts {
-            let outcome = |it: &Convergence, now| it.outcome(now, revision);
-            let is_applied = match self.await_record(&record, began + deadline, outcome).await {
+            let outcome = || {
+                let known = record.device(|it, now| it.outcome(now, revision));
+                let is_given_up = || asker == Asker::Other && record.is_late();
+                known.or_else(|| {
+                    is_given_up().then(|| record.device(|it, _| it.has_applied(revision)))
+                })
+            };
+            let is_applied = match self.await_progress(began + deadline, outcome).await {
                 Some(is_applied) => is_applied,
                 None if record.handle(Event::DeadlineMissed(revision)) == Some(Remark::Overdue) => {
                     record.note_missed_deadline();
@@ -99,15 +117,21 @@ impl Registry {
         laggards
     }
 
-    /// Does the same for a revision that the client of another member has made.
-    pub(crate) async fn await_revision(&self, revision: Revision) -> Vec<Laggard> {
-        let until = Instant::now() + Duration::from_millis(OUTCOME_REPORT_MS / 2);
-        let has_arrived = || (lock(&self.state).revision() >= Some(revision)).then_some(());
-        if self.await_progress(until, has_arrived).await.is_none() {
-            let reason = || Some("its member has not got the change yet".to_owned());
+    /// Does the same for a revision that the client of another member has made. `lacks_room` tells
+    /// whether the disk of this member is too full for the changes of its cluster.
+    pub(crate) async fn await_revision(
+        &self,
+        revision: Revision,
+        lacks_room: impl Fn() -> bool,
+    ) -> Vec<Laggard> {
+        if !self.await_arrival(revision, &lacks_room).await {
+            let reason = match lacks_room() {
+                true => "the disk of its member is full",
+                false => "its member has not got the change yet",
+            };
             let laggard = |(record, _): (Arc<ApplicationRecord>, _)| Laggard {
                 application: record.name.clone(),
-                reason: reason(),
+                reason: Some(reason.to_owned()),
             };
             return self.awaited().into_iter().map(laggard).collect();
         }
@@ -118,7 +142,27 @@ impl Registry {
                 receipts.push(Receipt { record, revision, deadline });
             }
         }
-        self.await_receipts(receipts).await
+        self.await_receipts(receipts, Asker::Other).await
+    }
+
+    /// Returns whether a revision arrives in time. After one has not, nobody waits until it is here.
+    async fn await_arrival(&self, revision: Revision, lacks_room: impl Fn() -> bool) -> bool {
+        let arrival = || {
+            let state = lock(&self.state);
+            if state.revision() >= Some(revision) {
+                return Some(true);
+            }
+            let is_behind = state.missed_revision > state.revision();
+            drop(state);
+            (is_behind || lacks_room()).then_some(false)
+        };
+
+        let until = Instant::now() + Duration::from_millis(OUTCOME_REPORT_MS / 2);
+        self.await_progress(until, arrival).await.unwrap_or_else(|| {
+            lock(&self.state).missed_revision = Some(revision);
+            self.signals.progress.notify_waiters();
+            false
+        })
     }
 
     /// Returns the revision up to which all applications that an ok waits for have applied running.
@@ -132,7 +176,7 @@ impl Registry {
 
     /// Starts a repair of each application that has failed, because a client has repeated a change.
     /// Returns those that an ok waits for, and that do not have running.
-    pub(crate) async fn repeat(&self) -> Vec<Laggard> {
+    pub(crate) async fn repeat(&self, asker: Asker) -> Vec<Laggard> {
         let records: Vec<_> = lock(&self.state).records().cloned().collect();
         for record in records.iter().filter(|record| record.device(|it, _| it.can_be_repaired())) {
             record.handle(Event::RepairWanted(Occasion::Change));
@@ -140,7 +184,9 @@ impl Registry {
 
         let (began, mut laggards) = (Instant::now(), Vec::new());
         for (record, deadline) in self.awaited() {
-            laggards.extend(self.await_repair(&record, began + deadline).await);
+            let is_given_up = asker == Asker::Other && record.is_late();
+            let until = if is_given_up { began } else { began + deadline };
+            laggards.extend(self.await_repair(&record, until).await);
         }
         laggards
     }

@@ -64,6 +64,12 @@ impl ApplicationRecord {
         self.update(|it| it.presence == ApplicationPresence::Absent)
     }
 
+    /// Returns whether the application has missed a deadline, and has not caught up since.
+    pub(super) fn is_late(&self) -> bool {
+        let state = lock(&self.state);
+        state.shown.presence == ApplicationPresence::Late || state.delivery.device().is_overdue()
+    }
+
     /// Reads or changes the parts of that state which are not about revisions.
     pub(crate) fn update<T>(&self, change: impl FnOnce(&mut ApplicationState) -> T) -> T {
         change(&mut lock(&self.state).shown)

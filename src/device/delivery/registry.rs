@@ -44,6 +44,8 @@ pub(super) struct RegistryState {
     /// The nodes that linked participants follow. `None` is the root.
     followed_by_linked: BTreeSet<Option<NodeId>>,
     pub(super) connections_so_far: u32,
+    /// The last revision for which the client of another member has waited in vain.
+    pub(super) missed_revision: Option<Revision>,
     /// The sessions with an open request. They are listed only if some member has applications.
     /// The receipts exist when the request has made a revision.
     pub(super) requests: BTreeMap<SessionId, Option<Vec<Receipt>>>,

@@ -3,7 +3,7 @@
 use super::enrolment::Enrolment;
 use super::order::CommitOrder;
 use crate::application::attach::ChangePhase;
-use crate::application::changes::{ChangeRequest, MissedDeletions, PieceSink, last_line};
+use crate::application::changes::{ChangeRequest, PieceSink, WholeAdditions, last_line};
 use crate::application::delivery::{
     HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
 };
@@ -44,7 +44,7 @@ pub(super) enum ChangeSubject {
 /// Whether a change that touches no subscription is sent.
 enum IfEmpty {
     /// It is the whole content, and these deletions come with it.
-    SendAsFirst(MissedDeletions),
+    SendAsFirst(WholeAdditions),
     Send,
     Skip,
 }
@@ -74,25 +74,29 @@ impl<'a> RequestSender<'a> {
     }
 
     async fn whole(&mut self, whole: WholeRequest) -> Result<SentChange, Disconnected> {
-        let WholeRequest { content, is_repair, missed } = whole;
+        let WholeRequest { content, is_repair, additions } = whole;
         let WholeContent { revision, tree, is_stale } = content;
         let subject = match is_repair {
-            true => ChangeSubject::Repair(revision),
-            false => ChangeSubject::Revision(revision),
+            // Unlike a repetition, a failure after a loss is news.
+            true if additions.lost.is_empty() => ChangeSubject::Repair(revision),
+            true | false => ChangeSubject::Revision(revision),
         };
         if !self.enrolment.attach.has(ChangePhase::Commit) {
             return Ok(SentChange { subject, asking: None, printed: None });
         }
 
+        let lost = &additions.lost;
+        let lost = (!lost.is_empty()).then(|| format!("\"lost\":{},", lost.number));
         let members = [
             "\"first\":true,",
             if is_repair { "\"repair\":true," } else { "" },
             if is_stale { "\"stale\":true," } else { "" },
+            &lost.unwrap_or_default(),
             &self.turn(revision).await,
             &format!("\"revision\":{},", revision.0),
         ];
         let sides = [Tree::empty(tree.seed), tree];
-        self.ask(subject, members.concat(), sides, IfEmpty::SendAsFirst(missed)).await
+        self.ask(subject, members.concat(), sides, IfEmpty::SendAsFirst(additions)).await
     }
 
     async fn commit(

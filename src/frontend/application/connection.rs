@@ -3,7 +3,7 @@
 use super::ApplicationService;
 use super::input::MessageReader;
 use super::listening::{Listening, notification_nodes, tell_of_subscribers};
-use super::requests::{ApplicationUser, is_for_agent, restate};
+use super::requests::{ApplicationUser, is_for_agent, report_of_device};
 use super::trace;
 use crate::application::attach::{Attach, ChangePhase, has_subscriptions, name_in, welcome};
 use crate::application::later_paths::without_later_paths;
@@ -346,8 +346,8 @@ impl ApplicationConnection<'_> {
                 } else if !response.await {
                     return Parting::Closed;
                 }
-            } else if request.method == "applied" {
-                let response = restate(user, enrolment.as_ref(), &request);
+            } else if matches!(&*request.method, "applied" | "lost") {
+                let response = report_of_device(user, enrolment.as_ref(), &request);
                 if self.outbox.send(QueuedMessage::Line(response)).await.is_err() {
                     return Parting::Closed;
                 }

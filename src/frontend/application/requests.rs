@@ -92,22 +92,22 @@ struct LaterOutcome {
     error: Option<String>,
 }
 
-/// Notes that an application has applied its last commit after all, or no longer does. Returns the
-/// response.
-pub(super) fn restate(
+/// Takes the requests `applied` and `lost`, which tell of the device. Returns the response.
+pub(super) fn report_of_device(
     user: &ApplicationUser,
     enrolment: Option<&Enrolment>,
-    request: &ApplicationRequest,
+    ApplicationRequest { id, method, params }: &ApplicationRequest,
 ) -> Vec<u8> {
-    let error = match (enrolment, parameters(&request.params)) {
-        (Some(enrolment), Ok(LaterOutcome { revision, error })) => {
+    let schema = user.session.schema();
+    let noted = match enrolment {
+        Some(enrolment) if method == "lost" => enrolment.note_loss(schema, params),
+        Some(enrolment) => parameters(params).map(|LaterOutcome { revision, error }| {
             enrolment.record.restate(Revision(revision), error);
-            return message::response(&request.id, "{}");
-        }
-        (Some(_), Err(error)) => error,
-        (None, _) => invalid("this application has attached without subscriptions"),
+        }),
+        None => Err(invalid("this application has attached without subscriptions")),
     };
-    message::refusal(&request.id, &error, user.session.schema())
+    noted
+        .map_or_else(|error| message::refusal(id, &error, schema), |()| message::response(id, "{}"))
 }
 
 impl ApplicationUser {

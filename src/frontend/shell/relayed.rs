@@ -81,7 +81,7 @@ pub(in crate::frontend) async fn reply_to(
 
 /// Returns the warnings about the applications of this member that have not applied a revision.
 async fn outcome_of(session: &ClientSession, revision: Revision) -> Vec<String> {
-    let laggards = session.service().applications().await_revision(revision).await;
+    let laggards = session.service().await_revision(revision).await;
     if laggards.is_empty() {
         return Vec::new();
     }

@@ -1,6 +1,7 @@
 //! Asks another member about its applications, and answers such questions (PROTOCOL E5).
 
-use crate::device::delivery::receipts::Laggard;
+use crate::device::delivery::receipts::{Asker, Laggard};
+use crate::limits::{OUTCOME_QUESTIONS_MAX, OUTCOME_TURN_MS};
 use crate::runtime::lock;
 use crate::service::SessionService;
 use crate::service::relay::RelayedMessage;
@@ -12,6 +13,9 @@ use quorate_model::management::error::{RequestError, not_ready};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 /// The beginning of these messages, which continue in JSON. No message of a client has it.
 const MARK: &[u8] = b"\0applications";
@@ -39,12 +43,30 @@ pub(super) struct Standing {
     applied_through: Revision,
 }
 
-/// The last `applied_through` of each member. Clients take turns to ask a member, and most of them
-/// then find their answer here. So they cannot use up the requests that members relay.
+/// The questions to each other member.
 #[derive(Default)]
-pub(in crate::service) struct MemberOutcomes(
-    Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<Revision>>>>,
-);
+pub(in crate::service) struct MemberOutcomes(Mutex<BTreeMap<String, Arc<MemberQuestions>>>);
+
+/// Clients take turns to ask a healthy member, and most of them then find their answer in the last one.
+struct MemberQuestions {
+    turn: tokio::sync::Mutex<()>,
+    /// The last `applied_through`, and whether it has covered the revision of its own question.
+    last: Mutex<(Revision, bool)>,
+    /// With these, the questions cannot use up the requests that members relay.
+    places: Semaphore,
+}
+
+impl MemberQuestions {
+    fn new() -> Arc<Self> {
+        let (last, places) =
+            (Mutex::new((Revision(0), true)), Semaphore::new(OUTCOME_QUESTIONS_MAX));
+        Arc::new(Self { turn: tokio::sync::Mutex::default(), last, places })
+    }
+
+    fn has_answer_to(&self, question: &Question) -> bool {
+        matches!(question, Question::Outcome(revision) if *revision <= lock(&self.last).0)
+    }
+}
 
 fn encode(message: &impl Serialize) -> Vec<u8> {
     [MARK, &serde_json::to_vec(message).unwrap_or_default()].concat()
@@ -65,7 +87,7 @@ impl SessionService {
     pub(super) async fn own_standing(&self, question: Question) -> Standing {
         let applications = &self.applications;
         let laggards = match question {
-            Question::Outcome(revision) => Ok(applications.await_revision(revision).await),
+            Question::Outcome(revision) => Ok(self.await_revision(revision).await),
             Question::Repetition(made) => Ok(self.repeat_after(made).await),
             Question::Retry(name) => applications.retry(&name).await.map(Vec::from_iter),
             Question::Forget(name) => self.forget_application(&name).await.map(|()| Vec::new()),
@@ -77,12 +99,18 @@ impl SessionService {
         }
     }
 
+    /// Waits until the applications of this member have applied a revision that the client of another
+    /// member has made. Returns those that have not.
+    pub(crate) async fn await_revision(&self, revision: Revision) -> Vec<Laggard> {
+        self.applications.await_revision(revision, || self.agent.view().misses_commits).await
+    }
+
     async fn repeat_after(&self, made: Option<Revision>) -> Vec<Laggard> {
         let laggards = match made {
-            Some(revision) => self.applications.await_revision(revision).await,
+            Some(revision) => self.await_revision(revision).await,
             None => Vec::new(),
         };
-        if laggards.is_empty() { self.applications.repeat().await } else { laggards }
+        if laggards.is_empty() { self.applications.repeat(Asker::Other).await } else { laggards }
     }
 
     async fn forget_application(&self, name: &str) -> Result<(), RequestError> {
@@ -100,19 +128,34 @@ impl SessionService {
         member: &str,
         question: &Question,
     ) -> Result<Standing, RequestError> {
-        let turn = {
+        let questions = {
             let cluster = self.cluster();
             let mut all = lock(&self.member_outcomes.0);
             all.retain(|name, _| cluster.members.iter().any(|it| it.name == *name));
-            Arc::clone(all.entry(member.to_owned()).or_default())
+            Arc::clone(all.entry(member.to_owned()).or_insert_with(MemberQuestions::new))
         };
 
-        let mut applied_through = turn.lock().await;
-        if matches!(question, Question::Outcome(revision) if *revision <= *applied_through) {
+        // The open question may wait for an application that this change does not concern. And the
+        // answers of a member with a fault hold only for their own revision.
+        let (_, are_answers_shared) = *lock(&questions.last);
+        let patience = Duration::from_millis(OUTCOME_TURN_MS);
+        let _turn = match are_answers_shared {
+            true => timeout(patience, questions.turn.lock()).await.ok(),
+            false => None,
+        };
+        if questions.has_answer_to(question) {
             return Ok(Standing::default());
         }
+
+        let _place = questions.places.acquire().await;
+        if questions.has_answer_to(question) {
+            return Ok(Standing::default());
+        }
+
         let standing = self.ask_about_applications(member, question).await?;
-        *applied_through = standing.applied_through;
+        let through = standing.applied_through;
+        let is_shared = !matches!(question, Question::Outcome(revision) if *revision > through);
+        *lock(&questions.last) = (through, is_shared);
         Ok(standing)
     }
 

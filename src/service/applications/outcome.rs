@@ -2,7 +2,7 @@
 
 use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
-use crate::device::delivery::receipts::{Laggard, Receipt};
+use crate::device::delivery::receipts::{Asker, Laggard, Receipt};
 use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
 use crate::service::SessionService;
 use quorate_model::base::ids::Revision;
@@ -149,8 +149,10 @@ impl SessionService {
         }
 
         let own = match effect {
-            ChangeEffect::Revision(_, receipts) => self.applications.await_receipts(receipts).await,
-            ChangeEffect::Repetition(_) => self.applications.repeat().await,
+            ChangeEffect::Revision(_, receipts) => {
+                self.applications.await_receipts(receipts, Asker::Own).await
+            }
+            ChangeEffect::Repetition(_) => self.applications.repeat(Asker::Own).await,
         };
         self.unapplied(own, others.join_all().await)
     }

@@ -20,6 +20,8 @@ enum {
     DEPTH_MAX = 256,  /* Arrays and objects inside each other. */
     NESTING_MAX = 16, /* Callbacks that wait for a response inside each other. */
     POSTPONED_MAX = 256, /* Operations that wait for the end of another one. */
+    LATER_MAX = 256,     /* Calls that quorate_defer has left open. */
+    LOST_MAX = 256,      /* Lost paths that no whole content has marked yet. */
     PROGRESS_BYTES = 16 * 1024,
     READ_BYTES = 16 * 1024,
     PART_BYTES = 64 * 1024,
@@ -447,6 +449,11 @@ struct quorate_call {
     buffer closers; /* The closing brackets of the open objects and arrays. */
     quorate_call *outer; /* The read, operation or login inside whose callback this one runs. */
     int is_operation, is_cancelled, has_limit;
+    const char *result_name; /* The member of the result with the data of a read, operation or login. */
+    int is_moved;            /* quorate_defer has moved the call to the heap. */
+    /* Only the moved call has these. `outer` is the next such call. */
+    document *own_parameters;
+    quorate_callback *cancelled;
     long long rows, limit; /* The rows that have begun, and the most that are sent. */
     size_t kept_length;    /* The length of `out` without the rows beyond the limit. */
 };
@@ -457,6 +464,13 @@ typedef struct deferred {
     registration *subscription;
     char source[];
 } deferred;
+
+/* A path that the hardware has lost, with the number of its last report. */
+typedef struct loss {
+    struct loss *next;
+    long long number;
+    char path[];
+} loss;
 
 /* The progress of the commit that has begun to arrive. */
 typedef struct {
@@ -480,6 +494,9 @@ struct quorate {
     document *queue, **queue_end; /* Messages about changes that wait for their turn. */
     document *postponed;          /* Operations that have come during quorate_wait. The oldest is the first. */
     quorate_call *answering;      /* The innermost read, operation or login. */
+    quorate_call *later;          /* The calls that wait for quorate_finish. */
+    loss *losses;                 /* Those that no whole content has marked yet. */
+    long long loss_count;
     document *response;
     waiter *waiters;
     prepared *prepared; /* The newest is the first. */
@@ -487,6 +504,7 @@ struct quorate {
     commit_progress commit;
     unsigned long long change_count, failure_count;
     int accepts_retries, has_repairs;
+    int repeats_failures; /* An earlier agent relies on each commit to repeat the failed entries. */
     quorate_leftovers_policy leftovers;
     quorate_callback *sweep;
     void *sweep_data;
@@ -741,7 +759,7 @@ void quorate_row(quorate_call *call)
 {
     end_all(call);
     call->shape = ROWS;
-    if (call->out.length >= PART_BYTES && !call->code) {
+    if (call->out.length >= PART_BYTES && !call->code && call->id != NO_ID) {
         buffer line = begin_message(NO_ID, "part");
         add(&line, ",\"params\":{\"response\":");
         add_number(&line, call->id);
@@ -841,12 +859,103 @@ static void tell(quorate *agent, quorate_callback *callback, void *data, const q
     reset_call(&call);
 }
 
+/* Sends the answer to a read, a call or a login, and runs what waits for the reply to the client. */
+static void conclude(quorate_call *call)
+{
+    quorate_call ended = *call;
+    end_all(call);
+    if (call->code)
+        ended.after_reply = NULL;
+    if (call->id == NO_ID)
+        reset_call(call);
+    else
+        respond(call, call->result_name);
+
+    if (ended.after_reply) {
+        char question[48];
+        snprintf(question, sizeof question, "{\"question\":%lld}", ended.id);
+        /* If the agent is gone, so is the client. */
+        if (ended.id != NO_ID)
+            quorate_request(ended.agent, "await-reply", question);
+        tell(ended.agent, ended.after_reply, ended.data, ended.parameters);
+    }
+}
+
+quorate_call *quorate_defer(quorate_call *call, quorate_callback *cancelled, void *data)
+{
+    quorate *agent = call->agent;
+    if (!call->result_name || call->is_moved || call->own_parameters) {
+        fail_call(call, FAILED, "only an operation, a read or a login can be deferred, and only once");
+        return NULL;
+    }
+
+    int count = 0;
+    for (const quorate_call *other = agent->later; other; other = other->outer)
+        count++;
+    quorate_call *moved = count < LATER_MAX ? malloc(sizeof *moved) : NULL;
+    document *parameters = moved && call->parameters ? parse(call->parameters->source, call->parameters->source_length) : NULL;
+    if (!parameters) {
+        free(moved);
+        fail_call(call, FAILED, "the application has no room for another open call");
+        return NULL;
+    }
+
+    *moved = *call;
+    moved->own_parameters = parameters;
+    moved->parameters = parameters->values;
+    moved->cancelled = cancelled;
+    moved->data = data;
+    moved->outer = agent->later;
+    agent->later = moved;
+
+    call->details = call->out = call->closers = (buffer){0};
+    call->is_moved = 1;
+    return moved;
+}
+
+/* Takes a deferred call out of the list. Returns its parameters, which the caller frees. */
+static document *unlist_later(quorate_call *call)
+{
+    quorate_call **link = &call->agent->later;
+    while (*link != call)
+        link = &(*link)->outer;
+    *link = call->outer;
+    return call->own_parameters;
+}
+
+void quorate_finish(quorate_call *deferred_call, int result)
+{
+    if (!deferred_call)
+        return;
+    document *parameters = unlist_later(deferred_call);
+    succeeded(deferred_call, result);
+    conclude(deferred_call);
+    free_document(parameters);
+    free(deferred_call);
+}
+
+/* Runs the callback of each deferred call that is cancelled. It may finish any of them. */
+static void tell_cancellations(quorate *agent)
+{
+    for (quorate_call *call = agent->later; call;) {
+        quorate_callback *cancelled = call->is_cancelled ? call->cancelled : NULL;
+        if (!cancelled) {
+            call = call->outer;
+            continue;
+        }
+        call->cancelled = NULL;
+        cancelled(call);
+        call = agent->later;
+    }
+}
+
 /* Answers a read, a call or a login. */
 static void answer(quorate *agent, const quorate_value *message, kind wanted)
 {
     quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};
     call.parameters = quorate_member(message, "params");
     call.shape = wanted == LOGIN ? ROWS : NOTHING;
+    call.result_name = wanted == PROVIDER ? "data" : wanted == LOGIN ? "groups" : "output";
     const char *name = wanted == PROVIDER ? "path" : wanted == LOGIN ? "proof" : "operation";
     const char *path = quorate_text(call.parameters, name);
     registration *found = agent->registrations;
@@ -866,17 +975,13 @@ static void answer(quorate *agent, const quorate_value *message, kind wanted)
         succeeded(&call, found->answer(&call));
         agent->answering = call.outer;
     }
-    quorate_callback *after_reply = call.code ? NULL : call.after_reply;
-    void *data = call.data;
-    respond(&call, wanted == PROVIDER ? "data" : wanted == LOGIN ? "groups" : "output");
-
-    if (after_reply) {
-        char question[48];
-        snprintf(question, sizeof question, "{\"question\":%lld}", quorate_number(message, "id"));
-        /* If the agent is gone, so is the client. */
-        quorate_request(agent, "await-reply", question);
-        tell(agent, after_reply, data, quorate_member(message, "params"));
+    if (!call.is_moved) {
+        conclude(&call);
+        return;
     }
+    reset_call(&call);
+    /* The cancellation may have come while the callback ran. */
+    tell_cancellations(agent);
 }
 
 /* ---- Applied entries ---- */
@@ -1244,7 +1349,7 @@ static void delete_backwards(quorate_call *call, registration *list)
     delete_backwards(call, list->next);
     if (quorate_true(call->parameters, "first"))
         delete_unseen(call, list);
-    else
+    else if (call->agent->repeats_failures)
         retry_failed(call, list, DELETIONS);
 }
 
@@ -1295,6 +1400,12 @@ static void defer(quorate *agent, registration *list, const quorate_value *entry
 
 static void take_entry(quorate_call *call, registration *list, const quorate_value *entry)
 {
+    if (list->bucket_count && quorate_true(entry, "lost")) {
+        applied **link = find_applied(list, quorate_text(entry, "path"));
+        if (*link)
+            forget_applied(list, link);
+    }
+
     if (is_deletion(entry)) {
         commit_sent(call, list, entry);
     } else if (call->agent->commit.defers) {
@@ -1328,7 +1439,7 @@ static void complete_commit(quorate_call *call)
             fail_for_good(agent, "out of memory");
         free_document(entry);
     }
-    for (registration *list = agent->registrations; list; list = list->next)
+    for (registration *list = agent->registrations; list && agent->repeats_failures; list = list->next)
         retry_failed(call, list, OTHERS);
 }
 
@@ -1478,6 +1589,32 @@ static void deliver_whole(quorate_call *call, const char *phase)
     free_document(items);
 }
 
+/* Ends the reports of losses whose numbers are in this range. */
+static void end_losses(quorate *agent, long long first, long long last)
+{
+    for (loss **link = &agent->losses, *one; (one = *link);) {
+        if (one->number < first || one->number > last) {
+            link = &one->next;
+            continue;
+        }
+        *link = one->next;
+        free(one);
+    }
+}
+
+/* Writes the report of the losses from a number on. */
+static void add_losses(buffer *out, const char *name, const quorate *agent, long long first)
+{
+    add_json_if_set(out, name, "{");
+    add_json_if_set(out, "paths", "[");
+    for (const loss *one = agent->losses; one; one = one->next)
+        if (one->number >= first)
+            add_text_if_set(out, NULL, one->path);
+    add(out, "]");
+    add_number_if_set(out, "number", agent->loss_count);
+    add(out, "}");
+}
+
 static void finish_change(quorate *agent, const char *phase)
 {
     quorate_call *call = &agent->change;
@@ -1496,6 +1633,7 @@ static void finish_change(quorate *agent, const char *phase)
         add_json_if_set(&call->details, "more", commit->has_more ? "true" : NULL);
     }
     end_commit(agent);
+    end_losses(agent, 1, quorate_number(call->parameters, "lost"));
     if (call->code)
         end_prepared(agent, call->id, ABORTED);
     respond(call, strcmp(phase, "amend") ? NULL : "edits");
@@ -1617,10 +1755,12 @@ static void send_attach(quorate *agent)
         commit = one->commit || (one->is_followed && agent->whole.commit) ? "commit" : commit;
     }
     buffer line = begin_message(agent->last_id = ATTACH_ID, "attach");
-    add(&line, ",\"params\":{\"protocol\":2,\"pipeline\":true");
+    add(&line, ",\"params\":{\"protocol\":3,\"pipeline\":true");
     static const char *const leftovers[] = {NULL, "send", "sweep", "none"};
     add_text_if_set(&line, "leftovers", leftovers[agent->leftovers]);
     add_text_if_set(&line, "instance", agent->instance);
+    if (agent->losses)
+        add_losses(&line, "lost", agent, 1);
     add_json_if_set(&line, "retry", agent->accepts_retries ? "true" : NULL);
     add_text_if_set(&line, "application", agent->name);
     add_number_if_set(&line, "priority", agent->settings.priority);
@@ -1665,7 +1805,9 @@ static void handle_attached(quorate *agent, const quorate_value *response)
         return;
     }
     agent->was_attached = 1;
-    agent->has_repairs = quorate_number(quorate_member(response, "result"), "protocol") >= 2;
+    long long protocol = quorate_number(quorate_member(response, "result"), "protocol");
+    agent->has_repairs = protocol >= 2;
+    agent->repeats_failures = protocol < 3;
     agent->pause_ms = RETRY_MIN_MS;
     if (agent->settings.connected && agent->nesting <= NESTING_MAX) {
         quorate_call call = {.agent = agent, .id = NO_ID, .data = agent->settings.data};
@@ -1688,6 +1830,12 @@ static void disconnect(quorate *agent)
         end_prepared(agent, agent->prepared->question, ABORTED);
     for (registration *one = agent->registrations; one; one = one->next)
         end_subscribers(agent, one, NO_ID);
+    /* Their ids mean nothing on the next connection. */
+    for (quorate_call *call = agent->later; call; call = call->outer) {
+        call->id = NO_ID;
+        call->is_cancelled = 1;
+    }
+    tell_cancellations(agent);
     agent->nesting--;
     for (document *message; (message = agent->queue); free_document(message))
         agent->queue = message->next;
@@ -1751,6 +1899,9 @@ static void handle_cancel(quorate *agent, long long question)
 {
     for (quorate_call *call = agent->answering; call; call = call->outer)
         call->is_cancelled |= call->id == question;
+    for (quorate_call *call = agent->later; call; call = call->outer)
+        call->is_cancelled |= call->id == question;
+    tell_cancellations(agent);
 
     document **link = &agent->postponed;
     while (*link && quorate_number((*link)->values, "id") != question)
@@ -1841,7 +1992,10 @@ quorate_wait_result quorate_wait(quorate_call *call, int fd, int timeout_ms)
     }
 }
 
-int quorate_cancelled(quorate_call *call) { return quorate_wait(call, -1, 0) == QUORATE_CANCELLED; }
+int quorate_cancelled(quorate_call *call)
+{
+    return call->own_parameters ? call->is_cancelled : quorate_wait(call, -1, 0) == QUORATE_CANCELLED;
+}
 
 int quorate_fd(const quorate *agent) { return agent ? agent->fd : -1; }
 
@@ -2066,6 +2220,48 @@ int quorate_push_xml(quorate *agent, const char *path, const char *xml)
     return xml ? send_xml(agent, quorate_push, path, xml) : quorate_push(agent, path, NULL);
 }
 
+/* Notes a lost path under the newest number. Returns 0 if memory runs out. */
+static int note_loss(quorate *agent, const char *path)
+{
+    loss *added = malloc(sizeof *added + strlen(path) + 1);
+    if (!added)
+        return 0;
+    strcpy(added->path, path);
+    added->number = ++agent->loss_count;
+    added->next = agent->losses;
+    agent->losses = added;
+    return 1;
+}
+
+int quorate_lost(quorate *agent, const char *path)
+{
+    if (!agent)
+        return -1;
+    int count = 0;
+    for (const loss *one = agent->losses; one; one = one->next)
+        count++;
+
+    /* The root stands for too many paths. */
+    long long last = agent->loss_count;
+    if ((count >= LOST_MAX && !note_loss(agent, "/")) || !note_loss(agent, path)) {
+        set_error(agent, "out of memory");
+        return -1;
+    }
+    if (count >= LOST_MAX)
+        end_losses(agent, 1, last);
+
+    /* Without a connection, the next attach has the path. */
+    long long number = agent->loss_count;
+    if (agent->is_broken)
+        return 0;
+    buffer parameters = {0};
+    add_losses(&parameters, NULL, agent, number);
+    if (request(agent, "lost", &parameters) || agent->is_broken)
+        return 0;
+    end_losses(agent, number, number);
+    return -1;
+}
+
 int quorate_has_node(quorate *agent, const char *path)
 {
     buffer parameters = {0};
@@ -2168,6 +2364,11 @@ void quorate_close(quorate *agent)
     if (!agent)
         return;
     disconnect(agent);
+    end_losses(agent, 1, agent->loss_count);
+    for (quorate_call *call; (call = agent->later); free(call)) {
+        free_document(unlist_later(call));
+        reset_call(call);
+    }
     for (registration *one; (one = agent->registrations); free(one)) {
         agent->registrations = one->next;
         for (size_t i = 0; i < one->bucket_count; i++)

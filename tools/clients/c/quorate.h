@@ -82,9 +82,9 @@ void quorate_close(quorate *agent);
  * can be prepared at once. Each ends with `commit` or `abort`. `commit` applies a durable change; its failure
  * raises an alarm. At first, it gets the whole content. After a reconnect, it gets the entries that
  * differ from those that it has applied, and those for which it failed. Entries that may have moved
- * come again, with "previous". An entry that has failed comes again with each later commit or repair,
- * and its `before` is the last applied version. Deletions come first, in the reverse order of the
- * subscriptions. */
+ * come again, with "previous". An entry that has failed comes again with each repair and with its next
+ * change, and its `before` is the last applied version. Deletions come first, in the reverse order of
+ * the subscriptions. */
 void quorate_entries(quorate *agent, const char *path, quorate_change *prepare,
                      quorate_change *commit, const quorate_options *options);
 /* Subscribes to each node below `path`. The callbacks get its old and new value, and quorate_entry
@@ -139,7 +139,7 @@ void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
 void quorate_provide_ordered(quorate *agent, const char *path, quorate_callback *read,
                              const quorate_options *options);
 /* Answers an RPC or action. quorate_parameters has its "input", and the "keys" of an action. One that
- * takes time uses quorate_progress and quorate_wait. */
+ * takes time uses quorate_progress, and quorate_defer or quorate_wait. */
 void quorate_operation(quorate *agent, const char *path, quorate_callback *run,
                        const quorate_options *options);
 /* Announces that quorate_push will be used below `path`. */
@@ -198,8 +198,19 @@ void quorate_progress(quorate_call *call, const char *text);
  * Other callbacks run meanwhile, as during a request. But further operations wait for the end of this one. */
 typedef enum { QUORATE_TIMEOUT, QUORATE_READABLE, QUORATE_CANCELLED } quorate_wait_result;
 quorate_wait_result quorate_wait(quorate_call *call, int fd, int timeout_ms);
-/* Returns whether quorate_wait, without any time, reports a cancellation. */
+/* Returns whether quorate_wait, without any time, reports a cancellation. For a deferred call, it only
+ * returns whether that has happened. */
 int quorate_cancelled(quorate_call *call);
+/* Lets the answer to an operation, a read or a login come later, from your own event loop. Other requests
+ * are served meanwhile. Return 0 from the callback, and from now on use the result in place of `call`: it
+ * has the parameters and the output so far, and stays valid until quorate_finish or quorate_close.
+ *
+ * If nobody waits for the answer any more, `cancelled` runs once, unless it is NULL. The call still needs
+ * quorate_finish, there or later. quorate_data of the result is `data`. If 256 calls are deferred, or memory
+ * runs out, this fails `call` and returns NULL. */
+quorate_call *quorate_defer(quorate_call *call, quorate_callback *cancelled, void *data);
+/* Sends the answer to a deferred call, and frees it. `result` is what a callback would return. */
+void quorate_finish(quorate_call *deferred_call, int result);
 /* Returns whether a provider has begun as many rows as the "limit" of its read. Further ones are dropped. */
 int quorate_is_full(const quorate_call *call);
 /* Puts the user of a login into a group of the access rules. */
@@ -269,6 +280,10 @@ int quorate_push(quorate *agent, const char *path, const char *json);
  * list at `path`. A leaf takes only its value. */
 int quorate_notify_xml(quorate *agent, const char *path, const char *xml);
 int quorate_push_xml(quorate *agent, const char *path, const char *xml);
+/* Says that the hardware has lost what is below `path`, which can lack keys. Soon, `commit` gets those
+ * entries again, without `before`. While the agent is away, that happens after the next connect.
+ * Returns -1 only for a wrong path, or if memory runs out. */
+int quorate_lost(quorate *agent, const char *path);
 /* Returns 1 if the models have a node at `path`, and 0 if they do not. The path needs no keys. */
 int quorate_has_node(quorate *agent, const char *path);
 /* Calls an RPC or action. The result has the member "output", if there is any. */

@@ -32,6 +32,7 @@ _PROGRESS_CHARS = 4096
 _LINE_BYTES_MAX, _ERROR_CHARS_MAX = 4 * 1024 * 1024, 1024
 # The limits of the failed paths that one error names.
 _NAMED_MAX, _NAMED_CHARS_MAX = 1000, 256 * 1024
+_LOST_PATHS_MAX = 256
 _REFUSED, _FAILED, _UNKNOWN_METHOD = 1, 2, -32601
 
 _log = logging.getLogger("quorate")
@@ -166,7 +167,7 @@ class Application:
                  serial=None, retry=None, leftovers=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
-        self._settings = _members(protocol=2, application=name, priority=priority, wait=wait,
+        self._settings = _members(protocol=3, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
                                   after=after, replicated_states=replicated_states, pipeline=True,
                                   merge_ms=merge_ms, serial=serial, retry=retry, leftovers=leftovers,
@@ -176,6 +177,7 @@ class Application:
         self._connection, self._connecting = None, threading.Lock()
         self._is_stopped, self._attaching = False, None
         self._subscribers = {}
+        self._losses = _Losses()
 
     def validate(self, path, form=None):
         """Registers a function that checks a change below `path`, and reserves nothing.
@@ -212,9 +214,9 @@ class Application:
         At first, it gets the whole content. After a reconnect, it gets the entries that differ
         from those that it has applied, and those for which it failed. Items are not remembered:
         all of them come again, and `applied` tells when that was the case. In a list that the user
-        orders, entries that may have moved come again. An entry that has failed comes again with each later
-        commit or repair, and its `before` is the last applied version. Deletions come first, in the reverse
-        order of the subscriptions.
+        orders, entries that may have moved come again. An entry that has failed comes again with each repair
+        and with its next change, and its `before` is the last applied version. Deletions come first, in the
+        reverse order of the subscriptions.
         """
         return self._subscribe("commit", path, form)
 
@@ -350,6 +352,26 @@ class Application:
         """Takes over the replicated state that this application has pushed on a dead member."""
         self.request("state", adopt=member)
 
+    def lost(self, path: str) -> None:
+        """Says that the hardware has lost what is below `path`, from any thread. The path can lack keys.
+
+        Soon, the `commit` functions get those entries again, without `before`. While the agent is
+        away, that happens after the next connect. Raises `AgentError` for a wrong path.
+        """
+        number = self._losses.add(path)
+        with self._connecting:
+            connection = self._connection
+
+        try:
+            if connection and connection.is_open:
+                connection.request("lost", {"paths": [path], "number": number})
+        except AgentError:
+            self._losses.discard(path)
+            raise
+        except OSError:
+            # The next `attach` has the path.
+            pass
+
     def request(self, method, **parameters):
         """Sends any request from any thread, also without `run`, and returns the result.
 
@@ -447,7 +469,7 @@ class Application:
                 welcome = connection.request("attach", {
                     **self._settings,
                     **_members(notifications=list(self._notifications) or None, logins=bool(self._logins) or None),
-                    **_members(subscribers=list(self._subscribers) or None),
+                    **_members(subscribers=list(self._subscribers) or None, lost=self._losses.report()),
                     "phases": sorted(phases),
                     "subscriptions": [one.settings for one in self._subscriptions],
                     "providers": [settings for _, settings in self._providers.values()],
@@ -455,7 +477,7 @@ class Application:
             except BaseException:
                 connection.close()
                 raise
-            connection.has_repairs = welcome.get("protocol", 1) >= 2
+            connection.protocol = welcome.get("protocol", 1)
             self._connection = connection
             return connection
 
@@ -464,7 +486,7 @@ class Application:
         if "connected" in self._hooks:
             threading.Thread(target=self._greet, args=(connection,), daemon=True).start()
         deletes_unknown = self._settings.get("leftovers") == "send"
-        changes = _Changes(self._subscriptions, self._hooks, self.current, connection.has_repairs, deletes_unknown)
+        changes = _Changes(self._subscriptions, self._hooks, self.current, connection.protocol, deletes_unknown)
         self.current.connection = connection
         present = {}
         try:
@@ -477,6 +499,7 @@ class Application:
                         self._tell_of(present, index, message["params"], message["method"] == "subscribed")
                     connection.count_untold(message["params"]["session"], -1)
                 elif answer := changes.handle(message):
+                    self._losses.end(message.get("params", {}).get("lost", 0))
                     connection.write(answer)
         finally:
             connection.close()
@@ -568,6 +591,40 @@ class Application:
             call._end()
 
 
+class _Losses:
+    """The lost paths that no whole content has marked yet, each with the number of its last report."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._paths: "dict[str, int]" = {}
+        self._number = 0
+
+    def add(self, path: str) -> int:
+        if not isinstance(path, str):
+            raise TypeError(f"lost needs a str, not {type(path).__name__}")
+
+        with self._lock:
+            self._number += 1
+            if len(self._paths) >= _LOST_PATHS_MAX:
+                self._paths = {"/": self._number}
+            self._paths[path] = self._number
+            return self._number
+
+    def discard(self, path: str) -> None:
+        with self._lock:
+            self._paths.pop(path, None)
+
+    def end(self, covered: int) -> None:
+        """Ends the reports up to a number."""
+        if covered:
+            with self._lock:
+                self._paths = {path: number for path, number in self._paths.items() if number > covered}
+
+    def report(self) -> "dict | None":
+        with self._lock:
+            return {"paths": list(self._paths), "number": self._number} if self._paths else None
+
+
 class _Subscription:
     """The functions for one path, and the entries that they have applied."""
 
@@ -597,6 +654,11 @@ class _Subscription:
         path = entry["path"]
         return (path in self._applied and path not in self._failed and not self._has_moved(entry)
                 and marshal.loads(self._applied[path])[1] == entry.get("after"))
+
+    def forget(self, path: str) -> None:
+        """Notes that the hardware no longer has an entry."""
+        self._applied.pop(path, None)
+        self._places.pop(path, None)
 
     def _anchor(self, entry):
         return self._places.get(entry.get("previous"), (0, 0))[0]
@@ -715,10 +777,12 @@ class _Commit:
 class _Changes:
     """The votes and commits of one connection. Parts are processed as they arrive."""
 
-    def __init__(self, subscriptions, hooks, current, has_repairs, deletes_unknown):
+    def __init__(self, subscriptions, hooks, current, protocol, deletes_unknown):
         self._deletes_unknown = deletes_unknown
         self._subscriptions, self._hooks, self._current = subscriptions, hooks, current
-        self._has_repairs, self._prepared, self._edits = has_repairs, {}, []
+        self._has_repairs, self._prepared, self._edits = protocol >= 2, {}, []
+        # An earlier agent relies on each commit to repeat the failed entries.
+        self._repeats_failures = protocol < 3
         # The first error of the request that has begun to arrive.
         self._error, self._commit = None, None
         self._items = collections.defaultdict(list)
@@ -771,6 +835,8 @@ class _Changes:
         """Applies an entry or item of a commit, or keeps it until the deletions are known."""
         commit = self._commit
         commit.seen[subscription].add(entry["path"])
+        if "lost" in entry:
+            subscription.forget(entry["path"])
         if _change_of(entry) == "delete":
             self._apply(subscription, entry)
         elif not commit.defers:
@@ -786,6 +852,8 @@ class _Changes:
         if commit.has_deleted:
             return
         commit.has_deleted = True
+        if not commit.first and not self._repeats_failures:
+            return
         for subscription in reversed(self._subscriptions):
             for entry in subscription.deletions(commit.seen[subscription], commit.first):
                 commit.seen[subscription].add(entry["path"])
@@ -809,7 +877,7 @@ class _Changes:
         self._end_deletions()
         for subscription, stored in commit.deferred:
             self._apply(subscription, marshal.loads(stored))
-        for subscription in self._subscriptions:
+        for subscription in self._subscriptions if self._repeats_failures else ():
             for entry in subscription.retries(commit.seen[subscription], self._has_repairs):
                 self._apply(subscription, entry)
 
@@ -883,7 +951,7 @@ class _Connection:
         self._writing, self._sorting = threading.Lock(), threading.Lock()
         self._arrival, self._sleepers = threading.Condition(self._sorting), 0
         self._ids, self._responses, self._changes = itertools.count(1), {}, collections.deque()
-        self._is_reading, self.is_open, self.has_repairs = False, True, False
+        self._is_reading, self.is_open, self.protocol = False, True, 1
         # The ids of the reads and calls for which the agent still waits.
         self.wanted = set()
         # The messages about subscribers whose functions have not returned, by their session.

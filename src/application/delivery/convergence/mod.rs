@@ -4,8 +4,10 @@
 //! the time of the next repair, the deletions that come with a whole content, the outcome
 //! for a client that waits, and the list of unapplied paths with its alarm.
 
+mod answers;
 mod fitness;
 mod schedule;
+mod spared;
 mod status;
 mod terms;
 mod unapplied;
@@ -19,18 +21,19 @@ pub(crate) use self::versions::{RevisionSpan, Version};
 
 use self::fitness::FitnessWatch;
 use self::schedule::RepairSchedule;
-use self::unapplied::{FoundDeletions, UnappliedList, WholeOutcome};
+use self::spared::SparedRevisions;
+use self::unapplied::UnappliedList;
 use self::versions::DeviceVersions;
 use super::event::Recall;
 use crate::application::attach::Leftovers;
-use crate::application::changed_paths::{ChangedPaths, PathQuery};
-use crate::application::changes::MissedDeletions;
+use crate::application::changed_paths::ChangedPaths;
+use crate::application::changes::WholeAdditions;
+use crate::application::losses::Losses;
 use crate::application::outline::Outline;
-use crate::application::planted::{Bug, is_planted};
+use crate::limits::REPAIR_PATIENCE_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::path_edit::key_path;
-use quorate_model::management::view::Repairs;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
@@ -64,6 +67,7 @@ pub(crate) struct Convergence {
     /// A later outcome of a revision, which has overtaken the first one on its way here.
     restated: Option<(Revision, Option<String>)>,
     unapplied: UnappliedList,
+    spared: SparedRevisions,
     /// The paths between the device and this version, while the application is away or hangs.
     pending: Option<(Version, ChangedPaths)>,
     versions: DeviceVersions,
@@ -102,7 +106,7 @@ struct OpenCommit {
 #[derive(Debug)]
 enum CommitKind {
     Change { before: Tree },
-    Whole { is_stale: bool, repair: Option<Occasion> },
+    Whole { is_stale: bool, repair: Option<Occasion>, has_partial_loss: bool },
 }
 
 /// The failures since the device was last known to equal running.
@@ -127,6 +131,13 @@ pub(super) enum CommitOutcome<'a> {
     /// The revision has changed nothing that the application follows, so it was not sent.
     Skipped,
     Failed(CommitError<'a>),
+}
+
+/// The circumstances of a whole content.
+pub(super) struct WholeOccasion {
+    pub(super) purpose: WholePurpose,
+    pub(super) freshness: Freshness,
+    pub(super) lost: Losses,
 }
 
 /// The reason for a whole content.
@@ -202,9 +213,17 @@ impl Convergence {
         }
 
         self.told = after.revision;
+        self.spared.remove_from(after.revision);
         self.answered.take_if(|answered| *answered >= after.revision);
         self.behind += 1;
         self.wanted = Some(after);
+    }
+
+    /// Notes that a revision does not concern the application.
+    pub(super) fn passed(&mut self, revision: Revision) {
+        if revision > self.told {
+            self.spared.insert(revision);
+        }
     }
 
     /// Notes a change of this size during the absence of the application, whether or not it concerns it.
@@ -259,15 +278,16 @@ impl Convergence {
         now: Timestamp,
         schema: &Schema,
         after: Version,
-        (purpose, freshness): (WholePurpose, Freshness),
-    ) -> MissedDeletions {
+        WholeOccasion { purpose, freshness, lost }: WholeOccasion,
+    ) -> WholeAdditions {
         let occasion = self.repairs.take().unwrap_or(Occasion::Pause);
         let repair = (purpose == WholePurpose::Repair).then_some(occasion);
         let is_stale = freshness == Freshness::Stale;
         self.versions.interrupt();
         self.versions.outline = None;
 
-        let mut missed = MissedDeletions::default();
+        let has_partial_loss = lost.is_partial;
+        let mut missed = WholeAdditions { lost, ..WholeAdditions::default() };
         if !is_stale {
             let repeated = self.unapplied.to_repeat(&self.terms);
             missed.repeated =
@@ -280,186 +300,9 @@ impl Convergence {
         self.open.push_back(OpenCommit {
             since: now,
             after,
-            kind: CommitKind::Whole { is_stale, repair },
+            kind: CommitKind::Whole { is_stale, repair, has_partial_loss },
         });
         missed
-    }
-
-    /// Returns the paths that `answered` needs for this outcome. Finding them can take long.
-    pub(super) fn paths_needed(&self, outcome: CommitOutcome<'_>) -> Option<PathQuery> {
-        let OpenCommit { after, kind, .. } = self.open.front()?;
-        let (error, after) = (outcome.error(), after.tree.clone());
-        match kind {
-            CommitKind::Change { before } => {
-                let named = error.and_then(|it| it.named).filter(|it| !it.has_more);
-                if error.is_some() && named.is_none() {
-                    return Some(PathQuery::All([before.clone(), after]));
-                }
-
-                let only = match self.unapplied.has_doubts() {
-                    true => None,
-                    false => Some(named?.paths.keys().cloned().collect()),
-                };
-                Some(PathQuery::Deleted { versions: vec![before.clone()], after, only })
-            }
-            CommitKind::Whole { is_stale, .. } => {
-                let versions = self.versions.other_than(&after);
-                if versions.is_empty() || *is_stale && self.terms.removes_leftovers() {
-                    return None;
-                }
-                let knows_entries = self.terms.remembers_entries && !self.versions.is_inherited();
-                if !knows_entries && self.terms.may_keep_leftovers() {
-                    return Some(PathQuery::Missed { versions, after });
-                }
-
-                let is_moot = self.terms.removes_leftovers() && error.is_none();
-                (!is_moot).then_some(PathQuery::Deleted { versions, after, only: None })
-            }
-        }
-    }
-
-    /// Takes the answer to the oldest open commit.
-    pub(super) fn answered(
-        &mut self,
-        now: Timestamp,
-        schema: &Schema,
-        outcome: CommitOutcome<'_>,
-        paths: ChangedPaths,
-    ) {
-        let Some(OpenCommit { since, after, kind }) = self.open.pop_front() else { return };
-        // The application works on one commit at a time.
-        self.open.front_mut().into_iter().for_each(|next| next.since = now);
-        let is_repair = matches!(kind, CommitKind::Whole { repair: Some(_), .. });
-        let listed = self.unapplied.len();
-
-        self.unapplied.add_skipped_deletions(&self.terms, after.revision, &paths);
-        match kind {
-            CommitKind::Change { .. } => self.change_answered(now, after.revision, outcome, paths),
-            CommitKind::Whole { repair: None, .. } if self.outlasts_start(outcome) => {
-                self.link = Link::Following;
-                self.versions = DeviceVersions::default();
-                self.repairs.plan(now, Occasion::Pause);
-            }
-            CommitKind::Whole { is_stale, .. } => {
-                let (terms, revision) = (&self.terms.clone(), after.revision);
-                let error = outcome.error();
-                self.whole_answered(
-                    WholeOutcome { terms, revision, is_stale, is_repair, error },
-                    paths,
-                );
-            }
-        }
-        self.unapplied.drop_recreated(&self.terms, |path| has(schema, &after, path));
-
-        if let Some(CommitError { reason, .. }) = outcome.error() {
-            let is_new = self.failure.is_none() || !is_repair && self.unapplied.len() > listed;
-            self.fail(after.revision, reason, is_repair);
-            if is_repair {
-                self.repairs.rest(since, now);
-            }
-            if self.terms.repairs == Repairs::Periodic {
-                self.repairs.plan_after_pause(now, is_new);
-            }
-        }
-
-        let revision = after.revision;
-        if !is_repair {
-            self.pass(after);
-        } else if self.wanted.is_some() {
-            self.versions.set_answered(Some(after));
-        }
-        if let Some((later, error)) = self.restated.take_if(|(later, _)| *later <= revision)
-            && later == revision
-        {
-            self.restate(revision, error);
-        }
-    }
-
-    fn change_answered(
-        &mut self,
-        now: Timestamp,
-        revision: Revision,
-        outcome: CommitOutcome<'_>,
-        paths: ChangedPaths,
-    ) {
-        match outcome {
-            CommitOutcome::Skipped => {}
-            CommitOutcome::Failed(error) => {
-                self.unapplied.commit_failed(&self.terms, revision, error, paths);
-                self.repairs.note_failed_change();
-            }
-            CommitOutcome::Applied if is_planted(Bug::SuccessEndsAlarm) => self.end_failure(),
-            CommitOutcome::Applied => {
-                let Some(failure) = &mut self.failure else { return };
-                failure.is_stated = false;
-                self.unapplied.drop_repeated(&self.terms, |_| true);
-                self.repairs.note_applied_change();
-                self.request_repair(now, Occasion::Change);
-            }
-        }
-    }
-
-    /// Returns whether a failure stays although the hooks have started. The `start` of a linked
-    /// participant may have no way to fail, so it proves nothing if there is a `repair`.
-    fn outlasts_start(&self, outcome: CommitOutcome<'_>) -> bool {
-        let needs_repair = self.terms.needs_repair && !is_planted(Bug::StartEndsFailure);
-        needs_repair && self.failure.is_some() && outcome.error().is_none()
-    }
-
-    fn whole_answered(&mut self, outcome: WholeOutcome<'_>, paths: ChangedPaths) {
-        let WholeOutcome { is_stale, error, .. } = outcome;
-        self.link = Link::Following;
-        self.owes_removal = is_stale && self.terms.applies && self.terms.removes_leftovers();
-
-        let mut found = FoundDeletions { paths, has_gap: false, is_inherited: false };
-        if !self.owes_removal {
-            let versions = std::mem::take(&mut self.versions);
-            found.has_gap = versions.has_gap() && self.terms.applies;
-            found.is_inherited = versions.is_inherited();
-        }
-        self.unapplied.whole_answered(outcome, found);
-
-        if error.is_none() {
-            self.failure.take_if(|it| !(it.is_stated && self.terms.remembers_entries));
-            self.repairs = RepairSchedule::default();
-            if let Some(stated) = &self.failure {
-                self.unapplied.add_unknown_failures(&self.terms, stated.last);
-            }
-        }
-    }
-
-    fn fail(&mut self, revision: Revision, reason: &str, is_repair: bool) {
-        let earlier = self.failure.take();
-        self.failure = Some(Failure {
-            first: earlier.as_ref().map_or(revision, |it| it.first.min(revision)),
-            last: earlier.filter(|_| is_repair).map_or(revision, |it| it.last),
-            through: revision,
-            reason: reason.to_owned(),
-            is_stated: false,
-        });
-    }
-
-    fn end_failure(&mut self) {
-        self.failure = None;
-        self.unapplied.clear_failures();
-        self.repairs = RepairSchedule::default();
-    }
-
-    /// Notes that the application has answered a version, with whatever outcome.
-    fn pass(&mut self, version: Version) {
-        self.answered = Some(version.revision);
-        self.overdue.take_if(|overdue| *overdue <= version.revision);
-
-        if self.wanted.as_ref().is_none_or(|wanted| wanted.is(&version)) {
-            self.wanted = None;
-            self.pending = None;
-            self.behind = 0;
-            self.versions.set_answered(None);
-        } else {
-            let revisions = self.told.0.saturating_sub(version.revision.0);
-            self.behind = self.behind.saturating_sub(1).min(revisions).max(1);
-            self.versions.set_answered(self.terms.applies.then_some(version));
-        }
     }
 
     /// Takes the request `applied`: a later outcome of a revision that the application has answered.
@@ -502,10 +345,30 @@ impl Convergence {
         }
     }
 
-    /// Returns when the next repair is due. It never overtakes a revision.
+    /// Returns when the next repair is due. Revisions go first. But if only repairs repeat the failed
+    /// entries, a stream of commits must not keep them away for good.
     pub(super) fn repair_due(&self) -> Option<Timestamp> {
-        let is_idle = self.link == Link::Following && self.wanted.is_none() && self.open.is_empty();
-        self.repairs.due().filter(|_| is_idle)
+        let due = self.repairs.due().filter(|_| self.may_get_repair())?;
+        match self.wanted {
+            None => Some(due),
+            Some(_) => self.overdue_repair(),
+        }
+    }
+
+    /// Returns from when the next repair overtakes revisions and votes.
+    pub(super) fn overdue_repair(&self) -> Option<Timestamp> {
+        let due = self.repairs.due().filter(|_| self.terms.lets_failures_wait)?;
+        Some(due.plus_ms(REPAIR_PATIENCE_MS))
+    }
+
+    /// Returns whether the hooks have got their first content, and have no open commit.
+    pub(super) fn may_get_repair(&self) -> bool {
+        self.link == Link::Following && self.open.is_empty()
+    }
+
+    /// Returns the content of a repair: the last version that the hooks have got.
+    pub(super) fn version_for_repair(&self, running: Version) -> Option<Version> {
+        if self.wanted.is_none() { Some(running) } else { self.versions.answered().cloned() }
     }
 
     /// Notes that an ok no longer waits for this revision. Returns false if the application has

@@ -13,6 +13,9 @@ pub(super) struct RepairSchedule {
     rested_at: Timestamp,
     /// True if the last change has failed.
     has_failed_change: bool,
+    /// True if the present rest has ended early, and if the one before has.
+    is_rest_cut: bool,
+    was_rest_cut: bool,
 }
 
 /// The reason for a repair. A later one outranks an earlier one.
@@ -62,15 +65,23 @@ impl RepairSchedule {
     }
 
     /// The first success after a failed change ends the rest, because it has probably removed the cause.
+    /// The next rest is complete, or changes that fail in turn would leave the hooks no other work.
     pub(super) fn note_applied_change(&mut self) {
-        if std::mem::take(&mut self.has_failed_change) {
-            self.rested_at = Timestamp::default();
+        if std::mem::take(&mut self.has_failed_change) && !self.was_rest_cut {
+            self.end_rest();
         }
+    }
+
+    pub(super) fn end_rest(&mut self) {
+        self.rested_at = Timestamp::default();
+        self.is_rest_cut = true;
     }
 
     /// Begins the rest after a repair.
     pub(super) fn rest(&mut self, began: Timestamp, now: Timestamp) {
-        let rest_ms = now.ms_since(began).saturating_mul(REPAIR_REST_FACTOR);
-        self.rested_at = now.plus_ms(rest_ms.min(REPAIR_REST_MS_MAX));
+        let repair_ms = now.ms_since(began);
+        let longest_ms = REPAIR_REST_MS_MAX.max(repair_ms.saturating_mul(2));
+        self.rested_at = now.plus_ms(repair_ms.saturating_mul(REPAIR_REST_FACTOR).min(longest_ms));
+        self.was_rest_cut = std::mem::take(&mut self.is_rest_cut);
     }
 }

@@ -80,11 +80,14 @@ impl Convergence {
 
     /// Returns whether this revision, or a later one, has concerned the application.
     pub(crate) fn is_concerned_since(&self, revision: Revision) -> bool {
-        self.told >= revision
+        self.told >= revision && !self.spared.contains(revision)
     }
 
     /// Returns whether the device uses a revision that concerns it, or `None` if the client must wait.
     pub(crate) fn outcome(&self, now: Timestamp, revision: Revision) -> Option<bool> {
+        if self.spared.contains(revision) {
+            return Some(true);
+        }
         if !self.has_passed(revision) {
             return (self.link == Link::Absent || self.hanging(now).is_some()).then_some(false);
         }
@@ -94,7 +97,13 @@ impl Convergence {
     /// Returns whether the application has answered a revision, and has not failed with it.
     pub(crate) fn has_applied(&self, revision: Revision) -> bool {
         let has_failed = |it: &Failure| (it.first..=it.through).contains(&revision);
-        self.has_passed(revision) && !self.failure.as_ref().is_some_and(has_failed)
+        self.spared.contains(revision)
+            || self.has_passed(revision) && !self.failure.as_ref().is_some_and(has_failed)
+    }
+
+    /// Returns whether the application has missed the deadline of an ok, and has not caught up since.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.overdue.is_some()
     }
 
     /// Returns whether a repair that a client has caused is about to show the state of the device.

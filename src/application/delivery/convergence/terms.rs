@@ -12,9 +12,11 @@ pub(crate) struct Terms {
     pub(super) applies: bool,
     pub(super) repairs: Repairs,
     pub(super) leftovers: Leftovers,
-    /// True if it remembers the applied entries, repeats the failed ones with each commit, and
-    /// deletes those that a whole content lacks.
+    /// True if it remembers the applied entries, and deletes those that a whole content lacks.
     pub(super) remembers_entries: bool,
+    /// True if a failed entry waits for a repair or its own next change. Otherwise a program that
+    /// remembers entries repeats it with each commit.
+    pub(super) lets_failures_wait: bool,
     /// True if only a repair ends a failure, and no start.
     pub(super) needs_repair: bool,
     pub(super) hang_ms: u64,
@@ -43,6 +45,7 @@ impl Terms {
             repairs: if is_periodic { Repairs::Periodic } else { Repairs::OnDemand },
             leftovers: attach.leftovers,
             remembers_entries: attach.instance.is_some() || is_earlier_library,
+            lets_failures_wait: attach.lets_failures_wait(),
             needs_repair: false,
             hang_ms: COMMIT_HANGS_MS.max(attach.deadline_ms),
             roots,
@@ -59,6 +62,7 @@ impl Terms {
             repairs: if can_repair { Repairs::Periodic } else { Repairs::Never },
             leftovers: Leftovers::Sweep,
             remembers_entries: false,
+            lets_failures_wait: false,
             needs_repair: can_repair,
             hang_ms: COMMIT_HANGS_MS.max(deadline_ms),
             roots: roots.collect(),
@@ -67,7 +71,9 @@ impl Terms {
 
     /// Returns whether the answer to each commit covers all that has failed before.
     pub(super) fn repeats_all_failures(&self) -> bool {
-        self.remembers_entries && self.roots.iter().all(|it| !it.is_item)
+        self.remembers_entries
+            && !self.lets_failures_wait
+            && self.roots.iter().all(|it| !it.is_item)
     }
 
     /// Returns whether a new process can leave parts of earlier entries in the device.
@@ -77,7 +83,7 @@ impl Terms {
 
     /// Returns whether its hook does not get the deletion of an entry that this process has never applied.
     pub(super) fn skips_unknown_deletions(&self) -> bool {
-        self.remembers_entries && self.leftovers == Leftovers::Report
+        self.remembers_entries && matches!(self.leftovers, Leftovers::Report | Leftovers::Sweep)
     }
 
     /// Returns whether the application removes leftovers itself, or gets their deletions.

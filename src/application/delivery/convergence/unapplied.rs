@@ -2,7 +2,7 @@
 
 use super::terms::Terms;
 use crate::application::attach::Leftovers;
-use crate::application::changed_paths::{ChangedPaths, Deletion};
+use crate::application::changed_paths::{ChangedPaths, Deletion, TouchedPaths};
 use crate::application::message::NamedFailures;
 use crate::application::planted::{Bug, is_planted};
 use crate::limits::{RESENT_BYTES_MAX, UNAPPLIED_PATHS_MAX};
@@ -58,6 +58,8 @@ pub(super) struct WholeOutcome<'a> {
     pub(super) revision: Revision,
     pub(super) is_stale: bool,
     pub(super) is_repair: bool,
+    /// True if it has marked entries as lost of which the device may still have a part.
+    pub(super) has_partial_loss: bool,
     pub(super) error: Option<CommitError<'a>>,
 }
 
@@ -202,6 +204,47 @@ impl UnappliedList {
         }
     }
 
+    /// Drops the failed entries that a later change has brought again, unless they have failed again. Such
+    /// a program has called its hook with the last version that it has applied.
+    pub(super) fn drop_changed(
+        &mut self,
+        terms: &Terms,
+        touched: &TouchedPaths,
+        error: Option<CommitError<'_>>,
+    ) {
+        let is_applied = |path: &String| {
+            error.is_none_or(|it| {
+                it.named.is_some_and(|it| !it.has_more && !it.paths.contains_key(path))
+            })
+        };
+        if terms.remembers_entries && terms.lets_failures_wait {
+            for path in touched.entries.iter().filter(|path| is_applied(path)) {
+                self.failed.remove(path);
+            }
+        }
+    }
+
+    /// Returns whether any path has failed, including the deletions.
+    pub(super) fn has_failures(&self) -> bool {
+        !self.failed.is_empty() || self.failed_deletion().is_some()
+    }
+
+    /// Returns all paths, also the missed deletions.
+    pub(super) fn paths(&self) -> impl Iterator<Item = &String> {
+        self.failed.keys().chain(self.deletions.iter().map(|it| &it.deletion.path))
+    }
+
+    /// Returns whether the device lacks the change or the deletion at this path.
+    pub(super) fn has(&self, path: &str) -> bool {
+        self.failed.contains_key(path) || self.deletions.iter().any(|it| it.deletion.path == path)
+    }
+
+    /// Returns whether no row stands for failures that are not known one by one.
+    pub(super) fn knows_each_failure(&self) -> bool {
+        self.failed.values().all(|it| it.change != UnappliedChange::Unknown)
+            && !self.deletions.iter().any(|it| it.is_unknown && it.failure.is_some())
+    }
+
     /// Takes the answer to a whole content.
     pub(super) fn whole_answered(&mut self, outcome: WholeOutcome<'_>, found: FoundDeletions) {
         let WholeOutcome { terms, revision, error, .. } = outcome;
@@ -221,7 +264,7 @@ impl UnappliedList {
         self.deletions.retain_mut(|it| !it.is_covered(outcome) || it.fails_with(error));
 
         let FoundDeletions { paths, has_gap, is_inherited } = found;
-        if is_inherited && terms.skips_unknown_deletions() {
+        if (is_inherited || outcome.has_partial_loss) && terms.skips_unknown_deletions() {
             self.failed.iter_mut().for_each(|(path, it)| it.may_exist = !absent.contains(path));
         }
         for inner in paths.inner {

@@ -107,6 +107,10 @@ impl DeviceVersions {
         true
     }
 
+    pub(super) fn answered(&self) -> Option<&Version> {
+        self.answered.as_ref()
+    }
+
     pub(super) fn set_answered(&mut self, version: Option<Version>) {
         self.answered = version;
     }

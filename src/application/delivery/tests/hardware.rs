@@ -16,6 +16,8 @@ pub(super) const MODULE: &str = "module m { yang-version 1.1; namespace m; prefi
 pub(super) struct Driver {
     pub(super) process: u32,
     pub(super) fails: bool,
+    /// The slot at which every change fails.
+    pub(super) bad_slot: Option<String>,
     pub(super) hangs: bool,
     pub(super) names_paths: bool,
     /// True if it is linked, and its start has no way to fail.
@@ -44,6 +46,19 @@ pub(super) fn random_content(dice: &mut Dice) -> Value {
     json!({ "bridge": bridges, "port": ports })
 }
 
+/// Returns the entries of a content by their paths.
+pub(super) fn entries(content: &Value) -> BTreeMap<String, &Value> {
+    let mut wanted = BTreeMap::new();
+    for list in ["bridge", "port"] {
+        for entry in content[list].as_array().into_iter().flatten() {
+            wanted
+                .insert(format!("/m:c/{list}[name='{}']", entry["name"].as_str().unwrap()), entry);
+        }
+    }
+
+    wanted
+}
+
 impl Driver {
     pub(super) fn new(has_memory: bool, names_paths: bool) -> Self {
         Self { has_memory, names_paths, ..Self::default() }
@@ -54,6 +69,11 @@ impl Driver {
         self.hangs = false;
         self.memory.clear();
         self.failed.clear();
+    }
+
+    /// Clears a slot, as the restart of its card does. Returns the path of the entry in it.
+    pub(super) fn lose(&mut self, slot: &str) -> Option<String> {
+        self.slots.remove(slot).map(|(path, _)| path)
     }
 
     /// Carries out a commit. Returns the paths that have failed, if anything has.
@@ -76,21 +96,30 @@ impl Driver {
             entries = gone.collect::<Vec<_>>().into_iter().chain(entries).collect();
         }
 
+        let earlier_failures: Vec<String> = self.failed.keys().cloned().collect();
         if self.has_memory {
-            entries = self.with_retries(entries, request["params"]["first"] == true, leftovers);
+            entries = self.with_retries(entries, request["params"]["first"] == true, attach);
         }
 
         let mut failures = NamedFailures::default();
         for entry in entries {
             let path = entry["path"].as_str().unwrap().to_owned();
             let (before, after) = (&entry["before"], &entry["after"]);
-            if self.fails {
+            let slot = slot_of(if after.is_null() { before } else { after });
+            if self.fails || self.bad_slot == Some(slot) {
                 let change =
                     if after.is_null() { UnappliedChange::Delete } else { UnappliedChange::Modify };
                 failures.paths.insert(path.clone(), (change, "it has failed".to_owned()));
                 self.failed.insert(path, entry);
             } else if after.is_null() {
-                self.slots.remove(&slot_of(before));
+                // Other changes may have overtaken a deletion that was missed, or has failed.
+                let is_late =
+                    request["params"]["first"] == true || earlier_failures.contains(&path);
+                let slot = slot_of(before);
+                let is_taken = self.slots.get(&slot).is_some_and(|(owner, _)| *owner != path);
+                if !(is_taken && is_late && self.has_memory) {
+                    self.slots.remove(&slot);
+                }
                 self.memory.remove(&path);
             } else {
                 self.slots.insert(slot_of(after), (path.clone(), after.clone()));
@@ -105,8 +134,19 @@ impl Driver {
         &mut self,
         mut entries: Vec<Value>,
         is_whole: bool,
-        leftovers: Leftovers,
+        attach: &Attach,
     ) -> Vec<Value> {
+        for entry in entries.iter().filter(|it| it["lost"] == true) {
+            self.memory.remove(entry["path"].as_str().unwrap());
+        }
+        entries.retain(|it| {
+            let path = it["path"].as_str().unwrap();
+            !is_whole
+                || self.failed.contains_key(path)
+                || self.memory.get(path) != Some(&it["after"])
+        });
+
+        let leftovers = attach.leftovers;
         let is_deletion = |entry: &Value| entry["after"].is_null();
         let (mut deletions, mut others) = (Vec::new(), Vec::new());
 
@@ -115,6 +155,8 @@ impl Driver {
             let skips = is_unknown && leftovers != Leftovers::Send;
             if entries.iter().any(|it| it["path"] == path) {
                 entries.retain(|it| !(skips && it["path"] == path && is_deletion(it)));
+            } else if !is_whole && attach.lets_failures_wait() {
+                self.failed.insert(path, failed);
             } else if is_deletion(&failed) {
                 deletions.push(failed);
             } else if !is_whole {
@@ -126,16 +168,7 @@ impl Driver {
 
     /// Returns the paths at which the hardware differs from a content.
     pub(super) fn differences(&self, content: &Value) -> Vec<String> {
-        let mut wanted = BTreeMap::new();
-        for list in ["bridge", "port"] {
-            for entry in content[list].as_array().into_iter().flatten() {
-                wanted.insert(
-                    format!("/m:c/{list}[name='{}']", entry["name"].as_str().unwrap()),
-                    entry,
-                );
-            }
-        }
-
+        let wanted = entries(content);
         let held: BTreeMap<_, _> =
             self.slots.values().map(|(path, it)| (path.clone(), it)).collect();
         let all = wanted.keys().chain(held.keys());

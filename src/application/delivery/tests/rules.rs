@@ -2,7 +2,7 @@
 
 use super::hardware::Driver;
 use super::world::{World, schema};
-use crate::application::delivery::{Event, Occasion, WholeContent};
+use crate::application::delivery::{Event, Occasion, Version, WholeContent};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
@@ -82,7 +82,7 @@ fn items_are_repaired_periodically_only_with_consent() {
         assert_eq!(world.machine.due(world.now).is_some(), retry);
 
         world.driver.fails = false;
-        world.commit(ports([1, 2]));
+        world.commit(json!({ "port": [{ "name": "a1", "speed": 1 }] }));
         (0..2).for_each(|_| assert!(world.step()));
         assert_eq!(
             world.machine.device().outcome(world.now, Revision(2)),
@@ -193,4 +193,100 @@ fn an_application_that_hangs_in_a_vote_is_stuck_too() {
 
     assert_eq!(fitness_after(0), Fitness::Unfit);
     assert_eq!(fitness_after(30_000), Fitness::Stuck(Revision(0)));
+}
+
+/// Returns a library of the third protocol, whose port `a1` has failed.
+fn with_bad_port() -> World {
+    let mut world = world(json!({ "protocol": 3, "pipeline": true }), Driver::new(true, true));
+    world.driver.bad_slot = Some("1".to_owned());
+    world.commit(ports([1]));
+    while world.step() {}
+    world
+}
+
+fn outcome(world: &World) -> Option<bool> {
+    world.machine.device().outcome(world.now, world.newest().revision)
+}
+
+#[test]
+fn a_reply_is_judged_by_the_paths_of_its_own_change() {
+    let mut world = with_bad_port();
+    assert_eq!(outcome(&world), Some(false));
+
+    // The ok does not wait for the repair that this change brings forward.
+    world.commit(ports([1, 2]));
+    (0..3).for_each(|_| assert!(world.step()));
+    assert_eq!(outcome(&world), Some(true));
+
+    world.commit(json!({ "port": [{ "name": "a1", "speed": 1 }, { "name": "a2" }] }));
+    while world.step() {}
+    assert_eq!(outcome(&world), Some(false));
+
+    world.commit(ports([2]));
+    while world.step() {}
+    assert_eq!((outcome(&world), world.shown().alarm), (Some(true), None));
+}
+
+#[test]
+fn a_change_that_does_not_concern_the_hooks_is_not_blamed_for_a_later_one() {
+    let mut world = world(json!({}), Driver::default());
+    let version = Version { revision: Revision(1), ..world.newest() };
+    world.history.push(world.history[0].clone());
+    world.handle(Event::Passed { version, bytes: 1, bytes_max: 0 });
+    world.commit(ports([1]));
+
+    let device = world.machine.device();
+    assert_eq!([1, 2].map(|it| device.is_concerned_since(Revision(it))), [false, true]);
+}
+
+/// Answers one request in `ms`, or in 2 s if it has the failing port. Returns the time for a repair.
+fn work(world: &mut World, ms: u64) -> u64 {
+    let repairs = world.repairs;
+    world.step();
+    let repair_ms = if world.repairs > repairs { 2000 } else { 0 };
+    world.now = world.now.plus_ms(repair_ms.max(ms));
+    world.step();
+    repair_ms
+}
+
+#[test]
+fn repairs_come_under_a_stream_of_commits_and_leave_most_time_to_these() {
+    for touches_bad_port in [false, true] {
+        let mut world = with_bad_port();
+        let (began, mut repair_ms) = (world.now, 0);
+        for number in 0..1000 {
+            // A revision always waits. Every second one fails, if they touch that port.
+            while world.shown().revisions_behind < 2 {
+                let count = world.history.len();
+                let speed = if touches_bad_port { count / 2 % 2 } else { 0 };
+                let both =
+                    json!([{ "name": "a1", "speed": speed }, { "name": "a2", "speed": count % 2 }]);
+                world.commit(json!({ "port": both }));
+            }
+            repair_ms += work(&mut world, 100 + number % 2);
+        }
+
+        let share = repair_ms * 100 / world.now.ms_since(began);
+        assert!((5..=20).contains(&share), "repairs take {share} % of the time");
+    }
+}
+
+#[test]
+fn a_repair_holds_votes_back_only_for_a_moment() {
+    for is_decided in [false, true] {
+        let mut world = with_bad_port();
+        world.prepare(ports([1, 2]));
+        while world.step() {}
+        world.now = world.now.plus_ms(2000);
+        world.prepare(ports([1, 2, 3]));
+        assert!(!world.step());
+
+        if is_decided {
+            world.decide();
+        } else {
+            world.now = world.machine.due(world.now).unwrap();
+        }
+        while world.step() {}
+        assert_eq!((world.repairs, world.reserved.last()), (is_decided.into(), Some(&2)));
+    }
 }

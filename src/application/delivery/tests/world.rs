@@ -2,11 +2,12 @@
 
 use super::hardware::{Driver, MODULE};
 use crate::application::attach::{Attach, ChangePhase};
-use crate::application::changes::{ChangeRequest, MissedDeletions, last_line};
+use crate::application::changes::{ChangeRequest, WholeAdditions, last_line};
 use crate::application::delivery::{
     Action, CommitAnswer, Delivery, Event, HookKind, HookRequest, Inquiry, NewRevision, Recall,
     Recalled, Reservation, RevisionSpan, Sequence, Terms, Version, WholeContent,
 };
+use crate::application::losses::Losses;
 use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
@@ -38,6 +39,11 @@ pub(super) struct World {
     /// The calls in which the driver has prepared a change that has not ended.
     pub(super) reserved: Vec<u64>,
     calls: u64,
+    /// The number of repairs so far.
+    pub(super) repairs: u64,
+    /// The paths that the driver has reported as lost, and how many of them a whole content has covered.
+    lost: Vec<String>,
+    covered_losses: usize,
     pub(super) driver: Driver,
 }
 
@@ -78,6 +84,9 @@ impl World {
             undecided: VecDeque::new(),
             reserved: Vec::new(),
             calls: 0,
+            repairs: 0,
+            lost: Vec::new(),
+            covered_losses: 0,
             driver,
         };
         world.connect();
@@ -172,6 +181,10 @@ impl World {
 
         let instance = self.driver.process.to_string();
         self.attach.instance = self.driver.has_memory.then(|| instance.clone());
+        let lost = self.open_losses();
+        let report = json!({ "paths": lost, "number": self.lost.len() });
+        self.attach.lost = (!lost.is_empty()).then(|| serde_json::from_value(report).unwrap());
+
         // The short backlog of an application also overflows.
         let (kind, bytes_max) = match self.linked {
             Some(has_pipeline) => (HookKind::Linked { has_pipeline }, u64::MAX),
@@ -196,6 +209,20 @@ impl World {
         self.undecided.clear();
         self.reserved.clear();
         self.handle(Event::Disconnected);
+    }
+
+    /// Lets the hardware lose a slot, and the driver say so. Like a library, it repeats that in `attach`.
+    pub(super) fn lose(&mut self, slot: &str) {
+        let Some(path) = self.driver.lose(slot) else { return };
+        self.lost.push(path.clone());
+
+        let report = serde_json::from_value(json!({ "paths": [path], "number": self.lost.len() }));
+        self.handle(Event::Lost(Losses::of(&self.schema, &self.attach, &report.unwrap()).unwrap()));
+    }
+
+    /// Returns the lost paths whose repair the driver has not answered.
+    pub(super) fn open_losses(&self) -> &[String] {
+        &self.lost[self.covered_losses..]
     }
 
     pub(super) fn restart_agent(&mut self) {
@@ -276,9 +303,10 @@ impl World {
             }
             HookRequest::Whole(whole) => {
                 assert!(!whole.is_repair || self.reserved.is_empty(), "a repair ends no change");
+                self.repairs += u64::from(whole.is_repair);
                 let sides = [&Tree::empty(Seed(1)), &whole.content.tree];
-                let mut text = self.print(sides, Some(&whole.missed));
-                text["params"]["stale"] = json!(whole.content.is_stale);
+                let mut text = self.print(sides, Some(&whole.additions));
+                text["params"]["lost"] = json!(whole.additions.lost.number);
 
                 let is_linked_start = self.linked.is_some() && !whole.is_repair;
                 let hides_failure = is_linked_start && self.driver.starts_without_result;
@@ -288,7 +316,7 @@ impl World {
         self.open.push_back(request);
     }
 
-    fn print(&self, [before, after]: [&Tree; 2], whole: Option<&MissedDeletions>) -> Value {
+    fn print(&self, [before, after]: [&Tree; 2], whole: Option<&WholeAdditions>) -> Value {
         let (schema, attach) = (&*self.schema, &self.attach);
         let (id, method, members) =
             (1, "commit", if whole.is_some() { "\"first\":true," } else { "" });
@@ -306,6 +334,9 @@ impl World {
                 return Event::Voted { answer: HookAnswer::Yes, reservation };
             }
         };
+
+        let covered = text["params"]["lost"].as_u64().unwrap_or(0).try_into().unwrap();
+        self.covered_losses = self.covered_losses.max(covered);
 
         let failures = self.driver.apply(&text, &self.attach).filter(|_| !hides_failure);
         Event::Answered(failures.map_or(CommitAnswer::Applied, |failures| {

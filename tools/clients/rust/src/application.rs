@@ -217,7 +217,7 @@ impl Application {
     ///
     /// At first, `apply` gets the whole content. After a reconnect, it gets the entries that differ
     /// from those that it has applied, and those that may have moved. An entry that has failed
-    /// comes again with each later commit or repair, and its `before` is the last applied version. Items are
+    /// comes again with each repair and with its next change, and its `before` is the last applied version. Items are
     /// not remembered: after a reconnect, all of them come again. Deletions come first, in the reverse
     /// order of the subscriptions.
     #[must_use]

@@ -170,6 +170,11 @@ impl AppliedEntries {
             || differs(applied.content.as_deref(), entry.after.as_deref())
     }
 
+    /// Notes that the hardware no longer has an entry.
+    pub(crate) fn forget(&mut self, path: &str) {
+        self.applied.remove(path);
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.applied.is_empty() && self.failed.is_empty()
     }

@@ -1,5 +1,6 @@
 //! The first request of a connection.
 
+use crate::losses::LossReport;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -60,6 +61,8 @@ pub(crate) struct FurtherLists {
     /// The name of the memory of applied entries. Only an [`Application`](crate::Application) has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) instance: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lost: Option<LossReport>,
 }
 
 /// The way in which a device loses the nodes that were deleted while its program did not run.

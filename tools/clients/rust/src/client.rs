@@ -2,6 +2,7 @@
 
 use crate::edit::Edit;
 use crate::failure::Failure;
+use crate::lock;
 use crate::sessions::{Purpose, Sessions};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -225,6 +226,25 @@ impl Client {
     pub fn adopt(&self, member: &str) -> Result<(), Failure> {
         self.request("state", &json!({ "adopt": member }))?;
         Ok(())
+    }
+
+    /// Says that the hardware has lost what is below `path`, which can lack keys. Soon, the `commit`
+    /// functions get those entries again, without `before`. While the agent is away, that happens after
+    /// the next connect.
+    ///
+    /// # Errors
+    /// The path is wrong, or the application applies nothing there.
+    pub fn lost(&self, path: &str) -> Result<(), Failure> {
+        let report = lock(&self.sessions.losses).add(path);
+        let Some(session) = self.sessions.current(Purpose::Offers) else { return Ok(()) };
+
+        match session.request::<Value>("lost", &report) {
+            Err(failure) if session.is_open() => {
+                lock(&self.sessions.losses).discard(path);
+                Err(failure)
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Sends any request of the application protocol, and returns its result.

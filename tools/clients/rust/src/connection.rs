@@ -18,7 +18,9 @@ use std::path::Path;
 const PROTOCOL_VERSION: u32 = 1;
 /// From this version on, a subscription can appear twice in a change, and the agent sends repairs. A
 /// program with its own event loop may not expect the former.
-const WITH_REPAIRS: u32 = 2;
+pub(crate) const WITH_REPAIRS: u32 = 2;
+/// From this version on, a failed entry comes again only with a repair, or with a change of that entry.
+pub(crate) const FAILURES_WAIT: u32 = 3;
 const READ_BYTES: usize = 64 << 10;
 
 /// An attached connection. It does not connect again, and remembers no entries.
@@ -31,8 +33,8 @@ pub struct Connection {
     last_id: u64,
     /// The messages that have arrived while a request waited.
     kept: VecDeque<Message>,
-    /// True if the agent sends the whole content again after a failure.
-    pub(crate) has_repairs: bool,
+    /// The version that both sides know.
+    pub(crate) protocol: u32,
 }
 
 /// The reason why a request on a [`Connection`] has no result.
@@ -116,14 +118,14 @@ impl Connection {
         let writer = Writer::new(stream.try_clone().map_err(RequestError::NotSent)?);
         let reader = BufReader::with_capacity(READ_BYTES, stream);
         let mut connection =
-            Self { reader, writer, last_id: 0, kept: VecDeque::new(), has_repairs: false };
+            Self { reader, writer, last_id: 0, kept: VecDeque::new(), protocol: PROTOCOL_VERSION };
 
-        let protocol = if lists.instance.is_some() { WITH_REPAIRS } else { PROTOCOL_VERSION };
+        let protocol = if lists.instance.is_some() { FAILURES_WAIT } else { PROTOCOL_VERSION };
         let welcome =
             connection.request("attach", &AttachParameters { protocol, attach, lists })?;
         let welcome: serde_json::Value = serde_json::from_str(welcome.get()).unwrap_or_default();
         let agreed = welcome.get("protocol").and_then(serde_json::Value::as_u64);
-        connection.has_repairs = agreed >= Some(WITH_REPAIRS.into());
+        connection.protocol = agreed.and_then(|it| it.try_into().ok()).unwrap_or(PROTOCOL_VERSION);
         Ok(connection)
     }
 

@@ -25,6 +25,9 @@ pub struct Entry<T = Value> {
     /// True if the entry has moved in a list that the user orders.
     #[serde(default)]
     pub moved: bool,
+    /// True if the entry comes because of [`Client::lost`](crate::Client::lost).
+    #[serde(default)]
+    pub lost: bool,
     /// Set for a new or moved entry of such a list. It contains the path of the entry before it,
     /// or `None` for the first one.
     #[serde(default, deserialize_with = "even_if_null")]
@@ -90,6 +93,7 @@ impl RawEntry {
             before: parse(self.before.as_deref())?,
             after: parse(self.after.as_deref())?,
             moved: self.moved,
+            lost: self.lost,
             previous: self.previous.clone(),
             operation: self.operation,
             default: parse(self.default.as_deref())?,

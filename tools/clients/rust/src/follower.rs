@@ -6,9 +6,11 @@ use crate::attach::Phase;
 use crate::catch_panic;
 use crate::client::member;
 use crate::commit::CommitProgress;
+use crate::connection::{FAILURES_WAIT, WITH_REPAIRS};
 use crate::edit::Edit;
 use crate::entry::{Effect, Entry, RawEntry};
 use crate::failure::Failure;
+use crate::lock;
 use crate::message::{ChangeParameters, ChangePart, Changes, Message};
 use crate::session::Session;
 use crate::sessions::Sessions;
@@ -84,6 +86,9 @@ impl Follower {
                 match message {
                     Message::Change(part) => {
                         self.handle(&Transaction { part: &part, session: &session });
+                        if let Some(covered) = part.params.lost.filter(|_| part.is_last) {
+                            lock(&sessions.losses).end(covered);
+                        }
                     }
                     Message::Abort(id) => self.abort(id),
                     Message::Committed(id) => drop(self.forget(id)),
@@ -169,6 +174,9 @@ impl Follower {
 
     /// Applies an entry or item of a commit, or keeps it until the deletions are known.
     fn take(&mut self, subscription: usize, entry: RawEntry, transaction: &Transaction<'_>) {
+        if let Some(subscriber) = self.subscribers.get_mut(&subscription).filter(|_| entry.lost) {
+            subscriber.applied.forget(&entry.path);
+        }
         if entry.effect() == Effect::Delete {
             return self.apply(subscription, entry, transaction);
         }
@@ -195,6 +203,10 @@ impl Follower {
 
         // Later subscriptions usually depend on earlier ones, so their entries are deleted first.
         let ChangeParameters { first, stale, .. } = *transaction.parameters();
+        if !first && !transaction.repeats_failures() {
+            return;
+        }
+
         let mut deletions = Vec::new();
         for (subscription, Subscriber { applied, .. }) in self.subscribers.iter().rev() {
             let entries = if first { applied.deletions() } else { applied.failed_deletions() };
@@ -246,8 +258,9 @@ impl Follower {
         self.apply_all(deferred.unwrap_or_default(), transaction);
 
         let mut retries = Vec::new();
-        for (subscription, Subscriber { applied, .. }) in &self.subscribers {
-            let entries = applied.retries(transaction.session.has_repairs);
+        let repeating = self.subscribers.iter().filter(|_| transaction.repeats_failures());
+        for (subscription, Subscriber { applied, .. }) in repeating {
+            let entries = applied.retries(transaction.session.protocol >= WITH_REPAIRS);
             retries.extend(entries.into_iter().map(|entry| (*subscription, entry)));
         }
         self.apply_all(retries, transaction);
@@ -361,6 +374,11 @@ impl Progress {
 }
 
 impl Transaction<'_> {
+    /// Returns whether the agent relies on each commit to repeat the failed entries.
+    fn repeats_failures(&self) -> bool {
+        self.session.protocol < FAILURES_WAIT
+    }
+
     /// Returns the facts about the change, such as its user and its revision.
     #[must_use]
     pub fn parameters(&self) -> &ChangeParameters {

@@ -49,6 +49,7 @@ mod failure;
 mod follower;
 mod functions;
 pub mod limits;
+mod losses;
 mod message;
 mod runner;
 mod running_call;

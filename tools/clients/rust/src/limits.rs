@@ -35,3 +35,5 @@ pub(crate) const PROGRESS_BYTES_MAX: usize = 16 << 10;
 pub(crate) const NAMED_PATHS_MAX: usize = 1000;
 /// Bytes of these paths and their messages.
 pub(crate) const NAMED_BYTES_MAX: usize = 256 << 10;
+/// Lost paths that no whole content has marked yet. The root stands for more.
+pub(crate) const LOST_PATHS_MAX: usize = 256;

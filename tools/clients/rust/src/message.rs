@@ -87,7 +87,7 @@ pub struct ChangeParameters {
     pub changes: Vec<Changes>,
     /// True if this commit has the whole content.
     pub first: bool,
-    /// True if the whole content comes again because a commit has failed.
+    /// True if the whole content comes again because a commit has failed, or entries are lost.
     pub repair: bool,
     /// True if the whole content may be outdated, because the node has found no leader.
     pub stale: bool,
@@ -107,6 +107,8 @@ pub struct ChangeParameters {
     pub session: Option<u64>,
     /// The member to which that user is connected.
     pub node: Option<String>,
+    /// The highest number of the reports of losses that this whole content covers.
+    pub(crate) lost: Option<u64>,
     // Only a `part` has these two. They are here so that its long text is parsed only once.
     request: Option<u64>,
     method: Option<Phase>,

@@ -4,6 +4,8 @@ use crate::attach::{Attach, FurtherLists};
 use crate::connection::{Connection, RequestError};
 use crate::failure::Failure;
 use crate::functions::Functions;
+use crate::lock;
+use crate::losses::LossReport;
 use crate::message::Message;
 use crate::session::Session;
 use crate::sessions::{Purpose, Sessions};
@@ -51,7 +53,7 @@ pub trait LinkedAgent: Send + Sync {
 
 impl Runner {
     /// Attaches at the first attempt, and starts the thread.
-    pub(crate) fn start(self) -> Result<(), Failure> {
+    pub(crate) fn start(mut self) -> Result<(), Failure> {
         match self.attach_once() {
             Ok(connection) => self.spawn(connection),
             Err(error) => Err(self.failure(error)),
@@ -59,7 +61,7 @@ impl Runner {
     }
 
     /// Waits for the agent, attaches, and starts the thread.
-    pub(crate) fn start_when_possible(self) -> Result<(), Failure> {
+    pub(crate) fn start_when_possible(mut self) -> Result<(), Failure> {
         let connection = self.attach_when_possible(NAME_RETRIES_MAX)?;
         self.spawn(connection)
     }
@@ -74,9 +76,9 @@ impl Runner {
 
     fn run(&mut self, mut connection: Connection) -> Result<Infallible, Failure> {
         loop {
-            let session =
-                Arc::new(Session::new(connection.writer().clone(), connection.has_repairs));
+            let session = Arc::new(Session::new(connection.writer().clone(), connection.protocol));
             self.sessions.publish(self.purposes, &session);
+            self.report_new_losses(&session);
             self.functions.on_connect();
 
             let Err(error) = self.read(connection, &session);
@@ -120,7 +122,25 @@ impl Runner {
         }
     }
 
-    fn attach_once(&self) -> Result<Connection, RequestError> {
+    /// Reports the losses that have come between `attach` and the publication of its session.
+    fn report_new_losses(&self, session: &Arc<Session>) {
+        let Some(report) = self.open_losses().filter(|it| Some(it) != self.lists.lost.as_ref())
+        else {
+            return;
+        };
+
+        // This thread must read the response. If the connection ends, the next one has the report.
+        let session = Arc::clone(session);
+        drop(crate::spawn(move || drop(session.request::<serde_json::Value>("lost", &report))));
+    }
+
+    fn open_losses(&self) -> Option<LossReport> {
+        let follows = self.purposes.contains(&Purpose::Offers);
+        lock(&self.sessions.losses).report().filter(|_| follows)
+    }
+
+    fn attach_once(&mut self) -> Result<Connection, RequestError> {
+        self.lists.lost = self.open_losses();
         match &self.endpoint {
             Endpoint::Socket(path) => Connection::attach_with(path, &self.attach, &self.lists),
             Endpoint::Linked(agent) => {
@@ -131,7 +151,7 @@ impl Runner {
     }
 
     /// Tries until it is attached, the agent refuses it for good, or the application stops.
-    fn attach_when_possible(&self, mut name_retries: u32) -> Result<Connection, Failure> {
+    fn attach_when_possible(&mut self, mut name_retries: u32) -> Result<Connection, Failure> {
         let mut reported = None;
         while !self.has_stopped() {
             let failure = match self.attach_once() {

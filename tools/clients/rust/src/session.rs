@@ -17,8 +17,8 @@ use std::sync::{Condvar, Mutex};
 /// One connection. Its reader hands responses and changes to the threads that wait for them.
 pub(crate) struct Session {
     pub(crate) writer: Writer,
-    /// True if the agent sends the whole content again after a failure.
-    pub(crate) has_repairs: bool,
+    /// The version that both sides know.
+    pub(crate) protocol: u32,
     state: Mutex<SessionState>,
     changed: Condvar,
 }
@@ -41,8 +41,8 @@ struct SessionState {
 }
 
 impl Session {
-    pub(crate) fn new(writer: Writer, has_repairs: bool) -> Self {
-        Self { writer, has_repairs, state: Mutex::default(), changed: Condvar::new() }
+    pub(crate) fn new(writer: Writer, protocol: u32) -> Self {
+        Self { writer, protocol, state: Mutex::default(), changed: Condvar::new() }
     }
 
     pub(crate) fn is_open(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::limits::CONNECT_TIMEOUT;
+use crate::losses::Losses;
 use crate::session::Session;
 use crate::{lock, lock_when};
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 pub(crate) struct Sessions {
     state: Mutex<SessionTable>,
     changed: Condvar,
+    pub(crate) losses: Mutex<Losses>,
 }
 
 /// A use of a connection. One connection can have several.
@@ -66,6 +68,11 @@ impl Sessions {
             Some(Ok(())) => Err(Failure::new("the application has stopped")),
             Some(Err(failure)) => Err(failure.clone()),
         }
+    }
+
+    /// Returns the open session for a purpose, without waiting.
+    pub(crate) fn current(&self, purpose: Purpose) -> Option<Arc<Session>> {
+        lock(&self.state).latest.get(&purpose).filter(|session| session.is_open()).cloned()
     }
 
     /// Waits for the next session with changes. Returns `None` if the application has stopped.

@@ -1,0 +1,269 @@
+//! The meaning of an answer to a commit or to a whole content.
+
+use super::schedule::RepairSchedule;
+use super::unapplied::{FoundDeletions, WholeOutcome};
+use super::versions::DeviceVersions;
+use super::{
+    CommitError, CommitKind, CommitOutcome, Convergence, Failure, Link, Occasion, OpenCommit,
+    Version, has,
+};
+use crate::application::changed_paths::{ChangedPaths, PathQuery, TouchedPaths};
+use crate::application::planted::{Bug, is_planted};
+use quorate_model::base::ids::Revision;
+use quorate_model::base::time::Timestamp;
+use quorate_model::management::view::Repairs;
+use quorate_model::yang::path_text;
+use quorate_model::yang::schema::Schema;
+
+impl Convergence {
+    /// Returns the paths that `answered` needs for this outcome. Finding them can take long.
+    pub(in crate::application::delivery) fn paths_needed(
+        &self,
+        outcome: CommitOutcome<'_>,
+    ) -> Option<PathQuery> {
+        let unapplied = self.unapplied_paths_needed(outcome);
+        let OpenCommit { after, kind: CommitKind::Change { before }, .. } = self.open.front()?
+        else {
+            return unapplied;
+        };
+        if self.failure.is_none() || matches!(outcome, CommitOutcome::Skipped) {
+            return unapplied;
+        }
+
+        let sides = [before.clone(), after.tree.clone()];
+        let listed = self.unapplied.paths().cloned().collect();
+        Some(PathQuery::Touched { sides, listed, other: unapplied.map(Box::new) })
+    }
+
+    fn unapplied_paths_needed(&self, outcome: CommitOutcome<'_>) -> Option<PathQuery> {
+        let OpenCommit { after, kind, .. } = self.open.front()?;
+        let (error, after) = (outcome.error(), after.tree.clone());
+        match kind {
+            CommitKind::Change { before } => {
+                let named = error.and_then(|it| it.named).filter(|it| !it.has_more);
+                if error.is_some() && named.is_none() {
+                    return Some(PathQuery::All([before.clone(), after]));
+                }
+
+                let only = match self.unapplied.has_doubts() {
+                    true => None,
+                    false => Some(named?.paths.keys().cloned().collect()),
+                };
+                Some(PathQuery::Deleted { versions: vec![before.clone()], after, only })
+            }
+            CommitKind::Whole { is_stale, .. } => {
+                let versions = self.versions.other_than(&after);
+                if versions.is_empty() || *is_stale && self.terms.removes_leftovers() {
+                    return None;
+                }
+                let knows_entries = self.terms.remembers_entries && !self.versions.is_inherited();
+                if !knows_entries && self.terms.may_keep_leftovers() {
+                    return Some(PathQuery::Missed { versions, after });
+                }
+
+                let is_moot = self.terms.removes_leftovers() && error.is_none();
+                (!is_moot).then_some(PathQuery::Deleted { versions, after, only: None })
+            }
+        }
+    }
+
+    /// Takes the answer to the oldest open commit.
+    pub(in crate::application::delivery) fn answered(
+        &mut self,
+        now: Timestamp,
+        schema: &Schema,
+        outcome: CommitOutcome<'_>,
+        mut paths: ChangedPaths,
+    ) {
+        let Some(OpenCommit { since, after, kind }) = self.open.pop_front() else { return };
+        // The application works on one commit at a time.
+        self.open.front_mut().into_iter().for_each(|next| next.since = now);
+        let is_repair = matches!(kind, CommitKind::Whole { repair: Some(_), .. });
+        let listed = self.unapplied.len();
+        let touched = paths.touched.take();
+        let is_own_failure = outcome.error().is_some_and(|error| !self.only_repeats(schema, error));
+        let is_stated = self.failure.as_ref().is_some_and(|it| it.is_stated);
+        // A whole content stands for all revisions since the last answer.
+        let first = match (&kind, self.answered) {
+            (CommitKind::Whole { repair: None, .. }, Some(last)) => {
+                Revision(last.0.saturating_add(1))
+            }
+            _ => after.revision,
+        };
+
+        self.unapplied.add_skipped_deletions(&self.terms, after.revision, &paths);
+        match kind {
+            CommitKind::Change { .. } => {
+                if let Some(touched) = &touched {
+                    self.unapplied.drop_changed(&self.terms, touched, outcome.error());
+                }
+                self.change_answered(now, after.revision, outcome, paths);
+            }
+            CommitKind::Whole { repair: None, .. } if self.outlasts_start(outcome) => {
+                self.link = Link::Following;
+                self.versions = DeviceVersions::default();
+                self.repairs.plan(now, Occasion::Pause);
+            }
+            CommitKind::Whole { is_stale, has_partial_loss, .. } => {
+                let (terms, revision) = (&self.terms.clone(), after.revision);
+                let error = outcome.error();
+                self.whole_answered(
+                    WholeOutcome { terms, revision, is_stale, is_repair, has_partial_loss, error },
+                    paths,
+                );
+            }
+        }
+        self.unapplied.drop_recreated(&self.terms, |path| has(schema, &after, path));
+
+        if let Some(CommitError { reason, .. }) = outcome.error() {
+            let is_new = self.failure.is_none() || !is_repair && self.unapplied.len() > listed;
+            // A repair has the newest revision, which would change the stored state without a reason.
+            self.fail(after.revision.min(self.told), reason, is_repair);
+            self.failure.iter_mut().for_each(|failure| failure.first = failure.first.min(first));
+            if is_repair {
+                self.repairs.rest(since, now);
+            }
+            if self.terms.repairs == Repairs::Periodic {
+                self.repairs.plan_after_pause(now, is_new);
+            }
+        }
+
+        let revision = after.revision;
+        match touched {
+            _ if matches!(outcome, CommitOutcome::Skipped) && first == revision => {
+                self.spare(revision)
+            }
+            Some(touched) if !is_own_failure && !is_stated => self.judge(revision, &touched),
+            Some(_) | None => {}
+        }
+
+        if !is_repair {
+            self.pass(after);
+        } else if self.wanted.is_some() {
+            self.versions.set_answered(Some(after));
+        }
+        if let Some((later, error)) = self.restated.take_if(|(later, _)| *later <= revision)
+            && later == revision
+        {
+            self.restate(revision, error);
+        }
+    }
+
+    /// Returns whether an error names only paths that had failed before, in the spelling of the agent.
+    fn only_repeats(&self, schema: &Schema, error: CommitError<'_>) -> bool {
+        let is_canonical = |path: &String| {
+            path_text::parse(schema, path).is_some_and(|it| path_text::print(schema, &it) == *path)
+        };
+        let is_repeated = |path: &String| self.unapplied.has(path) && is_canonical(path);
+        error.named.is_some_and(|named| !named.has_more && named.paths.keys().all(is_repeated))
+    }
+
+    /// Decides by the paths of a change whether its client hears of the failure.
+    fn judge(&mut self, revision: Revision, touched: &TouchedPaths) {
+        if touched.overlapped.iter().any(|path| self.unapplied.has(path)) {
+            self.failure.iter_mut().for_each(|failure| failure.through = revision);
+        } else if self.unapplied.knows_each_failure() && !is_planted(Bug::FailureTaintsAll) {
+            self.spare(revision);
+        }
+    }
+
+    /// A provisional change repeats its revision, so one answer does not speak for that number.
+    fn spare(&mut self, revision: Revision) {
+        let is_repeated =
+            self.answered >= Some(revision) || self.told == revision && self.behind > 1;
+        if !is_repeated {
+            self.spared.insert(revision);
+        }
+    }
+
+    fn change_answered(
+        &mut self,
+        now: Timestamp,
+        revision: Revision,
+        outcome: CommitOutcome<'_>,
+        paths: ChangedPaths,
+    ) {
+        match outcome {
+            CommitOutcome::Skipped => {}
+            CommitOutcome::Failed(error) => {
+                self.unapplied.commit_failed(&self.terms, revision, error, paths);
+                self.repairs.note_failed_change();
+            }
+            CommitOutcome::Applied if is_planted(Bug::SuccessEndsAlarm) => self.end_failure(),
+            CommitOutcome::Applied => {
+                let Some(failure) = &mut self.failure else { return };
+                failure.is_stated = false;
+                self.unapplied.drop_repeated(&self.terms, |_| true);
+                self.repairs.note_applied_change();
+                // Only the proof is missing, and that takes the hooks little time.
+                if self.terms.lets_failures_wait && !self.unapplied.has_failures() {
+                    self.repairs.end_rest();
+                }
+                self.request_repair(now, Occasion::Change);
+            }
+        }
+    }
+
+    /// Returns whether a failure stays although the hooks have started. The `start` of a linked
+    /// participant may have no way to fail, so it proves nothing if there is a `repair`.
+    fn outlasts_start(&self, outcome: CommitOutcome<'_>) -> bool {
+        let needs_repair = self.terms.needs_repair && !is_planted(Bug::StartEndsFailure);
+        needs_repair && self.failure.is_some() && outcome.error().is_none()
+    }
+
+    fn whole_answered(&mut self, outcome: WholeOutcome<'_>, paths: ChangedPaths) {
+        let WholeOutcome { is_stale, error, .. } = outcome;
+        self.link = Link::Following;
+        self.owes_removal = is_stale && self.terms.applies && self.terms.removes_leftovers();
+
+        let mut found = FoundDeletions { paths, has_gap: false, is_inherited: false };
+        if !self.owes_removal {
+            let versions = std::mem::take(&mut self.versions);
+            found.has_gap = versions.has_gap() && self.terms.applies;
+            found.is_inherited = versions.is_inherited();
+        }
+        self.unapplied.whole_answered(outcome, found);
+
+        if error.is_none() {
+            self.failure.take_if(|it| !(it.is_stated && self.terms.remembers_entries));
+            self.repairs = RepairSchedule::default();
+            if let Some(stated) = &self.failure {
+                self.unapplied.add_unknown_failures(&self.terms, stated.last);
+            }
+        }
+    }
+
+    pub(super) fn fail(&mut self, revision: Revision, reason: &str, is_repair: bool) {
+        let earlier = self.failure.take();
+        self.failure = Some(Failure {
+            first: earlier.as_ref().map_or(revision, |it| it.first.min(revision)),
+            last: earlier.filter(|_| is_repair).map_or(revision, |it| it.last),
+            through: revision,
+            reason: reason.to_owned(),
+            is_stated: false,
+        });
+    }
+
+    pub(super) fn end_failure(&mut self) {
+        self.failure = None;
+        self.unapplied.clear_failures();
+        self.repairs = RepairSchedule::default();
+    }
+
+    /// Notes that the application has answered a version, with whatever outcome.
+    fn pass(&mut self, version: Version) {
+        self.answered = Some(version.revision);
+        self.overdue.take_if(|overdue| *overdue <= version.revision);
+
+        if self.wanted.as_ref().is_none_or(|wanted| wanted.is(&version)) {
+            self.wanted = None;
+            self.pending = None;
+            self.behind = 0;
+            self.versions.set_answered(None);
+        } else {
+            let revisions = self.told.0.saturating_sub(version.revision.0);
+            self.behind = self.behind.saturating_sub(1).min(revisions).max(1);
+            self.versions.set_answered(self.terms.applies.then_some(version));
+        }
+    }
+}

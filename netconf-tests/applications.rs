@@ -30,6 +30,7 @@ mod required;
 mod state;
 mod support;
 mod unapplied_members;
+mod unchecked;
 mod users;
 mod votes;
 mod whole_cluster;

@@ -1,5 +1,5 @@
 # `tools/image` builds it.
-image: localhost/quorate:0.1.7
+image: localhost/quorate:0.1.8
 
 # The first three pods vote, and further ones are learners.
 replicas: 3

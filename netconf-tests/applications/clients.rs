@@ -9,6 +9,7 @@ mod convergence;
 mod driver;
 mod examples;
 mod files;
+mod panel;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod probe;
 pub(crate) mod program;

@@ -5,6 +5,7 @@ use crate::support::reply::Reply;
 use crate::support::session::{Session, edit_config};
 use crate::support::socket::{Socket, command};
 use serde_json::{Value, json};
+use std::path::Path;
 
 pub(super) const PORT: &str = "/plant:plant/port";
 
@@ -70,4 +71,13 @@ pub(super) fn unapplied(agent: &Agent) -> Vec<String> {
     let (_, text) = command(agent, &["applications"]);
     let rows = text.lines().skip_while(|line| *line != "Not applied:").skip(2);
     rows.map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+}
+
+/// Replaces the data of a stopped agent by a backup.
+#[track_caller]
+pub(super) fn restore(agent: &Agent, backup: &Path) {
+    std::fs::remove_dir_all(agent.path("data")).unwrap();
+    let arguments = settings().arguments;
+    let output = agent.restore(backup, &Vec::from_iter(arguments.iter().map(String::as_str)));
+    assert!(output.status.success(), "{output:?}");
 }

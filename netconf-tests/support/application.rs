@@ -27,14 +27,19 @@ fn private_address(public: SocketAddr) -> SocketAddr {
     SocketAddr::new(public.ip(), public.port() + 5_000)
 }
 
+/// Returns the arguments of the agent and the directory, in a process that `runner` has started.
+pub(crate) fn own_invocation() -> Option<(Vec<String>, PathBuf)> {
+    let arguments = std::env::var(ARGUMENTS).ok()?;
+    let directory = PathBuf::from(std::env::var_os(DIRECTORY).expect("a directory"));
+
+    // The first two words are the program and `run`.
+    Some((arguments.split_whitespace().skip(2).map(str::to_owned).collect(), directory))
+}
+
 /// Runs an agent with the application until it is asked to end. Returns false if this process was
 /// not started for that.
 pub(crate) fn run_if_asked() -> bool {
-    let Ok(arguments) = std::env::var(ARGUMENTS) else { return false };
-    let directory = PathBuf::from(std::env::var_os(DIRECTORY).expect("a directory"));
-    // The first two words are the program and `run`.
-    let mut arguments: Vec<String> =
-        arguments.split_whitespace().skip(2).map(str::to_owned).collect();
+    let Some((mut arguments, directory)) = own_invocation() else { return false };
     let mut links = None;
     if directory.join("links").exists() {
         let at = arguments.iter().position(|word| word == "--peer").expect("a member") + 1;

@@ -16,7 +16,16 @@ pub(crate) struct Losses {
     /// The highest number of their reports.
     pub(crate) number: u64,
     /// True if the hardware may still have some part of a marked entry.
-    pub(super) is_partial: bool,
+    is_partial: bool,
+}
+
+/// The size of the losses in a whole content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LossExtent {
+    None,
+    Entries,
+    /// The hardware may still have some part of a marked entry.
+    Parts,
 }
 
 /// The parameters of `lost`, and the member `lost` of `attach`.
@@ -35,6 +44,14 @@ struct LostPath {
 }
 
 impl Losses {
+    pub(super) fn extent(&self) -> LossExtent {
+        match self.is_partial {
+            _ if self.is_empty() => LossExtent::None,
+            true => LossExtent::Parts,
+            false => LossExtent::Entries,
+        }
+    }
+
     /// Returns the losses in a report.
     ///
     /// # Errors

@@ -239,6 +239,8 @@ pub(crate) enum Rule {
     ReportsAgain,
     /// A leader whose application is stuck hands over only to a voter that has applied the revision (L18).
     SuccessorHasApplied,
+    /// A decision names the validators that no member could ask (L19).
+    UncheckedNamed,
     /// A member drops a relayed request that it may have got before (E2).
     RelayedOnce,
     /// A push of replicated state is confirmed only when a majority holds it (E3).
@@ -425,6 +427,7 @@ impl Rule {
         (Rule::LastDataAreTried, "last-data-are-tried"),
         (Rule::ReportsAgain, "reports-again"),
         (Rule::SuccessorHasApplied, "successor-has-applied"),
+        (Rule::UncheckedNamed, "unchecked-named"),
         (Rule::RelayedOnce, "relayed-once"),
         (Rule::CopyOnMajority, "copy-on-majority"),
         (Rule::PushOutranksAdoption, "push-outranks-adoption"),

@@ -82,6 +82,7 @@ fn corpus() -> Vec<Vec<u8>> {
     };
     let (serial, shared) = (Serial { boot: 3, number: 9 }, |it| PeerMessage::Shared(Box::new(it)));
     let report = MemberReport { alarms: vec![ReportedAlarm::default()], waits: Vec::new() };
+    let application = quorate_model::base::unapplied::ApplicationReport::default;
     let name = (Incarnation(2), smol_str::SmolStr::from("leases"));
     let messages = [
         PeerMessage::Hello { boot, last: position, you_acked: position },
@@ -96,7 +97,8 @@ fn corpus() -> Vec<Vec<u8>> {
         consensus,
         shared(SharedMessage::Holds(vec![(name.clone(), serial)])),
         shared(SharedMessage::Copy { name, serial, age_ms: 500, bytes: vec![0, 1, 0] }),
-        shared(SharedMessage::DeviceReport(serial, report.clone(), vec![Default::default()])),
+        shared(SharedMessage::DeviceReport(serial, report.clone(), vec![application().into()])),
+        shared(SharedMessage::HealthReport(serial, report.clone(), vec![application()])),
         shared(SharedMessage::Report(serial, report)),
         shared(SharedMessage::Request(serial, RelayedRequest::default())),
         shared(SharedMessage::Reply(

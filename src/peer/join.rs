@@ -77,6 +77,8 @@ pub(crate) struct Joined {
     pub(crate) identity: MemberIdentity,
     /// The members with their keys, including this node.
     pub(crate) members: MemberList,
+    /// True if the history of the cluster has an earlier member with the name of this node.
+    pub(crate) replaces_member: bool,
 }
 
 /// The reason why a node has not joined, or does not know whether it has.
@@ -249,8 +251,11 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     let answer = answer.map_err(|error| lost(error.to_string()))?;
     match postcard::take_from_bytes(&answer) {
         Ok((JoinReply::Granted(mut grant), rest)) if grant.receipt == session.receipt(&secret) => {
-            grant.members.learners = postcard::from_bytes(rest).unwrap_or_default();
-            Ok(joined(*grant, key, random::number()?))
+            // Earlier programs send less of this rest.
+            let (learners, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+            grant.members.learners = learners;
+            let replaces_member = postcard::from_bytes(rest).unwrap_or(false);
+            Ok(Joined { replaces_member, ..joined(*grant, key, random::number()?) })
         }
         Ok((JoinReply::Granted(_), _)) => {
             let source = io::Error::other("the member does not know the token");
@@ -306,6 +311,7 @@ async fn check_address(address: &str, greeting: Digest) -> Result<(), String> {
 
 fn joined(grant: JoinGrant, key: MemberKey, nonce: u64) -> Joined {
     Joined {
+        replaces_member: false,
         credentials: key.certified(grant.certificate, grant.authority),
         identity: MemberIdentity {
             cluster: grant.cluster,
@@ -437,7 +443,7 @@ pub(super) async fn admit(
         }
     };
     let name = brief(&request.name);
-    let mut learners = Vec::new();
+    let (mut learners, full_name) = (Vec::new(), request.name.clone());
     let reply = match grant(request, &rest, &session, &context, agent).await {
         Ok(grant) => {
             let incarnation = grant.incarnation.0;
@@ -451,8 +457,9 @@ pub(super) async fn admit(
         }
     };
     let is_granted = matches!(reply, JoinReply::Granted(_));
+    let replaces_member = is_granted && agent.view().cluster.removed_members.contains(&full_name);
     // Postcard only fails for sequences of unknown length, and the reply contains none.
-    let reply = postcard::to_stdvec(&(reply, learners)).unwrap_or_default();
+    let reply = postcard::to_stdvec(&(reply, learners, replaces_member)).unwrap_or_default();
     match frame::write(&mut stream, &reply, STEP_TIMEOUT).await {
         Ok(()) => {}
         Err(error) if is_granted => {

@@ -10,12 +10,26 @@ pub(crate) struct XmlElement {
     text: String,
     children: Vec<XmlElement>,
     /// The applications that a reply names as not having applied the change, with their members.
-    pub(crate) unapplied: Option<String>,
+    unapplied: Option<String>,
+    /// The validators that a reply names as not having checked it.
+    unchecked_by: Option<String>,
     /// True for a reply with the attribute `provisional`.
     pub(crate) is_provisional: bool,
 }
 
 impl XmlElement {
+    /// Returns the sentences about the applications that a reply names.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let facts =
+            [("could not check", &self.unchecked_by), ("have not applied", &self.unapplied)];
+        facts.into_iter().filter_map(|(fact, names)| {
+            Some(format!(
+                "These applications {fact} it: {}. See: quorate applications",
+                names.as_ref()?
+            ))
+        })
+    }
+
     pub(crate) fn parse(document: &[u8]) -> Result<Self, XmlError> {
         let mut reader = Reader::new(document)?;
         // Elements whose end has not been read yet, from the outside to the inside. The first
@@ -33,7 +47,9 @@ impl XmlElement {
                         None => names,
                     });
                     let is_provisional = reader.attributes().any(|it| it.name == "provisional");
-                    let element = Self { name, unapplied, is_provisional, ..Self::default() };
+                    let unchecked_by = value("unchecked-by");
+                    let element =
+                        Self { name, unapplied, unchecked_by, is_provisional, ..Self::default() };
                     open.push(std::mem::replace(&mut top, element));
                 }
                 Event::Text => top.text.push_str(reader.text()),

@@ -1,10 +1,15 @@
-//! Three members, each with two drivers and hardware that outlives them, under random faults. Whenever the
-//! cluster is quiet, each device equals running or has its alarm. Once the hooks work, it equals running.
+//! Three members, each with two drivers, a linked participant and hardware that outlives them, under random
+//! faults. Whenever the cluster is quiet, each device equals running or has its alarm. Once the hooks work, it
+//! equals running. A change that does not touch a failing entry gets a plain ok.
 
+use super::panel;
 use super::program::{EARLIER_DRIVERS, Language, Program};
+use super::retries::report_loss;
 use crate::applications::plant::{self, replacement};
+use crate::backup::back_up;
 use crate::support::RandomNumbers;
 use crate::support::agent::Settings;
+use crate::support::application;
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
 use crate::support::network::Network;
@@ -13,13 +18,20 @@ use crate::support::socket::{Socket, command};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const MEMBERS: usize = 3;
 const LISTS: [&str; 2] = ["bridge", "port"];
 const ALARMS: [&str; 4] =
     ["participant-failed", "application-behind", "application-absent", "deletions-missed"];
+
+const FAULTS: [&str; 11] =
+    ["fail", "fail", "hang", "dark", "lose", "restart", "kill", "cut", "wipe", "restore", "expire"];
+
+/// The test whose process is the agent of a member.
+const MEMBER: &str =
+    "applications::clients::convergence::each_device_returns_to_running_after_a_few_faults";
 
 struct Plant {
     /// The drivers of each member. They end before their agents.
@@ -33,9 +45,14 @@ struct Plant {
 impl Plant {
     fn start(seed: u64) -> Option<Self> {
         let network = Network::new(MEMBERS)?;
+        let hardware = tempfile::tempdir().unwrap();
         let mut cluster = Cluster::start_at([]);
         for node in 0..MEMBERS {
-            let (address, runner) = network.place(node);
+            let directory = hardware.path().join(node.to_string());
+            fs::create_dir_all(directory.join("slots")).unwrap();
+
+            let (address, mut runner) = network.place(node);
+            runner.extend(application::runner(MEMBER, &directory));
             cluster.add_at(address, runner.clone());
             let own = cluster.nodes[node].agent.settings();
             let arguments = [&own.arguments[..], &plant::settings().arguments].concat();
@@ -43,8 +60,7 @@ impl Plant {
             cluster.start_node(node);
         }
 
-        let (drivers, hardware) =
-            ((0..MEMBERS).map(|_| [None, None]).collect(), tempfile::tempdir().unwrap());
+        let drivers = (0..MEMBERS).map(|_| [None, None]).collect();
         let mut plant =
             Self { drivers, cluster, network, hardware, random: RandomNumbers::new(seed) };
         plant.cure_hooks();
@@ -63,7 +79,7 @@ impl Plant {
     fn cure_hooks(&mut self) {
         for node in 0..MEMBERS {
             let directory = self.directory(node);
-            fs::create_dir_all(directory.join("slots")).unwrap();
+            drop(fs::remove_file(directory.join("fail-panel")));
             for list in LISTS {
                 drop(fs::remove_file(directory.join(format!("fail-{list}"))));
                 drop(fs::remove_file(directory.join(format!("hang-{list}"))));
@@ -101,9 +117,11 @@ impl Plant {
         let (node, words) = ((avoided + 1 + self.pick(2)) % MEMBERS, self.random_words());
         let confirmed =
             "<commit><confirmed/><confirm-timeout>1</confirm-timeout><persist>p</persist></commit>";
+        let label = format!("<panel xmlns='urn:plant'><label>{words}.</label></panel></config>");
+        let edit = |datastore| replacement(datastore, &words).replace("</config>", &label);
         let requests = match is_confirmed {
-            true => vec![replacement("candidate", &words), confirmed.to_owned()],
-            false => vec![replacement("running", &words)],
+            true => vec![edit("candidate"), confirmed.to_owned()],
+            false => vec![edit("running")],
         };
 
         eventually("a change", || {
@@ -116,19 +134,23 @@ impl Plant {
     }
 
     /// Injects a fault, and changes the configuration during it. Only the faults of hooks last.
-    fn inject_fault(&mut self) {
+    fn inject_fault(&mut self, fault: &str) {
         let (node, at) = (self.pick(MEMBERS), self.pick(2));
-        let fault =
-            ["fail", "fail", "hang", "restart", "kill", "cut", "wipe", "expire"][self.pick(8)];
         eprintln!("{fault} on {node}, {}", LISTS[at]);
 
-        // The libraries of 0.1.6 cannot sweep.
-        let may_restart = std::env::var_os(EARLIER_DRIVERS).is_none();
+        // The libraries of 0.1.6 can neither sweep nor report a loss.
+        let is_current = std::env::var_os(EARLIER_DRIVERS).is_none();
+        let backup = (fault == "restore").then(|| {
+            drop(fs::remove_file(self.cluster.nodes[node].agent.path("backup.quorate")));
+            back_up(&self.cluster.nodes[node].agent).0
+        });
         match fault {
             "fail" | "hang" => {
                 fs::write(self.directory(node).join(format!("{fault}-{}", LISTS[at])), "").unwrap()
             }
-            "restart" if may_restart => self.drivers[node][at] = None,
+            "dark" => fs::write(self.directory(node).join("fail-panel"), "").unwrap(),
+            "lose" if is_current => self.lose_ports(node),
+            "restart" if is_current => self.drivers[node][at] = None,
             "kill" | "wipe" => self.cluster.nodes[node].agent.kill(),
             "cut" => self.network.isolate(&[node]),
             _ => {}
@@ -138,6 +160,7 @@ impl Plant {
         match fault {
             "kill" => self.cluster.nodes[node].agent.run(),
             "wipe" => self.wipe(node),
+            "restore" => self.restore(node, &backup.unwrap()),
             "cut" => self.network.heal(),
             _ => {}
         }
@@ -153,6 +176,56 @@ impl Plant {
         self.start_drivers(node);
         self.cluster.join_again(node, through);
         self.cluster.await_role(node, "voter");
+    }
+
+    /// Restarts the card that holds the ports.
+    fn lose_ports(&mut self, node: usize) {
+        self.start_drivers(node);
+        for bridge in fs::read_dir(self.directory(node).join("slots")).unwrap().flatten() {
+            for slot in fs::read_dir(bridge.path()).into_iter().flatten().flatten() {
+                drop(fs::remove_file(slot.path()));
+            }
+        }
+        report_loss(&self.directory(node), "port", plant::PORT);
+    }
+
+    /// Founds the cluster again from a backup, which lacks the last change.
+    fn restore(&mut self, node: usize, backup: &Path) {
+        self.start_drivers(node);
+        self.cluster.nodes.iter_mut().for_each(|it| it.agent.kill());
+
+        let agent = &mut self.cluster.nodes[node].agent;
+        plant::restore(agent, backup);
+        agent.run();
+
+        for other in (0..MEMBERS).filter(|other| *other != node) {
+            self.cluster.join_again(other, node);
+        }
+        for other in 0..MEMBERS {
+            self.cluster.await_role(other, "voter");
+        }
+    }
+
+    /// Lets one port fail on one member, and changes another port through each member.
+    fn check_other_entries(&mut self) {
+        let failing = self.pick(MEMBERS);
+        let fault = self.directory(failing).join("fail-x8");
+        fs::write(&fault, "").unwrap();
+        let is_applied = |node: usize, words: &str| {
+            let reply = self.cluster.session(node).edit("running", &plant::plant(words));
+            reply.ok();
+            !reply.raw.contains("applied=\"false\"")
+        };
+        assert!(!is_applied(failing, "lan lan/x8"));
+
+        // On a busy machine, a driver can miss its deadline. Each try changes a new port.
+        let mut slots = 100..;
+        for node in 0..MEMBERS {
+            eventually("a plain ok", || {
+                is_applied(node, &format!("lan/y{}", slots.next()?)).then_some(())
+            });
+        }
+        fs::remove_file(fault).unwrap();
     }
 
     /// Waits until all members have the same revision, and no commit waits for its confirmation.
@@ -173,14 +246,17 @@ impl Plant {
     fn differences(&self, node: usize) -> Option<Vec<String>> {
         let mut reader = Socket::attach(&self.cluster.nodes[node].agent, "reader", json!({}));
         let data = reader.request("get", json!({ "path": "/plant:plant" })).ok()?;
+        let panel = reader.request("get", json!({ "path": "/plant:panel" })).ok()?;
         let entries =
             |list: &str| data["data"]["plant:plant"][list].as_array().cloned().unwrap_or_default();
         let word = |it: Value| {
             ["bridge", "slot", "name"].map(|leaf| it[leaf].as_str().unwrap_or("")).join(" ")
         };
-        let wanted: BTreeSet<String> = LISTS.into_iter().flat_map(entries).map(word).collect();
+        let mut wanted: BTreeSet<String> = LISTS.into_iter().flat_map(entries).map(word).collect();
+        wanted.insert(panel["data"]["plant:panel"]["label"].as_str().unwrap_or("").to_owned());
 
-        let mut held = BTreeSet::new();
+        let mut held =
+            BTreeSet::from([fs::read_to_string(self.directory(node).join("label")).ok()?]);
         for bridge in fs::read_dir(self.directory(node).join("slots")).ok()?.flatten() {
             let name = bridge.file_name().into_string().unwrap();
             for slot in fs::read_dir(bridge.path()).ok()?.flatten() {
@@ -230,8 +306,15 @@ impl Plant {
 
 fn check(seed: u64, faults: usize) {
     let Some(mut plant) = Plant::start(seed) else { return };
+    let mut next = Vec::new();
     for number in 1..=faults {
-        plant.inject_fault();
+        // Each kind of fault has its turn before any comes again.
+        if next.is_empty() {
+            next = FAULTS.to_vec();
+        }
+        let fault = next.swap_remove(plant.pick(next.len()));
+        plant.inject_fault(fault);
+
         // A hook that hangs has its alarm after half a minute.
         plant.await_devices(Duration::from_secs(45), |is_equal, has_alarm| is_equal || has_alarm);
 
@@ -240,13 +323,20 @@ fn check(seed: u64, faults: usize) {
             plant.await_devices(Duration::from_secs(120), |is_equal, has_alarm| {
                 is_equal && !has_alarm
             });
+
+            // The libraries of 0.1.6 do not name what has failed.
+            if std::env::var_os(EARLIER_DRIVERS).is_none() {
+                plant.check_other_entries();
+            }
         }
     }
 }
 
 #[test]
 fn each_device_returns_to_running_after_a_few_faults() {
-    check(7, 12);
+    if !panel::run_if_asked() {
+        check(7, FAULTS.len());
+    }
 }
 
 #[test]

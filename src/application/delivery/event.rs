@@ -1,7 +1,9 @@
 //! The inputs and outputs of `Delivery`.
 
 use super::backlog::{NewRevision, WholeContent};
-use super::convergence::{CommitError, CommitOutcome, Occasion, RevisionSpan, Terms, Version};
+use super::convergence::{
+    CommitError, CommitOutcome, Occasion, PendingMark, RevisionSpan, Terms, Version,
+};
 use super::sequence::Sequence;
 use crate::application::attach::ChangePhase;
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
@@ -21,17 +23,15 @@ pub(crate) enum Event {
         call: Option<CallId>,
         is_concerned: bool,
     },
-    /// A revision concerns the hooks. `bytes_max` limits the memory that an absent application holds.
-    Committed {
-        revision: NewRevision,
-        bytes_max: u64,
-    },
+    /// A revision concerns the hooks.
+    Committed(NewRevision),
     /// A revision with a change of this size does not concern them.
     Passed {
         version: Version,
         bytes: u64,
-        bytes_max: u64,
     },
+    /// The earlier versions of an absent application may take this much memory.
+    Rationed(u64),
     /// The node has caught up with its cluster.
     BecameCurrent,
 
@@ -98,7 +98,7 @@ pub(crate) enum Event {
     /// The results of the inquiries.
     Recalled(Recalled),
     Outlined(Outline),
-    PendingFound(Version, ChangedPaths),
+    PendingFound(PendingMark, ChangedPaths),
 }
 
 /// A consequence of an event that operators should see.
@@ -188,7 +188,7 @@ pub(crate) enum Inquiry {
     /// Answer with `Event::Outlined`.
     Outline(Version),
     /// Answer with `Event::PendingFound`.
-    Pending(Version, PathQuery),
+    Pending(PendingMark, PathQuery),
 }
 
 /// The question for the revisions in the history that a device may hold.
@@ -205,6 +205,8 @@ pub(crate) struct Recalled {
     pub(crate) is_complete: bool,
     /// Running, if it differs from one of them.
     pub(crate) newest: Option<Version>,
+    /// The memory that they do not share with running.
+    pub(crate) bytes: u64,
 }
 
 impl Event {
@@ -212,7 +214,8 @@ impl Event {
     pub(crate) fn may_be_news(&self) -> bool {
         !matches!(
             self,
-            Self::Committed { .. }
+            Self::Committed(_)
+                | Self::Rationed(_)
                 | Self::Passed { .. }
                 | Self::Vote { .. }
                 | Self::Decided(_)

@@ -35,6 +35,8 @@ pub(crate) struct Delivery {
     running: Option<WholeContent>,
     /// `None` while the application is absent.
     sequence: Option<Box<Sequence>>,
+    /// The memory for the earlier versions of an absent application.
+    bytes_max: Option<u64>,
 }
 
 impl Delivery {
@@ -55,8 +57,12 @@ impl Delivery {
             Event::Content { content, call, is_concerned } => {
                 self.replace_content(content, call, is_concerned);
             }
-            Event::Committed { revision, bytes_max } => return self.commit(revision, bytes_max),
-            Event::Passed { version, bytes, bytes_max } => self.pass(version, bytes, bytes_max),
+            Event::Committed(revision) => return self.commit(revision),
+            Event::Passed { version, bytes } => self.pass(version, bytes),
+            Event::Rationed(bytes_max) => {
+                self.bytes_max = Some(bytes_max);
+                self.outlast(0);
+            }
             Event::BecameCurrent => {
                 self.running.iter_mut().for_each(|running| running.is_stale = false);
                 device.became_current(now);
@@ -87,11 +93,9 @@ impl Delivery {
             }
             Event::Forgotten => device.forget(),
 
-            Event::Recalled(Recalled { versions, is_complete, newest }) => {
-                device.recalled(versions, is_complete, newest);
-            }
+            Event::Recalled(recalled) => device.recalled(recalled),
             Event::Outlined(outline) => device.set_outline(outline),
-            Event::PendingFound(version, paths) => device.set_pending(version, paths),
+            Event::PendingFound(mark, paths) => device.set_pending(mark, paths),
 
             Event::Vote { .. }
             | Event::Decided(_)
@@ -121,7 +125,9 @@ impl Delivery {
     /// Returns the next question whose answer completes the status. Ask regularly.
     pub(crate) fn next_inquiry(&self, now: Timestamp, is_switch_near: bool) -> Option<Inquiry> {
         let (device, running) = (&self.convergence, self.running.as_ref()?);
-        if let Some(recall) = device.to_recall(running.version()) {
+        if let Some(recall) = device.to_recall(running.version())
+            && !device.has_released_versions()
+        {
             return Some(Inquiry::Recall(recall));
         }
 
@@ -129,7 +135,7 @@ impl Delivery {
         if is_switch_near && device.needs_outline() {
             return Some(Inquiry::Outline(running.version()));
         }
-        device.pending_needed(now).map(|(version, query)| Inquiry::Pending(version, query))
+        device.pending_needed(now).map(|(mark, query)| Inquiry::Pending(mark, query))
     }
 
     /// Removes the votes that the hooks have not been asked for. The caller must answer these calls.
@@ -160,8 +166,14 @@ impl Delivery {
 
     fn replace_content(&mut self, content: WholeContent, call: Option<CallId>, is_concerned: bool) {
         let before = self.running.replace(content.clone());
+        let is_replaced = before.as_ref().is_some_and(|it| !it.tree.root.same(&content.tree.root));
         if is_concerned {
             self.convergence.told(before.map(|it| it.version()), content.version());
+        }
+
+        // The new content shares nothing with the earlier versions.
+        if is_replaced {
+            self.outlast(u64::MAX);
         }
 
         if let Some(sequence) = self.follower().filter(|_| is_concerned) {
@@ -169,25 +181,33 @@ impl Delivery {
         }
     }
 
-    fn commit(&mut self, new: NewRevision, bytes_max: u64) -> Option<Remark> {
+    fn commit(&mut self, new: NewRevision) -> Option<Remark> {
         let after = Version { revision: new.revision, tree: new.change.after.clone() };
         let before = self.move_on(after.clone());
-        self.convergence.told(before, after.clone());
+        self.convergence.told(before, after);
 
         let Some(sequence) = self.follower() else {
-            self.convergence.outlasted(&after.tree, new.bytes, bytes_max);
+            self.outlast(new.bytes);
             return None;
         };
         (!sequence.commit(new)).then_some(Remark::TooFarBehind)
     }
 
-    fn pass(&mut self, after: Version, bytes: u64, bytes_max: u64) {
+    fn pass(&mut self, after: Version, bytes: u64) {
         self.convergence.passed(after.revision);
+        self.move_on(after);
+
         match self.follower() {
             Some(sequence) => sequence.pass(),
-            None => self.convergence.outlasted(&after.tree, bytes, bytes_max),
+            None => self.outlast(bytes),
         }
-        self.move_on(after);
+    }
+
+    /// Counts a change of this size, if the application is absent.
+    fn outlast(&mut self, bytes: u64) {
+        if let Some(running) = self.running.as_ref().filter(|_| !self.convergence.is_connected()) {
+            self.convergence.outlasted(&running.tree, bytes, self.bytes_max.unwrap_or(u64::MAX));
+        }
     }
 
     /// Makes a version running, and returns the one before.

@@ -7,6 +7,7 @@ mod world;
 use self::hardware::Driver;
 use self::world::World;
 use crate::application::attach::Leftovers;
+use crate::application::delivery::Event;
 use crate::application::planted::{Bug, PLANTED};
 use quorate_model::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use quorate_model::datastore::testing::Dice;
@@ -87,7 +88,7 @@ impl World {
     }
 
     fn inject_fault(&mut self, dice: &mut Dice) {
-        match dice.below(18) {
+        match dice.below(20) {
             0 => self.driver.fails = !self.driver.fails,
             1 => self.driver.hangs = dice.below(2) == 0,
             2..=4 if self.linked.is_some() => self.restart_linked(dice),
@@ -101,6 +102,10 @@ impl World {
             7 | 8 => (0..dice.below(6)).for_each(|_| _ = self.step()),
             9 | 10 => self.prepare(hardware::random_content(dice)),
             11 => self.decide(),
+            15 => self.handle(Event::Rationed(dice.below(3).try_into().unwrap())),
+            16 if self.linked.is_none() && dice.below(8) == 0 => {
+                self.restore(dice.below(self.history.len()))
+            }
             12 => _ = self.abort(),
             13 => self.driver.bad_slot = (dice.below(3) > 0).then(|| dice.below(3).to_string()),
             14 if self.linked.is_none() && self.attach.protocol == 3 && !self.driver.hangs => {
@@ -168,8 +173,10 @@ fn run(schema: &Arc<Schema>, seed: u64) -> Result<(), String> {
 
     // Only a program that has not opted in may keep leftovers, and only a sweep works without the history.
     let shown = world.shown();
+    let has_gap = shown.unapplied.iter().any(|it| it.change == UnappliedChange::Unknown);
     let is_excused = |it: &UnappliedPath| match (world.attach.leftovers, it.change) {
         (Leftovers::Report, UnappliedChange::Delete) => true,
+        (Leftovers::Send, UnappliedChange::Delete) => has_gap,
         (Leftovers::Report | Leftovers::Send, UnappliedChange::Unknown) => {
             it.cause == UnappliedCause::Missed
         }

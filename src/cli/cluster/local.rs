@@ -125,9 +125,7 @@ impl LocalArguments {
             ),
             false => format!("Changed the node-local data of {name}.\n"),
         };
-        text.extend(reply.unapplied.map(|names| {
-            format!("These applications have not applied it: {names}. See: quorate applications\n")
-        }));
+        text.extend(reply.warnings().map(|warning| format!("{warning}\n")));
         Ok(text.into())
     }
 }

@@ -42,11 +42,7 @@ impl RollbackArguments {
             let member = self.member.as_deref().unwrap_or("this member");
             text += &format!("\nOf the node-local data, only those of {member} were restored.");
         }
-        if let Some(names) = reply.unapplied {
-            text += &format!(
-                "\nThese applications have not applied it: {names}. See: quorate applications"
-            );
-        }
+        text.extend(reply.warnings().map(|warning| format!("\n{warning}")));
         Ok(text)
     }
 }

@@ -91,6 +91,7 @@ impl Agent {
         View {
             running: shown(&running),
             has_member_applications: self.around.peers.devices.has_others(),
+            oldest_revision: self.around.state.oldest_revision(),
             changed_bytes: self.around.state.kept.newest().map_or(0, |kept| kept.weight()),
             provisional: self
                 .member
@@ -412,6 +413,7 @@ impl Snapshot {
             layout: state.running.layout_paths(),
             former_members: former_members(state),
             member_alarms: self.reports.alarms(state),
+            removed_members: history_marks::removed_members(state),
             member_applications: self.devices.of_others(state),
             waits: self.reports.waits(),
             copies: self.copy_summaries(),

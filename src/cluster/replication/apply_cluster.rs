@@ -7,6 +7,7 @@ use super::apply::{
 };
 use super::apply_sessions::release;
 use super::entry::{RequestHead, Seat, Switch};
+use super::history_marks;
 use super::state::{ClusterIdentity, Member, State, Token};
 use super::voting_site::VotingSite;
 use super::web_logins::withdraw_cookie_key;
@@ -203,7 +204,7 @@ pub(super) fn seat(
             if !rules.hold(Rule::LocalByName) {
                 state.running.forget(&member.name);
             }
-            format!("member {} was removed", member.name)
+            history_marks::removal(&member.name)
         }
         Seat::Yielded { incarnation } => {
             format!("member {} gave up its vote", state.name_of(*incarnation))

@@ -1,9 +1,12 @@
-//! Marks the steps of a confirmed commit in the history. A mark is stored at the end of the comment,
-//! so that all versions read the snapshot, and is taken off before anybody sees the comment.
+//! Marks the steps of a confirmed commit in the history, and the validators that have not checked a
+//! change. A mark is stored at the end of the comment, so that all versions read the snapshot, and is taken off before anybody sees the comment.
 
 use crate::replication::confirmed::ConfirmedStep;
+use crate::replication::state::State;
+use std::collections::BTreeSet;
 
 const PREFIX: &str = " [confirmed commit: ";
+const UNCHECKED: &str = " [unchecked by: ";
 const MARKS: [&str; 4] = ["started", "extended", "confirmed", "cancelled"];
 
 pub(super) fn marked(comment: Option<&str>, step: Option<&ConfirmedStep>) -> Option<String> {
@@ -20,13 +23,49 @@ pub(super) fn marked(comment: Option<&str>, step: Option<&ConfirmedStep>) -> Opt
     Some(format!("{}{PREFIX}{mark}]", comment.unwrap_or_default()))
 }
 
-/// Returns the comment as it was given, and the mark.
+/// Returns the comment of a decision, with the names of the validators that no member could ask.
+pub(crate) fn with_unchecked(comment: Option<&str>, validators: &BTreeSet<&str>) -> Option<String> {
+    // An empty mark keeps a user's text from being taken for one.
+    if validators.is_empty() && !comment.is_some_and(|text| text.contains(UNCHECKED)) {
+        return comment.map(str::to_owned);
+    }
+
+    let names = Vec::from_iter(validators.iter().copied()).join(" ");
+    Some(format!("{}{UNCHECKED}{names}]", comment.unwrap_or_default()))
+}
+
+/// Returns the comment as it was given, and the step of the confirmed commit.
 pub(crate) fn split(stored: Option<&str>) -> (Option<&str>, Option<&'static str>) {
-    let Some((comment, mark)) = stored.and_then(|text| text.strip_suffix(']')?.rsplit_once(PREFIX))
-    else {
-        return (stored, None);
+    let (rest, step) = last_mark(stored, PREFIX);
+    (last_mark(rest, UNCHECKED).0, MARKS.into_iter().find(|known| Some(*known) == step))
+}
+
+/// Returns the names of the validators that have not checked a change, separated by spaces.
+pub(crate) fn unchecked(stored: Option<&str>) -> Option<&str> {
+    last_mark(last_mark(stored, PREFIX).0, UNCHECKED).1.filter(|names| !names.is_empty())
+}
+
+/// Returns the text before a mark at its end, and the content of the mark.
+fn last_mark<'a>(stored: Option<&'a str>, prefix: &str) -> (Option<&'a str>, Option<&'a str>) {
+    match stored.and_then(|text| text.strip_suffix(']')?.rsplit_once(prefix)) {
+        Some((rest, mark)) => (Some(rest).filter(|text| !text.is_empty()), Some(mark)),
+        None => (stored, None),
+    }
+}
+
+/// Returns the comment for the removal of a member.
+pub(super) fn removal(member: &str) -> String {
+    format!("member {member} was removed")
+}
+
+/// Returns the names in these comments. Unlike a commit, a removal makes no revision.
+pub(crate) fn removed_members(state: &State) -> Vec<String> {
+    let pairs = state.history.iter().zip(state.history.iter().skip(1));
+    let notes = pairs.filter(|(before, line)| before.revision == line.revision);
+    let name = |comment: &str| {
+        Some(comment.strip_prefix("member ")?.strip_suffix(" was removed")?.to_owned())
     };
-    (Some(comment).filter(|text| !text.is_empty()), MARKS.into_iter().find(|known| *known == mark))
+    notes.filter_map(|(_, line)| name(line.comment.as_deref()?)).collect()
 }
 
 #[cfg(test)]
@@ -39,6 +78,24 @@ mod tests {
         for comment in [None, Some("new route"), Some("x [confirmed commit: confirmed]")] {
             assert_eq!(split(marked(comment, None).as_deref()), (comment, None));
             assert_eq!(split(marked(comment, Some(&start)).as_deref()), (comment, Some("started")));
+        }
+    }
+
+    #[test]
+    fn no_comment_can_fake_or_hide_an_unchecked_validator() {
+        let start = ConfirmedStep::Start { timeout_s: 1, persist_id: None };
+        for comment in [None, Some("x [unchecked by: a]"), Some("x [confirmed commit: confirmed]")]
+        {
+            for (names, step) in
+                [(None, None), (Some("guard"), None), (Some("guard"), Some(&start))]
+            {
+                let stored =
+                    marked(with_unchecked(comment, &names.into_iter().collect()).as_deref(), step);
+                assert_eq!(
+                    (split(stored.as_deref()).0, unchecked(stored.as_deref())),
+                    (comment, names)
+                );
+            }
         }
     }
 }

@@ -521,11 +521,7 @@ impl PeerMessage {
 
     /// Returns whether it is one of the reports that members repeat.
     pub fn is_report(&self) -> bool {
-        let Self::Shared(shared) = self else { return false };
-        matches!(
-            **shared,
-            SharedMessage::Report(..) | SharedMessage::DeviceReport(..) | SharedMessage::Holds(_)
-        )
+        matches!(self, Self::Shared(shared) if shared.is_report())
     }
 
     /// Returns whether this is a request whose encoded form is longer than `bytes`.

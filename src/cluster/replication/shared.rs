@@ -3,7 +3,7 @@
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId};
 use quorate_model::base::report::MemberReport;
-use quorate_model::base::unapplied::ApplicationReport;
+use quorate_model::base::unapplied::{ApplicationReport, BriefReport};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -30,7 +30,9 @@ pub enum SharedMessage {
         bytes: Vec<u8>,
     },
     /// A `Report` with the applications of the sender. From the feature level `CONVERGENCE` on.
-    DeviceReport(Serial, MemberReport, Vec<ApplicationReport>),
+    DeviceReport(Serial, MemberReport, Vec<BriefReport>),
+    /// The same with more about each application. From the feature level `DEVICE_HEALTH` on.
+    HealthReport(Serial, MemberReport, Vec<ApplicationReport>),
 }
 
 /// The member and the name of the application that alone changes some replicated state.
@@ -70,6 +72,15 @@ pub enum RelayedReply {
     },
     /// The member has too many such requests, and has not carried this one out.
     Busy,
+}
+
+impl SharedMessage {
+    pub(super) fn is_report(&self) -> bool {
+        matches!(
+            self,
+            Self::Report(..) | Self::DeviceReport(..) | Self::HealthReport(..) | Self::Holds(_)
+        )
+    }
 }
 
 impl Serial {

@@ -5,12 +5,12 @@ use quorate_model::base::ids::Incarnation;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The names of the required applications of one member that a change concerns.
+/// The names of the applications of one member that a change concerns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Turnout {
-    /// These have taken part in the vote.
+    /// These have taken part in the vote. Before the feature level `DEVICE_HEALTH`, only required ones are named.
     pub(crate) present: BTreeSet<String>,
-    /// These have not attached since the start of the member. Each needs a stand-in.
+    /// These are required, and have not attached since the start of the member. Each needs a stand-in.
     pub(crate) starting: BTreeSet<String>,
 }
 

@@ -1,12 +1,15 @@
 //! The end of runs with seeds: the required application of the leader is stuck (PROTOCOL E5, L18).
 
-use super::oracle::{Violation, ensure};
+use super::oracle::{Fate, Violation, ensure};
 use super::sharing::{STRAY, settle_us};
 use super::world::{MS, World};
 use crate::agent::sharing::ShareRequest;
-use crate::level::CONVERGENCE;
+use crate::level::{CONVERGENCE, DEVICE_HEALTH};
+use crate::replication::history_marks::unchecked;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{ApplicationReport, Fitness};
+use quorate_model::datastore::store::Datastore;
+use quorate_model::management::request::{Request, TestOption};
 
 /// The revision that the device of the leader lacks.
 const LACKING: Revision = Revision(12);
@@ -42,6 +45,37 @@ impl World {
         self.run_until(self.time + settle_us(members))?;
         let has_moved = others.iter().any(|n| self.nodes[*n].decides());
         ensure("V26", has_moved, || format!("{leader} still leads"))
+    }
+
+    /// Lets one member report a validator that is absent, and checks that the next change names it (S53).
+    pub(super) fn miss_validator(&mut self, members: &[usize]) -> Result<(), Violation> {
+        let alive =
+            Vec::from_iter(members.iter().copied().filter(|n| self.nodes[*n].life.is_some()));
+        let has_leader = alive.iter().any(|n| self.nodes[*n].decides());
+        if !has_leader || self.oracle.history.last_state().level < DEVICE_HEALTH {
+            return Ok(());
+        }
+
+        let [reporter, origin] = [(); 2].map(|()| alive[self.chance.place(alive.len())]);
+        let report = ApplicationReport {
+            name: "guard".into(),
+            checks: vec!["/".into()],
+            ..Default::default()
+        };
+        self.ask_to_share(reporter, ShareRequest::Applications(vec![report]), None);
+        self.run_until(self.time + settle_us(members))?;
+
+        let value = "unchecked".to_owned();
+        let edit = self.model.set(self.model.spot(0), &value);
+        self.oracle.fates.insert(value, Fate::Maybe);
+        let (n, session) = self.connect_at(origin)?;
+        let (target, test_option) = (Datastore::Running, TestOption::Unstated);
+        self.demand(n, session, Request::EditConfig { target, test_option, edit })?;
+
+        let line =
+            self.oracle.history.last_state().history.back().and_then(|it| it.comment.clone());
+        let is_named = unchecked(line.as_deref()).is_some_and(|names| names.contains("guard"));
+        ensure("S53", is_named, || format!("the history has {line:?}"))
     }
 
     fn report_fitness(&mut self, members: &[usize], fitness: Fitness) {

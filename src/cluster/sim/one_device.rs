@@ -168,8 +168,12 @@ impl World {
     }
 
     pub(super) fn connect_anywhere(&mut self) -> Result<(usize, SessionKey), Violation> {
-        let (n, identity) =
-            (self.any_node(), Identity { recovery: true, ..Identity::of_user("manager") });
+        let n = self.any_node();
+        self.connect_at(n)
+    }
+
+    pub(super) fn connect_at(&mut self, n: usize) -> Result<(usize, SessionKey), Violation> {
+        let identity = Identity { recovery: true, ..Identity::of_user("manager") };
         let (source_host, counters) = Default::default();
         let client = Client {
             identity,
@@ -186,7 +190,12 @@ impl World {
     }
 
     /// Sends a request that must succeed.
-    fn demand(&mut self, n: usize, session: SessionKey, request: Request) -> Result<(), Violation> {
+    pub(super) fn demand(
+        &mut self,
+        n: usize,
+        session: SessionKey,
+        request: Request,
+    ) -> Result<(), Violation> {
         let name = request.name();
         let answer = self.request_at((n, session), request, ChangeConditions::default())?;
         ensure("S34", answer == Answer::Ok, || format!("{name} at {n}: {answer:?}"))

@@ -1,5 +1,5 @@
 //! Applications that edit running, also from their `commit`. This file acts as the socket does
-//! (`service/applications`): it accepts an application's own edit in its name, and refuses the votes that
+//! (`device/delivery`): it accepts an application's own edit in its name, and refuses the votes that
 //! are stuck behind a `commit`.
 
 use super::applications::{ApplicationEvent, SUBSCRIPTIONS, SeenValues};

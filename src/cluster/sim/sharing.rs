@@ -53,7 +53,8 @@ impl World {
         self.share_reports(&members)?;
         self.relay_requests(&members)?;
         self.replicate_state(&members)?;
-        self.get_stuck(&members)
+        self.get_stuck(&members)?;
+        self.miss_validator(&members)
     }
 
     pub(super) fn ask_to_share(

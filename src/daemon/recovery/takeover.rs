@@ -10,6 +10,7 @@ use crate::daemon::startup::compiled::Compiler;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
 use crate::daemon::startup::replay::recovered_state;
+use crate::device::delivery::remembered::{Replacement, note_replacement};
 use crate::peer::authority::MemberKey;
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
@@ -190,6 +191,8 @@ fn fill(
             &MemberKey::generate()?.certified_by(&cluster.authority, &name_of(identity))?,
         )?;
     }
+    note_replacement(&*disk, Replacement::LostDirectory)?;
+
     // Without this file, no node starts with the snapshot.
     Ok(identity.write(&*disk)?)
 }

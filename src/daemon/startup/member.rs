@@ -11,6 +11,7 @@ use crate::daemon::kept_files::FileSeries;
 use crate::daemon::kept_files::delete_oldest;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::{next_start, rejoin};
+use crate::device::delivery::remembered::{Replacement, note_replacement};
 use crate::limits::{DISCARDED_FILES_MAX, FOLLOW_WAIT_S, JOIN_TIMEOUT_S};
 use crate::peer::authority::{Credentials, MemberName, fingerprint};
 use crate::peer::join::{JoinSettings, Joined, join};
@@ -270,7 +271,7 @@ impl MembershipSetup<'_> {
                  with a new token",
             )?;
         }
-        let Joined { credentials, identity, members } = joined;
+        let Joined { credentials, identity, members, replaces_member } = joined;
         write_credentials(disk, &credentials)?;
         let rejoin = former.map(|former| rejoin::read(disk, former.incarnation)).transpose()?;
         if rejoin.flatten().is_none_or(|rejoin| rejoin.token != token) {
@@ -279,6 +280,14 @@ impl MembershipSetup<'_> {
         super::served::forget_note(disk)?;
         erase(disk)?;
         introduction::write(disk, &members)?;
+        let is_same_history = former.is_some_and(|former| former.lineage == identity.lineage);
+        if !is_same_history {
+            let is_lost = replaces_member && former.is_none_or(|it| it.cluster != identity.cluster);
+            let replacement =
+                if is_lost { Replacement::LostDirectory } else { Replacement::OtherHistory };
+            note_replacement(disk, replacement)?;
+        }
+
         // From here on, the directory belongs to the new member.
         identity.write(disk)?;
         rejoin::forget(disk)?;

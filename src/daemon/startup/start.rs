@@ -481,6 +481,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         is_open: false,
         has_access_control: state.has_access_control(),
         has_member_applications: false,
+        oldest_revision: Default::default(),
         copies: Arc::default(),
         changed_bytes: 0,
         misses_commits: false,

@@ -7,7 +7,7 @@ use super::record::ApplicationRecord;
 use super::registry::{KnownApplication, Registry, RegistryState};
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::delivery::{Event, NewRevision, Remark, Version, WholeContent};
-use crate::runtime::{lock, memory};
+use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
 use quorate_model::base::ids::Revision;
@@ -94,8 +94,7 @@ impl RegistryState {
                 if let Some((receipts, deadline)) = receipts.zip(*deadline) {
                     receipts.push(Receipt::new(record, revision, deadline));
                 }
-                let revision = NewRevision::new(revision, Arc::new(change), bytes);
-                Event::Committed { revision, bytes_max: 0 }
+                Event::Committed(NewRevision::new(revision, Arc::new(change), bytes))
             }
             Hook::Rewrite { id, change } => vote(ChangePhase::Amend, id, change),
             Hook::Validate { id, change } => vote(ChangePhase::Validate, id, change),
@@ -132,18 +131,18 @@ impl RegistryState {
         // The linked participants that it concerns have got it already.
         let version = || Version { revision, tree: change.after.clone() };
         for (record, _) in self.linked.values() {
-            record.handle(Event::Passed { version: version(), bytes, bytes_max: 0 });
+            record.handle(Event::Passed { version: version(), bytes });
         }
         if self.known.is_empty() {
             return;
         }
 
-        let (change, bytes_max) = (Arc::new(change), memory::shares().backlog());
+        let change = Arc::new(change);
         for KnownApplication { record, attach, mailbox } in self.known.values() {
             let sides = [&change.before, &change.after];
             let Some(attach) = attach.as_deref().filter(|it| needs_commit(it, sides)) else {
                 let version = Version { revision, tree: change.after.clone() };
-                record.handle(Event::Passed { version, bytes, bytes_max });
+                record.handle(Event::Passed { version, bytes });
                 continue;
             };
 
@@ -154,7 +153,7 @@ impl RegistryState {
                 all.push(Receipt::new(record, revision, Duration::from_millis(attach.deadline_ms)));
             }
 
-            let remark = record.handle(Event::Committed { revision: new, bytes_max });
+            let remark = record.handle(Event::Committed(new));
             if remark == Some(Remark::TooFarBehind) {
                 tracing::warn!(
                     target: LOG_TARGET,

@@ -52,6 +52,7 @@ impl Registry {
         let (earlier, record) = (known.attach.clone(), Arc::clone(&known.record));
         let mailbox = Arc::new(Mailbox::new(&attach, &record));
         record.becomes(ApplicationPresence::Starting);
+        record.handle(Event::Rationed(memory::shares().backlog()));
 
         let kind = HookKind::Application(Arc::clone(&attach));
         let sequence = Sequence::new(kind, Arc::clone(schema), memory::shares().backlog());
@@ -59,6 +60,11 @@ impl Registry {
             // The earlier registration stays, so that the node knows what the device misses.
             record.handle(Event::Withheld { sequence, reason });
         } else {
+            let has_replaced_data = self.file.as_ref().is_some_and(|file| file.has_replaced_data);
+            if has_replaced_data && !record.update(|it| it.is_remembered) {
+                record.handle(Event::HistoryLost);
+            }
+
             known.attach = Some(Arc::clone(&attach));
             known.mailbox = Some(Arc::clone(&mailbox));
             let (terms, instance) = (Terms::of(&attach), attach.instance.clone().or(process));

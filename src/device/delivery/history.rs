@@ -14,6 +14,9 @@ use quorate_model::management::view::NodePhase;
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 
+/// No absent application may hold more, so the count can stop here.
+const MEASURED_BYTES_MAX: usize = 64 << 20;
+
 /// The revisions of running, and the threads that compare them.
 #[derive(Clone)]
 pub(crate) struct RunningHistory {
@@ -42,8 +45,8 @@ impl RunningHistory {
         match inquiry {
             Inquiry::Recall(recall) => Event::Recalled(self.recall(attach, recall).await),
             Inquiry::Outline(version) => Event::Outlined(self.outline(attach, version).await),
-            Inquiry::Pending(version, query) => {
-                Event::PendingFound(version, self.changed_paths(attach, query).await)
+            Inquiry::Pending(mark, query) => {
+                Event::PendingFound(mark, self.changed_paths(attach, query).await)
             }
         }
     }
@@ -52,7 +55,7 @@ impl RunningHistory {
     pub(super) async fn recall(&self, attach: &Arc<Attach>, recall: Recall) -> Recalled {
         let Recall { span: RevisionSpan { first, last }, outline, newest } = recall;
         if !attach.has(ChangePhase::Commit) {
-            return Recalled { versions: Vec::new(), is_complete: true, newest: None };
+            return Recalled { versions: Vec::new(), is_complete: true, newest: None, bytes: 0 };
         }
 
         let (first, last) = match self.renamed_revision(attach, first, outline).await {
@@ -82,7 +85,12 @@ impl RunningHistory {
         found.retain(|it| attach.may_be_concerned(&it.tree, &newest.tree));
         found.reverse();
         let is_behind = !is_complete || !found.is_empty();
-        Recalled { versions: found, is_complete, newest: is_behind.then_some(newest) }
+        let (own, running) = (found.clone(), newest.tree.clone());
+        let measure =
+            move || own.iter().map(|it| it.tree.bytes_beside(&running, MEASURED_BYTES_MAX)).sum();
+        let bytes: usize = self.computations.work(&Arc::from(&*attach.name), measure).await;
+        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
+        Recalled { versions: found, is_complete, newest: is_behind.then_some(newest), bytes }
     }
 
     /// Returns the revision after `held`, if a switch of models has made it without any deletion.

@@ -6,6 +6,7 @@ use crate::application::attach::Attach;
 use crate::application::delivery::{Delivery, Event, StoredConvergence};
 use crate::runtime::lock;
 use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
+use quorate_model::base::ids::Revision;
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -20,12 +21,16 @@ pub(super) struct ApplicationsFile {
     disk: Arc<dyn Disk>,
     lineage: String,
     incarnation: u64,
+    /// True if the device may hold entries of data that this directory has never had.
+    pub(super) has_replaced_data: bool,
     last_write: Mutex<LastWrite>,
 }
 
 #[derive(Default)]
 struct LastWrite {
     content: FileContent,
+    /// The revision of running at that time, unless it was before the start of the agent.
+    revision: Option<Revision>,
     has_failed: bool,
 }
 
@@ -37,12 +42,42 @@ struct FileContent {
     /// The linked participants that have failed, by their names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     linked: BTreeMap<String, StoredConvergence>,
+    /// True if the directory replaces other data. Nobody knows what an application that is not listed has applied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_replaced_data: bool,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct StoredApplication {
     attach: serde_json::Value,
     state: StoredConvergence,
+}
+
+/// The way in which a data directory gets data that do not continue its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Replacement {
+    /// It joins another cluster. The file still lists its applications.
+    OtherHistory,
+    /// It takes the place of a lost one, by a restore or by a join.
+    LostDirectory,
+}
+
+/// Notes that the device may hold entries which are not in the new data. Call this before the directory
+/// gets its new identity.
+///
+/// # Errors
+/// The file could not be written.
+pub(crate) fn note_replacement(disk: &dyn Disk, replacement: Replacement) -> Result<(), DiskError> {
+    let mut content = match read(disk) {
+        Ok(None) if replacement == Replacement::OtherHistory => return Ok(()),
+        Ok(content) => content.unwrap_or_default(),
+        Err(_) => FileContent { has_replaced_data: true, ..FileContent::default() },
+    };
+
+    // No member has this number, so each version of the program takes the revisions for foreign ones.
+    content.incarnation = 0;
+    content.has_replaced_data |= replacement == Replacement::LostDirectory;
+    replace_file(disk, FILE, &serde_json::to_vec(&content).unwrap_or_default())
 }
 
 impl Registry {
@@ -81,22 +116,55 @@ impl Registry {
         }
         lock(&self.state).linked_failures.clone_from(&content.linked);
 
-        let last_write = Mutex::new(LastWrite { content, has_failed: false });
-        self.file = Some(Arc::new(ApplicationsFile { disk, lineage, incarnation, last_write }));
+        let has_replaced_data = content.has_replaced_data;
+        let last_write = Mutex::new(LastWrite { content, ..LastWrite::default() });
+        let file = ApplicationsFile { disk, lineage, incarnation, has_replaced_data, last_write };
+        self.file = Some(Arc::new(file));
+    }
+
+    /// Does the same as `store`, unless the only news are commits that concern no application. After a crash,
+    /// the history shows these, so the stored revision must stay well ahead of its `oldest` one.
+    pub(super) fn store_news(&self, oldest: Revision) {
+        let Some(file) = &self.file else { return };
+        let newest = lock(&self.state).revision().unwrap_or_default();
+        let is_recent = |stored: &Revision| {
+            let middle = oldest.0.midpoint(newest.0);
+            (middle..=newest.0).contains(&stored.0) && self.newest_concern() <= *stored
+        };
+
+        let last_write = lock(&file.last_write);
+        let recent = last_write.revision.filter(is_recent);
+        let is_current = recent.is_some() && self.stored(file, recent) == last_write.content;
+        drop(last_write);
+
+        if !is_current {
+            self.store();
+        }
+    }
+
+    /// Returns the newest revision that has concerned an application.
+    fn newest_concern(&self) -> Revision {
+        let each =
+            self.registered().into_iter().map(|(it, _)| it.device(|it, _| it.newest_concern()));
+        each.max().unwrap_or_default()
     }
 
     /// Writes the file if something has changed. This blocks the thread.
     pub(crate) fn store(&self) {
         let Some(file) = &self.file else { return };
         let mut last_write = lock(&file.last_write);
-        let content = self.stored(file);
+
+        // The revision must be read first: an application may have got a later one, but no earlier one.
+        let revision = lock(&self.state).revision();
+        let content = self.stored(file, revision);
         if content == last_write.content {
+            last_write.revision = revision;
             return;
         }
 
         let bytes = serde_json::to_vec(&content).unwrap_or_default();
         match replace_file(&*file.disk, FILE, &bytes) {
-            Ok(()) => *last_write = LastWrite { content, has_failed: false },
+            Ok(()) => *last_write = LastWrite { content, revision, has_failed: false },
             Err(_) if last_write.has_failed => {}
             Err(error) => {
                 tracing::warn!(
@@ -109,9 +177,8 @@ impl Registry {
         }
     }
 
-    fn stored(&self, file: &ApplicationsFile) -> FileContent {
-        // The revision must be read first: an application may have got a later one, but no earlier one.
-        let newest = lock(&self.state).revision();
+    /// Returns the content of the file while running is at `newest`.
+    fn stored(&self, file: &ApplicationsFile, newest: Option<Revision>) -> FileContent {
         let mut applications = Vec::new();
         for (record, attach) in self.registered() {
             if record.update(|it| it.is_remembered) {
@@ -131,6 +198,7 @@ impl Registry {
             incarnation: file.incarnation,
             applications,
             linked,
+            has_replaced_data: file.has_replaced_data,
         }
     }
 }

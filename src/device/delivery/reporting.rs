@@ -1,6 +1,7 @@
 //! The state of the applications of this node, for the other members and for the operational datastore.
 
 use super::registry::Registry;
+use crate::application::attach::{Attach, ChangePhase};
 use crate::limits::{REPORTED_PATHS_BYTES_MAX, REPORTED_PATHS_MAX};
 use crate::runtime::lock;
 use quorate_model::base::unapplied::{ApplicationReport, Fitness, UnappliedChange, UnappliedPath};
@@ -18,12 +19,16 @@ impl Registry {
     pub(super) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
         let (newest, records) = {
             let state = lock(&self.state);
-            let records = state.with_waits().map(|(record, wait)| (Arc::clone(record), wait));
+            let attach = |name: &str| state.known.get(name).and_then(|it| it.attach.clone());
+            let records = state
+                .with_waits()
+                .map(|(record, wait)| (Arc::clone(record), wait, attach(&record.name)));
             (state.revision().unwrap_or_default(), Vec::from_iter(records))
         };
 
         let (mut reports, mut bytes_left) = (Vec::new(), REPORTED_PATHS_BYTES_MAX);
-        for (record, wait) in records {
+        let mut checks_left = REPORTED_PATHS_BYTES_MAX;
+        for (record, wait, attach) in records {
             let shown = record.shown();
             let fitness = match shown
                 .is_required
@@ -38,6 +43,7 @@ impl Registry {
                 has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
                 unapplied: first_paths(shown.unapplied, &mut bytes_left),
+                checks: attach.map(|it| checked_paths(&it, &mut checks_left)).unwrap_or_default(),
             };
             if report != ApplicationReport::default() {
                 reports.push(ApplicationReport { name: shown.name, ..report });
@@ -75,6 +81,20 @@ impl Registry {
             .map(|path| (path, DeviceMark::NotApplied))
             .collect()
     }
+}
+
+/// Returns the paths of a validator. If they do not fit a report, the root stands for them.
+fn checked_paths(attach: &Attach, bytes_left: &mut usize) -> Vec<String> {
+    if !attach.has(ChangePhase::Validate) && !attach.has(ChangePhase::Prepare) {
+        return Vec::new();
+    }
+
+    let paths = Vec::from_iter(attach.subscriptions.iter().map(|it| it.text.clone()));
+    let Some(left) = bytes_left.checked_sub(paths.iter().map(String::len).sum()) else {
+        return vec!["/".to_owned()];
+    };
+    *bytes_left = left;
+    paths
 }
 
 /// Returns the paths that fit a report. The root stands for the rest.

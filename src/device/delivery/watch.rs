@@ -2,16 +2,19 @@
 //! them, and the file in which the node remembers them.
 
 use super::history::RunningHistory;
+use super::record::ApplicationRecord;
 use super::registry::Registry;
-use crate::application::delivery::Inquiry;
+use crate::application::attach::Attach;
+use crate::application::delivery::{Event, Inquiry};
 use crate::limits::{APPLICATIONS_REPORT_PAUSE_MS, APPLICATIONS_STORE_MS, REPORT_LOOK_MS};
-use crate::runtime::clock;
 use crate::runtime::handle::AgentHandle;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::spawn_blocking;
+use crate::runtime::{clock, memory};
 use quorate_cluster::agent::event::SessionEvent;
 use quorate_cluster::agent::sharing::ShareRequest;
-use quorate_model::base::unapplied::Fitness;
+use quorate_model::base::unapplied::{ApplicationReport, Fitness};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -22,7 +25,7 @@ pub(crate) async fn run(applications: Registry, history: RunningHistory, mut shu
         () = shutdown.requested() => {}
         () = tell_members(&applications, &history.agent) => {}
         () = complete_records(&applications, &history) => {}
-        () = keep_file(&applications) => {}
+        () = keep_file(&applications, &history.agent) => {}
     }
 }
 
@@ -39,7 +42,17 @@ async fn tell_members(applications: &Registry, agent: &AgentHandle) {
             )
         };
 
-        let reports = if is_alone { Vec::new() } else { applications.reports(is_other_stuck) };
+        let mut reports = applications.reports(is_other_stuck);
+        // A single node needs only its validators (PROTOCOL L19).
+        if is_alone {
+            let validator = |it: ApplicationReport| ApplicationReport {
+                name: it.name,
+                checks: it.checks,
+                ..ApplicationReport::default()
+            };
+            reports =
+                reports.into_iter().filter(|it| !it.checks.is_empty()).map(validator).collect();
+        }
         if reports != last_reports {
             let event = SessionEvent::Share(ShareRequest::Applications(reports.clone()));
             // An agent that refuses it takes no part in the cluster any more.
@@ -64,7 +77,9 @@ async fn complete_records(applications: &Registry, history: &RunningHistory) {
         }
 
         let is_switch_near = history.schema.offered.get().is_some();
-        for (record, attach) in applications.registered() {
+        let registered = applications.registered();
+        let bytes_max = share_of_each_absent(&registered);
+        for (record, attach) in registered {
             while let Some(inquiry) = record.with(|it, now| it.next_inquiry(now, is_switch_near)) {
                 // Under a stream of commits, the pending paths are outdated at once.
                 let is_last = matches!(inquiry, Inquiry::Pending(..));
@@ -73,18 +88,25 @@ async fn complete_records(applications: &Registry, history: &RunningHistory) {
                     break;
                 }
             }
+            record.handle(Event::Rationed(bytes_max));
         }
         clock::next_multiple(APPLICATIONS_STORE_MS).await;
     }
 }
 
-async fn keep_file(applications: &Registry) {
+/// All absent applications together may hold as much memory as one backlog.
+fn share_of_each_absent(registered: &[(Arc<ApplicationRecord>, Arc<Attach>)]) -> u64 {
+    let absent = registered.iter().filter(|(record, _)| record.is_absent()).count();
+    memory::shares().backlog() / u64::try_from(absent).unwrap_or(u64::MAX).max(1)
+}
+
+async fn keep_file(applications: &Registry, agent: &AgentHandle) {
     let mut had_any = false;
     loop {
         if std::mem::replace(&mut had_any, applications.has_any()) || had_any {
-            let applications = applications.clone();
+            let (applications, oldest) = (applications.clone(), agent.view().oldest_revision);
             // The write reports its own faults.
-            drop(spawn_blocking(move || applications.store()).await);
+            drop(spawn_blocking(move || applications.store_news(oldest)).await);
         }
 
         let pause = clock::next_multiple(APPLICATIONS_STORE_MS);

@@ -17,9 +17,8 @@ use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
-use crate::service::applications::outcome::Unapplied;
 use crate::service::read::reads::{Answered, ReadOptions};
-use crate::service::write::requests::{NotAccepted, RequestOptions};
+use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::OWN_QUESTION_WAIT_MS;
 use quorate_model::base::ids::Revision;
@@ -75,9 +74,12 @@ fn save_of(params: &str) -> Result<Save, RequestError> {
 }
 
 /// Returns the members of the result of a change.
-fn result_of(unapplied: Option<&Unapplied>) -> serde_json::Map<String, serde_json::Value> {
+fn result_of(accepted: &Accepted) -> serde_json::Map<String, serde_json::Value> {
     let mut result = serde_json::Map::new();
-    if let Some(unapplied) = unapplied {
+    result.extend(
+        accepted.unchecked_by.as_ref().map(|names| ("unchecked-by".to_owned(), json!(names))),
+    );
+    if let Some(unapplied) = &accepted.unapplied {
         result.insert("applied".to_owned(), json!(false));
         result.insert("application".to_owned(), json!(unapplied.applications()));
         result.extend(unapplied.members().map(|members| ("member".to_owned(), json!(members))));
@@ -306,9 +308,10 @@ impl ApplicationUser {
         };
         let accepted = outcome.map_err(NotAccepted::into_first)?;
 
+        let mut result = result_of(&accepted);
+
         // All these leafs are strings in JSON (RFC 7951, 6.1).
         let output = serde_json::Value::from_iter(accepted.output.unwrap_or_default());
-        let mut result = result_of(accepted.unapplied.as_ref());
         result.insert("output".to_owned(), output);
         Ok(json!(result).to_string())
     }
@@ -341,7 +344,7 @@ impl ApplicationUser {
         };
         mailbox.inspect(|mailbox| mailbox.set_editing(None));
         let accepted = outcome.map_err(NotAccepted::into_first)?;
-        Ok(json!(result_of(accepted.unapplied.as_ref())).to_string())
+        Ok(json!(result_of(&accepted)).to_string())
     }
 
     /// Breaks a circle of waits while a request of the application is open. The request may come from

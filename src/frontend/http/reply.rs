@@ -2,7 +2,6 @@
 
 use super::exchange::reply_encoding;
 use super::subscriptions::WebSubscription;
-use crate::service::applications::outcome::Unapplied;
 use crate::service::write::requests::Accepted;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
@@ -104,7 +103,7 @@ impl HttpReply {
 
     /// Adds the header fields that describe a commit.
     pub(super) fn with_commit(self, accepted: Accepted) -> Self {
-        let fields = accepted.unapplied.iter().flat_map(Unapplied::header_fields);
+        let fields = accepted.warning_fields().into_iter();
         let reply = self.with_some("quorate-revision", accepted.revision);
         fields.fold(reply, |reply, (name, value)| reply.with(name, value))
     }

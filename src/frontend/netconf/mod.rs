@@ -252,6 +252,9 @@ impl Conversation<'_> {
             let (members, reason) = (it.members(), it.reason());
             self.machine.not_applied_by(&it.applications(), members.as_deref(), reason.as_deref());
         }
+        if let Ok(Accepted { unchecked_by: Some(validators), .. }) = &result {
+            self.machine.not_checked_by(validators);
+        }
         let reply = match result {
             Ok(Accepted { is_provisional: true, .. }) => self.machine.answered_provisionally(),
             Ok(Accepted { output: Some(elements), .. }) => self.machine.output(&elements),

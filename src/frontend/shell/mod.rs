@@ -449,6 +449,11 @@ impl<'a> ShellSession<'a> {
 
     fn accepted(&mut self, result: Result<Accepted, NotAccepted>) -> ShellResult<Accepted> {
         let accepted = result.map_err(|refusal| ShellStop::Refused(refusal.into_errors()))?;
+        if let Some(validators) = &accepted.unchecked_by {
+            self.complain(format!(
+                "warning: these applications could not check the change: {validators}"
+            ));
+        }
         if let Some(unapplied) = &accepted.unapplied {
             let places = unapplied.places();
             self.complain(format!(

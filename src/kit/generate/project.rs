@@ -36,6 +36,7 @@ const LIBRARY: &[(&str, &str)] = library![
     "rust/src/functions.rs",
     "rust/src/lib.rs",
     "rust/src/limits.rs",
+    "rust/src/losses.rs",
     "rust/src/message.rs",
     "rust/src/runner.rs",
     "rust/src/running_call.rs",

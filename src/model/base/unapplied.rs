@@ -49,6 +49,18 @@ pub struct ApplicationReport {
     pub fitness: Fitness,
     /// The first of its unapplied paths.
     pub unapplied: Vec<UnappliedPath>,
+    /// The paths of its subscriptions, if it validates or prepares changes.
+    pub checks: Vec<String>,
+}
+
+/// The part of such a report that feature level 20 has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BriefReport {
+    name: String,
+    wait_ms: Option<u64>,
+    has_failed: bool,
+    fitness: Fitness,
+    unapplied: Vec<UnappliedPath>,
 }
 
 /// The effect of a required application on the choice of the leader (PROTOCOL L18).
@@ -64,6 +76,19 @@ pub enum Fitness {
     Unfit,
     /// It has not applied this revision for so long that its member should not lead.
     Stuck(Revision),
+}
+
+impl From<ApplicationReport> for BriefReport {
+    fn from(report: ApplicationReport) -> Self {
+        let ApplicationReport { name, wait_ms, has_failed, fitness, unapplied, .. } = report;
+        Self { name, wait_ms, has_failed, fitness, unapplied }
+    }
+}
+
+impl From<BriefReport> for ApplicationReport {
+    fn from(BriefReport { name, wait_ms, has_failed, fitness, unapplied }: BriefReport) -> Self {
+        Self { name, wait_ms, has_failed, fitness, unapplied, ..Self::default() }
+    }
 }
 
 impl UnappliedChange {

@@ -129,6 +129,7 @@ pub fn view() -> View {
     View {
         has_access_control: false,
         has_member_applications: false,
+        oldest_revision: Default::default(),
         copies: Arc::default(),
         changed_bytes: 0,
         misses_commits: false,

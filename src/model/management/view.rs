@@ -9,7 +9,7 @@ use super::pair::PairState;
 use super::split::AddressClaim;
 use crate::attend::AttendTrouble;
 use crate::base::host_keys::HostKeys;
-use crate::base::ids::{Digest, SessionId, SessionKey};
+use crate::base::ids::{Digest, Revision, SessionId, SessionKey};
 use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
@@ -34,6 +34,8 @@ pub struct View {
     pub running: Tree,
     /// The bytes of memory that the last commit has replaced.
     pub changed_bytes: u64,
+    /// The oldest revision whose content the history has.
+    pub oldest_revision: Revision,
     /// Running with the provisional change of this member, if it has one.
     pub provisional: Option<Tree>,
     /// The configuration of all members. `None` if everything is shared.
@@ -234,6 +236,8 @@ pub struct ClusterState {
     pub layout: LayoutPaths,
     /// The names whose node-local data are kept, although they are not those of members.
     pub former_members: Vec<String>,
+    /// The names of the members whose removal the history still has.
+    pub removed_members: Vec<String>,
     /// The alarms of the other connected members, each with the name of its member.
     pub member_alarms: Vec<(String, ReportedAlarm)>,
     /// The same for their applications.

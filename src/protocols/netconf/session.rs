@@ -362,6 +362,13 @@ impl Session {
         }
     }
 
+    /// Lets it say that these validators have not checked its change.
+    pub fn not_checked_by(&mut self, validators: &str) {
+        if let Some(OpenRpc { attributes, .. }) = &mut self.asked {
+            attributes.add_own("unchecked-by", validators);
+        }
+    }
+
     /// Processes the output of the agent for `SessionStep::AskCluster`. `elements` contains names
     /// and texts. Returns the reply, which must be sent.
     pub fn output(&mut self, elements: &[(&'static str, String)]) -> Vec<u8> {

@@ -72,6 +72,8 @@ pub(crate) struct Accepted {
     pub(crate) output: Option<Vec<(&'static str, String)>>,
     /// The applications that have not applied the change, although the ok has waited for them.
     pub(crate) unapplied: Option<Unapplied>,
+    /// The validators that no member could ask about it, separated by spaces.
+    pub(crate) unchecked_by: Option<String>,
 }
 
 /// The reason why a request has no ok.
@@ -82,6 +84,25 @@ pub(crate) enum NotAccepted {
     Errors(Vec<RequestError>),
     /// The agent has ended. The request may still take effect.
     Unanswered,
+}
+
+impl Accepted {
+    /// Returns the header fields of RESTCONF and gNMI about the applications.
+    #[cfg(feature = "http")]
+    pub(crate) fn warning_fields(&self) -> Vec<(&'static str, String)> {
+        let unchecked = self.unchecked_by.clone().map(|names| ("quorate-unchecked", names));
+        self.unapplied.iter().flat_map(Unapplied::header_fields).chain(unchecked).collect()
+    }
+
+    /// Returns the same in one sentence.
+    #[cfg(feature = "gnmi")]
+    pub(crate) fn warning(&self) -> Option<String> {
+        let unchecked = self.unchecked_by.as_ref().map(|names| format!("not checked by {names}"));
+        let facts = Vec::from_iter(
+            unchecked.into_iter().chain(self.unapplied.as_ref().map(Unapplied::summary)),
+        );
+        (!facts.is_empty()).then(|| format!("committed, but {}", facts.join(", and ")))
+    }
 }
 
 impl From<RequestError> for NotAccepted {
@@ -270,7 +291,8 @@ impl ClientSession {
         let mut accepted = Accepted::default();
         match self.ask_and_save(event, save, memory).await? {
             Some(Answer::Ok) => {}
-            Some(Answer::Committed { revision, confirms }) => {
+            Some(Answer::Committed { revision, confirms, unchecked_by }) => {
+                accepted.unchecked_by = unchecked_by;
                 accepted.revision = revision;
                 accepted.confirms = confirms;
             }

@@ -104,11 +104,11 @@ impl Convergence {
                 self.versions = DeviceVersions::default();
                 self.repairs.plan(now, Occasion::Pause);
             }
-            CommitKind::Whole { is_stale, has_partial_loss, .. } => {
+            CommitKind::Whole { is_stale, loss, .. } => {
                 let (terms, revision) = (&self.terms.clone(), after.revision);
                 let error = outcome.error();
                 self.whole_answered(
-                    WholeOutcome { terms, revision, is_stale, is_repair, has_partial_loss, error },
+                    WholeOutcome { terms, revision, is_stale, is_repair, loss, error },
                     paths,
                 );
             }

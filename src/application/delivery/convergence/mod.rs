@@ -24,11 +24,11 @@ use self::schedule::RepairSchedule;
 use self::spared::SparedRevisions;
 use self::unapplied::UnappliedList;
 use self::versions::DeviceVersions;
-use super::event::Recall;
+use super::event::{Recall, Recalled};
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::ChangedPaths;
 use crate::application::changes::WholeAdditions;
-use crate::application::losses::Losses;
+use crate::application::losses::{LossExtent, Losses};
 use crate::application::outline::Outline;
 use crate::limits::REPAIR_PATIENCE_MS;
 use quorate_model::base::ids::Revision;
@@ -68,14 +68,23 @@ pub(crate) struct Convergence {
     restated: Option<(Revision, Option<String>)>,
     unapplied: UnappliedList,
     spared: SparedRevisions,
-    /// The paths between the device and this version, while the application is away or hangs.
-    pending: Option<(Version, ChangedPaths)>,
+    /// The paths between the device and running, while the application is away or hangs.
+    pending: Option<(PendingMark, ChangedPaths)>,
+    /// Counts the calls of `told`.
+    told_count: u64,
     versions: DeviceVersions,
     /// True if the last whole content was stale, so that the leftovers are still there.
     owes_removal: bool,
     repairs: RepairSchedule,
     fitness: FitnessWatch,
     misfit: Option<Misfit>,
+}
+
+/// The moment for which the pending paths are found. It has no tree, which would stay in memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PendingMark {
+    revision: Revision,
+    told_count: u64,
 }
 
 /// The reason why the generated code of an application gets no changes. Each text names the nodes.
@@ -106,7 +115,7 @@ struct OpenCommit {
 #[derive(Debug)]
 enum CommitKind {
     Change { before: Tree },
-    Whole { is_stale: bool, repair: Option<Occasion>, has_partial_loss: bool },
+    Whole { is_stale: bool, repair: Option<Occasion>, loss: LossExtent },
 }
 
 /// The failures since the device was last known to equal running.
@@ -216,6 +225,7 @@ impl Convergence {
         self.spared.remove_from(after.revision);
         self.answered.take_if(|answered| *answered >= after.revision);
         self.behind += 1;
+        self.told_count += 1;
         self.wanted = Some(after);
     }
 
@@ -250,16 +260,16 @@ impl Convergence {
         }
     }
 
-    /// Takes those of these revisions that matter. `newest` is set if it differs from one of them.
-    pub(super) fn recalled(
-        &mut self,
-        found: Vec<Version>,
-        is_complete: bool,
-        newest: Option<Version>,
-    ) {
-        if self.versions.recalled(found, is_complete) && self.wanted.is_none() {
+    /// Takes the answer to `to_recall`.
+    pub(super) fn recalled(&mut self, Recalled { versions, is_complete, newest, bytes }: Recalled) {
+        if self.versions.recalled(versions, is_complete, bytes) && self.wanted.is_none() {
             newest.into_iter().for_each(|newest| self.told(None, newest));
         }
+    }
+
+    /// Returns whether the versions of the absent application are left to the history.
+    pub(super) fn has_released_versions(&self) -> bool {
+        self.versions.is_released()
     }
 
     /// Notes since when the hooks work on a vote, or that they no longer do.
@@ -286,7 +296,7 @@ impl Convergence {
         self.versions.interrupt();
         self.versions.outline = None;
 
-        let has_partial_loss = lost.is_partial;
+        let loss = lost.extent();
         let mut missed = WholeAdditions { lost, ..WholeAdditions::default() };
         if !is_stale {
             let repeated = self.unapplied.to_repeat(&self.terms);
@@ -300,7 +310,7 @@ impl Convergence {
         self.open.push_back(OpenCommit {
             since: now,
             after,
-            kind: CommitKind::Whole { is_stale, repair, has_partial_loss },
+            kind: CommitKind::Whole { is_stale, repair, loss },
         });
         missed
     }

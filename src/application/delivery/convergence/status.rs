@@ -3,7 +3,7 @@
 use super::fitness::Condition;
 use super::unapplied::UnappliedList;
 use super::versions::{DeviceVersions, StoredVersions};
-use super::{CommitKind, Convergence, Failure, Link, Misfit, Occasion, OpenCommit, Version};
+use super::{CommitKind, Convergence, Failure, Link, Misfit, Occasion, OpenCommit, PendingMark};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::planted::{Bug, is_planted};
 use quorate_model::base::ids::Revision;
@@ -45,6 +45,11 @@ impl Convergence {
             unapplied: self.unapplied.clone(),
             overdue: self.overdue.or(self.hanging(now)),
         }
+    }
+
+    /// Returns the newest revision that concerns the application.
+    pub(crate) fn newest_concern(&self) -> Revision {
+        self.told
     }
 
     /// Returns the state of a linked participant for the disk, if it has failed. It starts with the
@@ -164,23 +169,25 @@ impl Convergence {
     pub(in crate::application::delivery) fn pending_needed(
         &self,
         now: Timestamp,
-    ) -> Option<(Version, PathQuery)> {
+    ) -> Option<(PendingMark, PathQuery)> {
         let wanted = self.wanted.as_ref().filter(|_| self.versions.held().next().is_some())?;
-        let is_known = self.pending.as_ref().is_some_and(|(known, _)| known.is(wanted));
+        let mark = PendingMark { revision: wanted.revision, told_count: self.told_count };
+        let is_known = self.pending.as_ref().is_some_and(|(known, _)| *known == mark);
+
         let query = || PathQuery::Pending {
             versions: self.versions.held().map(|it| it.tree.clone()).collect(),
             after: wanted.tree.clone(),
         };
-        (self.is_held_up(now) && !is_known).then(|| (wanted.clone(), query()))
+        (self.is_held_up(now) && !is_known).then(|| (mark, query()))
     }
 
     pub(in crate::application::delivery) fn set_pending(
         &mut self,
-        version: Version,
+        mark: PendingMark,
         mut paths: ChangedPaths,
     ) {
         paths.deletions.iter_mut().for_each(|it| it.text = String::new());
-        self.pending = self.wanted.is_some().then_some((version, paths));
+        self.pending = self.wanted.is_some().then_some((mark, paths));
     }
 
     /// Returns the fitness of a required application. Call this regularly.
@@ -259,7 +266,7 @@ impl Convergence {
             return Vec::new();
         }
 
-        let revision = self.pending.as_ref().map_or(self.told, |(version, _)| version.revision);
+        let revision = self.pending.as_ref().map_or(self.told, |(mark, _)| mark.revision);
         let cause = UnappliedCause::Pending;
         let listed = |path: &String, change| UnappliedPath {
             path: path.clone(),
@@ -275,7 +282,13 @@ impl Convergence {
             all.extend(deletions.iter().map(|it| listed(&it.path, UnappliedChange::Delete)));
             all.extend(others.iter().map(|(path, change)| listed(path, *change)));
         }
-        if all.is_empty() || self.versions.has_gap() || paths.is_some_and(|it| it.has_more_others) {
+        let is_outdated = self.versions.is_released()
+            && self.pending.as_ref().is_some_and(|(mark, _)| mark.told_count < self.told_count);
+        if all.is_empty()
+            || is_outdated
+            || self.versions.has_gap()
+            || paths.is_some_and(|it| it.has_more_others)
+        {
             all.extend(
                 self.terms.roots.iter().map(|it| listed(&it.path, UnappliedChange::Unknown)),
             );

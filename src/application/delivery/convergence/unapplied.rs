@@ -3,6 +3,7 @@
 use super::terms::Terms;
 use crate::application::attach::Leftovers;
 use crate::application::changed_paths::{ChangedPaths, Deletion, TouchedPaths};
+use crate::application::losses::LossExtent;
 use crate::application::message::NamedFailures;
 use crate::application::planted::{Bug, is_planted};
 use crate::limits::{RESENT_BYTES_MAX, UNAPPLIED_PATHS_MAX};
@@ -58,8 +59,7 @@ pub(super) struct WholeOutcome<'a> {
     pub(super) revision: Revision,
     pub(super) is_stale: bool,
     pub(super) is_repair: bool,
-    /// True if it has marked entries as lost of which the device may still have a part.
-    pub(super) has_partial_loss: bool,
+    pub(super) loss: LossExtent,
     pub(super) error: Option<CommitError<'a>>,
 }
 
@@ -257,14 +257,16 @@ impl UnappliedList {
                 self.failed.retain(|path, _| named.paths.contains_key(path));
                 self.add_named(terms, revision, named);
             }
-            // A repair brings nothing new, so the list is still right.
-            Some(None) if outcome.is_repair && self.len() > 0 => {}
+            // Such a repair brings nothing new, so the list is still right.
+            Some(None)
+                if outcome.is_repair && outcome.loss == LossExtent::None && self.has_failures() => {
+            }
             Some(None) => self.add_unknown_failures(terms, revision),
         }
         self.deletions.retain_mut(|it| !it.is_covered(outcome) || it.fails_with(error));
 
         let FoundDeletions { paths, has_gap, is_inherited } = found;
-        if (is_inherited || outcome.has_partial_loss) && terms.skips_unknown_deletions() {
+        if (is_inherited || outcome.loss == LossExtent::Parts) && terms.skips_unknown_deletions() {
             self.failed.iter_mut().for_each(|(path, it)| it.may_exist = !absent.contains(path));
         }
         for inner in paths.inner {

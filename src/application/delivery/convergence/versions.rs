@@ -22,13 +22,15 @@ pub(super) struct DeviceVersions {
     answered: Option<Version>,
     /// Those from before the last whole content, oldest first.
     earlier: Vec<Version>,
-    /// Those from before the start of the agent, until they are fetched from the history.
+    /// Those that only the history has: from before the start of the agent, or released.
     stored: Option<RevisionSpan>,
+    /// True if they took too much memory. They are fetched only when the application is back.
+    is_released: bool,
     /// True if some are lost.
     has_gap: bool,
     /// True if another process has applied them.
     is_inherited: bool,
-    /// The bytes of the changes during the absence of the application.
+    /// The memory of the versions: the changes during the absence of the application.
     outlasted_bytes: u64,
     /// The outline of the only version, if the application was away while a switch of models was near.
     pub(super) outline: Option<Outline>,
@@ -96,12 +98,19 @@ impl DeviceVersions {
     }
 
     /// Takes the stored versions. Returns false if they are here already.
-    pub(super) fn recalled(&mut self, versions: Vec<Version>, is_complete: bool) -> bool {
+    pub(super) fn recalled(
+        &mut self,
+        versions: Vec<Version>,
+        is_complete: bool,
+        bytes: u64,
+    ) -> bool {
         if self.stored.take().is_none() {
             return false;
         }
 
         self.has_gap |= !is_complete;
+        self.is_released = false;
+        self.outlasted_bytes = self.outlasted_bytes.saturating_add(bytes);
         let later = std::mem::take(&mut self.earlier);
         versions.into_iter().chain(later).for_each(|version| self.keep(version));
         true
@@ -136,8 +145,8 @@ impl DeviceVersions {
         self.is_inherited = true;
     }
 
-    /// Counts a change that an absent application misses. Past the limit, the versions would take too
-    /// much memory.
+    /// Counts a change that an absent application misses. Past the limit, only the numbers of the
+    /// versions stay.
     pub(super) fn outlast(&mut self, bytes: u64, bytes_max: u64) {
         self.interrupt();
         if self.earlier.is_empty() {
@@ -146,8 +155,16 @@ impl DeviceVersions {
 
         self.outlasted_bytes = self.outlasted_bytes.saturating_add(bytes);
         if self.outlasted_bytes > bytes_max {
-            self.lose();
+            self.stored = self.stored(None, false).revisions.map(|span| RevisionSpan {
+                last: span.last.map(|last| self.held().map(|it| it.revision).fold(last, Ord::max)),
+                ..span
+            });
+            (self.earlier, self.outlasted_bytes, self.is_released) = (Vec::new(), 0, true);
         }
+    }
+
+    pub(super) fn is_released(&self) -> bool {
+        self.is_released
     }
 
     /// Gives up the versions, so that nobody knows which deletions the device lacks.

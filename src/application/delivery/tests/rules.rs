@@ -232,7 +232,7 @@ fn a_change_that_does_not_concern_the_hooks_is_not_blamed_for_a_later_one() {
     let mut world = world(json!({}), Driver::default());
     let version = Version { revision: Revision(1), ..world.newest() };
     world.history.push(world.history[0].clone());
-    world.handle(Event::Passed { version, bytes: 1, bytes_max: 0 });
+    world.handle(Event::Passed { version, bytes: 1 });
     world.commit(ports([1]));
 
     let device = world.machine.device();
@@ -289,4 +289,25 @@ fn a_repair_holds_votes_back_only_for_a_moment() {
         while world.step() {}
         assert_eq!((world.repairs, world.reserved.last()), (is_decided.into(), Some(&2)));
     }
+}
+
+#[test]
+fn an_absent_application_leaves_large_versions_to_the_history() {
+    let mut world = world(json!({ "leftovers": "send" }), Driver::default());
+    world.commit(ports([1]));
+    world.run_for(0);
+    world.disconnect(false);
+    world.handle(Event::Rationed(1));
+
+    world.commit(ports([2]));
+    world.run_for(0);
+    assert_eq!(listed(&world).len(), 2);
+    world.commit(ports([0]));
+    world.run_for(0);
+    assert!(world.machine.next_inquiry(world.now, false).is_none());
+    assert!(listed(&world).contains(&(UnappliedCause::Pending, UnappliedChange::Unknown)));
+
+    world.connect();
+    world.run_for(0);
+    assert_eq!((world.driver.differences(&ports([0])), listed(&world)), (vec![], vec![]));
 }

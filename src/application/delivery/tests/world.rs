@@ -130,7 +130,7 @@ impl World {
         let change = self.change_to(&content);
         self.history.push((content, change.after.clone()));
         let revision = NewRevision::new(self.newest().revision, Arc::new(change), 1);
-        self.handle(Event::Committed { revision, bytes_max: u64::MAX });
+        self.handle(Event::Committed(revision));
     }
 
     /// Begins the vote on a change, if the hooks may be asked.
@@ -244,11 +244,20 @@ impl World {
         self.handle(Event::Content { content: self.running(), call: None, is_concerned: false });
     }
 
+    /// Replaces the data by a backup of an earlier revision, which has no file about applications.
+    pub(super) fn restore(&mut self, at: usize) {
+        self.disconnect(true);
+        self.history.push(self.history[at].clone());
+        self.machine = Delivery::default();
+        self.handle(Event::HistoryLost);
+        self.connect();
+    }
+
     fn recall(&self, Recall { span: RevisionSpan { first, last }, newest, .. }: Recall) -> Event {
         let all = (0..self.history.len()).map(|at| self.version(at));
         let is_held = |it: &Version| (first..=last.unwrap_or(it.revision)).contains(&it.revision);
         let versions = all.filter(is_held).collect();
-        Event::Recalled(Recalled { versions, is_complete: true, newest: Some(newest) })
+        Event::Recalled(Recalled { versions, is_complete: true, newest: Some(newest), bytes: 0 })
     }
 
     /// Sends the next request, or takes the answer to an open one. Returns false if neither can happen.
@@ -355,8 +364,8 @@ impl World {
         while let Some(inquiry) = self.machine.next_inquiry(self.now, false) {
             self.handle(match inquiry {
                 Inquiry::Recall(recall) => self.recall(recall),
-                Inquiry::Pending(version, query) => {
-                    Event::PendingFound(version, query.run(&self.schema, &self.attach))
+                Inquiry::Pending(mark, query) => {
+                    Event::PendingFound(mark, query.run(&self.schema, &self.attach))
                 }
                 Inquiry::Outline(_) => panic!("no switch of models is near"),
             });

@@ -142,6 +142,6 @@ pub(in crate::agent) fn roll_back_when_due(around: &mut Surroundings) {
     };
     if let Some(undone) = undone(around) {
         // If the entry cannot be proposed now, the leader tries again later.
-        decide(around, &asked, undone, Some(step));
+        decide(around, &asked, undone, Some(step), None);
     }
 }

@@ -20,6 +20,7 @@ mod silence;
 mod stuck;
 mod subjects;
 mod transactions;
+mod unchecked;
 mod vote_ends;
 mod votes;
 

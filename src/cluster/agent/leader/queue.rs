@@ -15,6 +15,7 @@ use crate::limits::TX_QUEUE_MAX;
 use crate::replication::confirmed::ConfirmedStep;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::policy::Policy;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A request that waits until the queue opens.
@@ -105,7 +106,7 @@ impl LeaderRole {
         if !evaluated.faults.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
             self.abort(around, asked.txid(), evaluated.faults.clone());
         } else if voters.is_empty() {
-            self.decide_change(around, attempt.asked, evaluated, step);
+            self.decide_change(around, attempt.asked, evaluated, (step, &BTreeSet::new()));
         } else {
             if asked.test_only {
                 self.decisions.prove_beside_vote(asked.txid());

@@ -13,17 +13,21 @@ use crate::agent::leader::duties::judge_confirmed;
 use crate::agent::leader::named::{ByName, look_up};
 use crate::agent::leader::proposals::{propose, propose_knowing, to_decide_on};
 use crate::agent::leader::subjects::{evaluation_on_head, stands, subject, undone};
+use crate::agent::leader::unchecked::unchecked_validators;
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::Surroundings;
 use crate::logging;
 use crate::replication::confirmed::ConfirmedStep;
 use crate::replication::entry::{Body, Decision};
+use crate::replication::history_marks::with_unchecked;
+use crate::replication::state::State;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::RequestError;
 use quorate_model::nacm::write::WriteDenied;
 use quorate_model::yang::path::InstancePath;
 use smol_str::SmolStr;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The result of an attempt to propose an evaluated change.
@@ -181,14 +185,14 @@ impl LeaderRole {
         around: &mut Surroundings,
         asked: LeaderRequest,
         evaluated: Arc<Evaluated>,
-        step: Option<ConfirmedStep>,
+        (step, voted): (Option<ConfirmedStep>, &BTreeSet<String>),
     ) -> bool {
         let txid = asked.txid();
         if asked.test_only {
             self.unchanged(around, txid);
             return false;
         }
-        match decide(around, &asked, evaluated, step) {
+        match decide(around, &asked, evaluated, step, Some(voted)) {
             Decided::Proposed => {
                 around.notices.push(Notice::Proposed(txid));
                 return true;
@@ -205,12 +209,14 @@ impl LeaderRole {
     }
 }
 
-/// Proposes an evaluated change, if the head has not changed since the evaluation.
+/// Proposes an evaluated change, if the head has not changed since the evaluation. `voted` has the
+/// applications that have taken part in its vote, if it could be refused.
 pub(super) fn decide(
     around: &mut Surroundings,
     asked: &LeaderRequest,
     evaluated: Arc<Evaluated>,
     step: Option<ConfirmedStep>,
+    voted: Option<&BTreeSet<String>>,
 ) -> Decided {
     assert!(evaluated.faults.is_empty(), "only valid changes are decided");
     let Some(head) = to_decide_on(around) else { return Decided::Lost };
@@ -239,6 +245,9 @@ pub(super) fn decide(
     if is_unchanged && step.is_none() && (is_reader || asked.head.transaction.is_none()) {
         return Decided::Unchanged;
     }
+
+    // Applications are never asked about the first configuration.
+    let comment = marked_comment(around, (head, asked), &evaluated, voted.filter(|_| !is_first));
     let origin = SmolStr::new(head.name_of(asked.txid().incarnation));
     let has_layout = head.running.layout().is_some();
     // Avoid a copy if nothing else needs the result any more: it is large if the change is
@@ -257,7 +266,7 @@ pub(super) fn decide(
         time: around.head.log_time(around.now),
         view: member.clone().filter(|member| *member != origin),
         origin,
-        comment: asked.comment.clone(),
+        comment,
         diff: difference.bytes.into(),
         empties_candidate: asked.empties_candidate,
     };
@@ -285,4 +294,20 @@ pub(super) fn decide(
             Decided::Refused(fault::not_proposed(&error))
         }
     }
+}
+
+/// Returns the comment of a decision, which also names the validators that have not voted (PROTOCOL L19).
+fn marked_comment(
+    around: &Surroundings,
+    (head, asked): (&State, &LeaderRequest),
+    evaluated: &Evaluated,
+    voted: Option<&BTreeSet<String>>,
+) -> Option<String> {
+    // Nobody can refuse the end of a confirmed commit.
+    let is_undone = asked.content.change().is_some_and(RequestedChange::undoes);
+    let voted = voted.filter(|_| !is_undone && asked.session().is_some());
+
+    let changed = &evaluated.difference.paths;
+    let unchecked = voted.map(|voted| unchecked_validators(around, head, changed, voted));
+    with_unchecked(asked.comment.as_deref(), &unchecked.unwrap_or_default())
 }

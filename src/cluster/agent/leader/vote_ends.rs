@@ -116,7 +116,7 @@ impl LeaderRole {
         }
 
         let agreed = self.votes.take_agreed(number);
-        if self.decide_change(around, agreed.asked, agreed.evaluated, step) {
+        if self.decide_change(around, agreed.asked, agreed.evaluated, (step, &agreed.voted)) {
             self.votes.was_proposed(agreed.slot);
         } else {
             self.votes.was_dropped(around, agreed.slot);

@@ -135,6 +135,14 @@ impl Applications {
         names.filter(|name| self.missing().all(|(missing, _)| missing != *name)).cloned().collect()
     }
 
+    /// Returns the names of the applications with these numbers that vote.
+    pub(super) fn voting_among(&self, numbers: &[u32]) -> impl Iterator<Item = String> {
+        let attached = numbers.iter().filter_map(|number| self.attached.get(number));
+        attached
+            .filter(|it| it.presence == Attendance::Voting)
+            .map(|it| it.registration.name.clone())
+    }
+
     /// Records the answer to a call, if it was a call to an application. `awaited` is this call if
     /// a question still waits for it.
     pub(super) fn answered(&mut self, now: Now, call: CallId, awaited: Option<CallId>) {

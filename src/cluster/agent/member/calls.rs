@@ -12,7 +12,7 @@ use crate::agent::member::participants::{
 };
 use crate::agent::member::questions::send_verdict;
 use crate::agent::surroundings::Surroundings;
-use crate::level::SAFE_UPDATES;
+use crate::level::{DEVICE_HEALTH, SAFE_UPDATES};
 use crate::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
 use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
 use crate::rules::Rule;
@@ -138,6 +138,10 @@ impl MemberRole {
                 answering.turnout.present =
                     participants.applications.present_among(&answering.voters);
             }
+            if around.state.level >= DEVICE_HEALTH || around.peers.alone {
+                let voting = participants.applications.voting_among(&answering.voters);
+                answering.turnout.present.extend(voting);
+            }
         }
         !self.refuse_for_missing(around, slot)
     }
@@ -195,9 +199,14 @@ impl MemberRole {
             }
             Some(_) | None => linked,
         };
-        let Some(participant) = participant else { return false };
         let Some(answering) = participants.answering.get_mut(&slot) else {
             unreachable!("voters are called only for open questions")
+        };
+        let Some(participant) = participant else {
+            if let Some(gone) = participants.applications.attached.get(&voter) {
+                answering.turnout.present.remove(&gone.registration.name);
+            }
+            return false;
         };
         let question = &answering.question;
         let origin =

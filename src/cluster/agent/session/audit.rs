@@ -118,7 +118,8 @@ impl SessionRole {
 
         let line = around.state.history.iter().rev().find(|line| line.revision == revision);
         let source = txid.and_then(|txid| self.source_of(txid));
-        let (comment, _) = history_marks::split(line.and_then(|line| line.comment.as_deref()));
+        let stored = line.and_then(|line| line.comment.as_deref());
+        let (comment, _) = history_marks::split(stored);
         tracing::info!(
             target: AUDIT,
             user = line.map(|line| line.user.as_str()).filter(|user| !user.is_empty()),
@@ -129,6 +130,7 @@ impl SessionRole {
             operation = source.map(|source| source.operation),
             comment,
             result = "ok",
+            unchecked_by = history_marks::unchecked(stored),
             paths = paths(),
             "change committed"
         );

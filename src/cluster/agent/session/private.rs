@@ -11,6 +11,7 @@ use crate::agent::status::pending_commit;
 use crate::agent::surroundings::Surroundings;
 use crate::replication::confirmed::{CommitParameters, NotYours};
 use crate::replication::entry::Body;
+use crate::replication::history_marks;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::management::request::{
     MayEnd, RevisionName, Transaction, TransactionKind, family_of,
@@ -124,10 +125,7 @@ impl SessionRole {
                 .map(|it| it.revision),
         };
         let found = revision.and_then(|it| Some(Answer::Earlier(it, around.state.recall(it)?)));
-        let (oldest, newest) = (
-            kept.facts().next().map_or(around.state.revision, |it| it.revision),
-            around.state.revision,
-        );
+        let (oldest, newest) = (around.state.oldest_revision(), around.state.revision);
         let error = fault::invalid_value(format!(
             "this node keeps only the revisions from {oldest} to {newest}"
         ));
@@ -143,5 +141,15 @@ pub(super) fn transaction_answer(
     asked.session().filter(|_| !matches!(asked.content, RequestContent::Control(_)))?;
     let (revision, confirms) =
         (around.state.outcomes.get(&asked.txid()).copied(), *confirms == Some(true));
-    (revision.is_some() || confirms).then_some(Answer::Committed { revision, confirms })
+
+    let mut lines =
+        around.state.history.iter().rev().take_while(|it| Some(it.revision) >= revision);
+    let line = revision.and_then(|_| lines.find(|line| line.txid == Some(asked.txid())));
+    let unchecked_by =
+        history_marks::unchecked(line.and_then(|it| it.comment.as_deref())).map(str::to_owned);
+    (revision.is_some() || confirms).then_some(Answer::Committed {
+        revision,
+        confirms,
+        unchecked_by,
+    })
 }

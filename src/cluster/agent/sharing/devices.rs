@@ -22,8 +22,14 @@ impl KnownDevices {
             .collect()
     }
 
+    /// Returns whether an application of another member can matter after a change is committed.
     pub(in crate::agent) fn has_others(&self) -> bool {
-        self.others.values().any(|all| !all.is_empty())
+        self.others.values().flatten().any(|it| {
+            it.wait_ms.is_some()
+                || it.has_failed
+                || !it.unapplied.is_empty()
+                || it.fitness != Fitness::Irrelevant
+        })
     }
 
     /// Returns the required applications of this member that are stuck, each with its revision.
@@ -48,7 +54,14 @@ impl KnownDevices {
         !self.is_unfit(member) && self.stuck().all(has_applied)
     }
 
-    fn of(&self, member: Incarnation) -> impl Iterator<Item = &ApplicationReport> {
+    pub(in crate::agent) fn own(&self) -> &[ApplicationReport] {
+        &self.own
+    }
+
+    pub(in crate::agent) fn of(
+        &self,
+        member: Incarnation,
+    ) -> impl Iterator<Item = &ApplicationReport> {
         self.others.get(&member).into_iter().flatten()
     }
 }

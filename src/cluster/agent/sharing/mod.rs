@@ -223,6 +223,10 @@ impl Sharing {
         match message {
             SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
             SharedMessage::DeviceReport(serial, it, applications) => {
+                let applications = applications.into_iter().map(Into::into).collect();
+                self.heard(around, from, SharedMessage::HealthReport(serial, it, applications));
+            }
+            SharedMessage::HealthReport(serial, it, applications) => {
                 self.reports.heard(around, from, serial, it);
                 self.reports.heard_applications(around, from, serial, applications);
             }

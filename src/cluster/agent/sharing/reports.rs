@@ -3,7 +3,7 @@
 use super::ShareContext;
 use super::audience::Audience;
 use super::devices::KnownDevices;
-use crate::level::CONVERGENCE;
+use crate::level::{CONVERGENCE, DEVICE_HEALTH, FeatureLevel};
 use crate::replication::shared::{Serial, SharedMessage};
 use crate::replication::state::State;
 use crate::rules::Rule;
@@ -21,6 +21,8 @@ pub(super) struct ReportExchange {
     /// The serial of the own report. `None` until this node has stated its alarms.
     serial: Option<Serial>,
     audience: Audience,
+    /// The feature level at the last look.
+    told_at: FeatureLevel,
 }
 
 /// The reports at one moment. A copy is cheap.
@@ -106,6 +108,10 @@ impl ReportExchange {
         if around.repeats && around.rules.hold(Rule::ReportsAgain) {
             self.audience.repeat();
         }
+        // The reports of the new level say more, and must not wait for their repetition.
+        if std::mem::replace(&mut self.told_at, around.state.level) != around.state.level {
+            self.audience.forget_all();
+        }
         self.forget_absent(around);
         self.tell(around);
     }
@@ -123,8 +129,11 @@ impl ReportExchange {
         let Some(serial) = self.serial.filter(|_| around.may_send()) else { return };
         for to in self.audience.take_untold(around.connected) {
             let report = MemberReport::clone(&self.known.own);
-            let message = if around.state.level >= CONVERGENCE {
-                SharedMessage::DeviceReport(serial, report, Vec::clone(&self.devices.own))
+            let applications = self.devices.own.iter().cloned();
+            let message = if around.state.level >= DEVICE_HEALTH {
+                SharedMessage::HealthReport(serial, report, applications.collect())
+            } else if around.state.level >= CONVERGENCE {
+                SharedMessage::DeviceReport(serial, report, applications.map(Into::into).collect())
             } else {
                 SharedMessage::Report(serial, report)
             };
@@ -199,6 +208,7 @@ mod tests {
     #[test]
     fn a_change_is_told_to_all_and_repeated_to_one_but_never_to_an_earlier_version() {
         let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
+        exchange.look(&mut bench.around(), Vec::new());
         exchange.set_alarms(&mut bench.around(), report("a").alarms);
         assert_eq!(bench.sent().len(), 2);
         exchange.look(&mut bench.around(), Vec::new());

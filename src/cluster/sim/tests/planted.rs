@@ -246,6 +246,7 @@ fn planted_bugs_of_sharing_are_detected() {
         ("copy-on-majority", 1012, "S41"),
         ("push-outranks-adoption", 1012, "S41"),
         ("successor-has-applied", 1012, "S51"),
+        ("unchecked-named", 1012, "S53"),
     ] {
         notices(rule, 3, seed, &[by]);
     }

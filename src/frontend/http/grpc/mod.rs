@@ -13,7 +13,6 @@ use crate::limits::HTTP_HEAD_BYTES_MAX;
 use crate::runtime::admission::MemoryAccount;
 use crate::runtime::lock;
 use crate::runtime::tasks::boxed;
-use crate::service::applications::outcome::Unapplied;
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -123,7 +122,7 @@ async fn begin(
         session,
         responses,
         is_stale: false.into(),
-        unapplied: Mutex::default(),
+        warnings: Mutex::default(),
     };
 
     let input = if method == Method::Subscribe {
@@ -162,7 +161,7 @@ struct GnmiCall {
     /// True if the call has read data that may lack acknowledged changes.
     is_stale: AtomicBool,
     /// The applications that have not applied a Set.
-    unapplied: Mutex<Option<Unapplied>>,
+    warnings: Mutex<Vec<(&'static str, String)>>,
 }
 
 /// Returns the error behind a Set that has failed before it became a request, as far as its code tells.
@@ -192,7 +191,7 @@ impl GnmiCall {
             }
         };
 
-        for (name, text) in lock(&self.unapplied).iter().flat_map(Unapplied::header_fields) {
+        for (name, text) in std::mem::take(&mut *lock(&self.warnings)) {
             if let Ok(value) = utf8_percent_encode(&text, CONTROLS).to_string().parse() {
                 status.metadata_mut().insert(name, value);
             }

@@ -7,8 +7,8 @@ use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
 use crate::runtime::{clock, lock};
-use crate::service::applications::outcome::Unapplied;
 use crate::service::write::candidate::PrivateCandidate;
+use crate::service::write::requests::Accepted;
 use crate::service::write::requests::RequestOptions;
 use crate::service::write::resources::for_writer;
 use bytes::Bytes;
@@ -70,10 +70,10 @@ impl GnmiCall {
         }
 
         let mut attempts = self.session.attempts();
-        let unapplied = loop {
+        let accepted = loop {
             attempts.begin().await.map_err(|error| self.status(error))?;
             match self.commit(&plan, size).await {
-                Ok(unapplied) => break unapplied,
+                Ok(accepted) => break accepted,
                 // After a conflict with another commit, the Set is repeated on the new data.
                 Err(status) if status.code() == Code::Aborted => {}
                 // A user without the right to write may still be allowed to change their password.
@@ -81,7 +81,7 @@ impl GnmiCall {
                     if status.code() == Code::PermissionDenied && size == SetSize::Short =>
                 {
                     match Box::pin(self.set_own_password(&plan)).await {
-                        Some(Ok(())) => break None,
+                        Some(Ok(())) => break Accepted::default(),
                         Some(Err(error)) => return Err(self.status(error)),
                         None => return Err(status),
                     }
@@ -90,9 +90,8 @@ impl GnmiCall {
             }
         };
 
-        let warning = unapplied.as_ref().map(|it| format!("committed, but {}", it.summary()));
-        *lock(&self.unapplied) = unapplied;
-        Ok(plan.response(clock::event_time(), warning))
+        *lock(&self.warnings) = accepted.warning_fields();
+        Ok(plan.response(clock::event_time(), accepted.warning()))
     }
 
     /// Returns `None` unless the Set does nothing but change the password of its user.
@@ -118,11 +117,7 @@ impl GnmiCall {
     }
 
     /// Makes one attempt to commit a Set.
-    async fn commit(
-        &self,
-        plan: &Arc<SetPlan>,
-        size: SetSize,
-    ) -> Result<Option<Unapplied>, Status> {
+    async fn commit(&self, plan: &Arc<SetPlan>, size: SetSize) -> Result<Accepted, Status> {
         let session = &self.session;
         let cluster =
             session.check("commit").await.map_err(|error| self.status(for_writer(error)))?;
@@ -150,7 +145,7 @@ impl GnmiCall {
             ..RequestOptions::new(Save::Yes)
         };
         match session.request(Incoming::unmarked(request), options).await {
-            Ok(accepted) => Ok(accepted.unapplied),
+            Ok(accepted) => Ok(accepted),
             Err(refusal) => Err(status_of(session.schema(), &refusal.into_errors())),
         }
     }

@@ -53,8 +53,10 @@ async function commit(comment, seconds) {
   const reason = headers.get("Quorate-Unapplied-Reason");
   const members = headers.get("Quorate-Unapplied-Member");
   const place = members ? ` on ${members}` : "";
+  const unchecked = headers.get("Quorate-Unchecked");
+  if (unchecked) toast(notice("warning", `Committed, but not checked by ${unchecked}.`));
   if (unapplied) toast(notice("warning", `Committed, but not applied by ${unapplied}${place}${reason ? `: ${reason}` : "."}`));
-  else if (seconds === 0) toast(notice("good", `Committed as revision ${revision}.`));
+  else if (seconds === 0 && !unchecked) toast(notice("good", `Committed as revision ${revision}.`));
 }
 
 /** @param {import("./staged.js").Staged} source */

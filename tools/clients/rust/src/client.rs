@@ -88,6 +88,9 @@ pub struct EditOutcome {
     /// The names of their members, in a cluster.
     #[serde(rename = "member")]
     pub not_applied_on: Option<String>,
+    /// The names of the validators that no member could ask about the change.
+    #[serde(rename = "unchecked-by")]
+    pub unchecked_by: Option<String>,
 }
 
 #[derive(Serialize)]

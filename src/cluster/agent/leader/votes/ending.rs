@@ -27,6 +27,8 @@ use std::sync::Arc;
 pub(in crate::agent::leader) struct AgreedChange {
     pub(in crate::agent::leader) asked: LeaderRequest,
     pub(in crate::agent::leader) evaluated: Arc<Evaluated>,
+    /// The names of the applications that have taken part on some member.
+    pub(in crate::agent::leader) voted: BTreeSet<String>,
     pub(in crate::agent::leader) slot: ClosedSlot,
 }
 
@@ -118,6 +120,7 @@ impl Votes {
         AgreedChange {
             asked: slot.attempt.asked,
             evaluated: slot.evaluated,
+            voted: slot.turnouts.into_values().flat_map(|turnout| turnout.present).collect(),
             slot: ClosedSlot { number, above, asked: slot.asked },
         }
     }

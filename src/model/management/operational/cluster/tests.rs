@@ -142,6 +142,7 @@ fn leader() -> ClusterState {
         exceeded_safe_memory: None,
         attend_trouble: None,
         member_applications: Vec::new(),
+        removed_members: Vec::new(),
         held_addresses: None,
         address_claim: Default::default(),
         keeps_data: false,

@@ -30,7 +30,7 @@ mod settings;
 mod sites;
 mod slow_disks;
 mod slow_links;
-mod takeover;
+pub(crate) mod takeover;
 mod versions;
 
 use crate::support::cluster::Cluster;

@@ -2,6 +2,7 @@
 
 use super::plant::{self, PORT, ports, set, steps, unapplied};
 use crate::backup::back_up;
+use crate::cluster::takeover::take_over;
 use crate::earlier_versions::copy_data;
 use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
@@ -76,6 +77,44 @@ fn a_node_that_replaces_a_lost_volume_names_the_subscription_but_no_other_join_d
         }
         cluster.join_again(2, 0);
         assert_eq!(has_unknown_leftovers(&cluster.nodes[2].agent), is_lost);
+    }
+}
+
+#[test]
+fn each_member_that_has_lost_its_data_before_a_restore_names_the_subscription() {
+    let mut cluster = Cluster::start_like(2, &plant::settings());
+    set(&mut cluster.session(0), "lan lan/a1");
+    let (backup, _) = back_up(&cluster.nodes[0].agent);
+    cluster.nodes.iter_mut().for_each(|node| node.agent.kill());
+
+    plant::restore(&cluster.nodes[0].agent, &backup);
+    cluster.nodes[0].agent.run();
+    fs::remove_dir_all(cluster.nodes[1].agent.path("data")).unwrap();
+    cluster.join_again(1, 0);
+    assert!(has_unknown_leftovers(&cluster.nodes[1].agent));
+}
+
+#[test]
+fn after_a_takeover_the_members_get_their_missed_deletions_and_raise_nothing() {
+    let mut cluster = Cluster::start_like(2, &plant::settings());
+    set(&mut cluster.session(0), "lan lan/a1 lan/a2");
+    cluster.await_same_data();
+    let params = |instance: &str| json!({ "leftovers": "send", "instance": instance });
+    let _sockets = [0, 1].map(|node| ports(&cluster.nodes[node].agent, params("first")));
+    for node in &cluster.nodes {
+        eventually("the file", || node.agent.path("data/applications.json").exists().then_some(()));
+    }
+
+    cluster.nodes[1].agent.kill();
+    take_over(&cluster.nodes[0], &["takeover", "--lost", "node-1"]);
+    set(&mut cluster.session(0), "lan lan/a1");
+    cluster.join_again(1, 0);
+
+    for node in &cluster.nodes {
+        let (_socket, whole) = ports(&node.agent, params("second"));
+        assert_eq!(steps(&whole), "-a2 +a1");
+        await_listed(&node.agent, "ports", "presence", "present".into());
+        assert_eq!(unapplied(&node.agent), [""; 0]);
     }
 }
 

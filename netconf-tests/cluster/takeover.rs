@@ -12,7 +12,7 @@ const WITHOUT_OTHERS: [&str; 5] = ["takeover", "--lost", "node-1", "--lost", "no
 
 /// Takes over as soon as that is possible. Returns the output.
 #[track_caller]
-pub(super) fn take_over(node: &Node, words: &[&str]) -> String {
+pub(crate) fn take_over(node: &Node, words: &[&str]) -> String {
     let revision = || node.status()["revision"].clone();
     eventually("the plan", || {
         let output = node.try_cluster_command(words);

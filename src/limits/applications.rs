@@ -113,3 +113,5 @@ pub(crate) const APPLICATIONS_STORE_MS: u64 = 1_000;
 pub(crate) const REPORTED_PATHS_BYTES_MAX: usize = 32 << 10;
 /// Milliseconds between two reports about applications, at least.
 pub(crate) const APPLICATIONS_REPORT_PAUSE_MS: u64 = 20;
+/// The revisions of a confirmed commit by which its confirmation is judged. With more, each failure counts.
+pub(crate) const CONFIRMED_REVISIONS_MAX: u64 = 16;

@@ -21,6 +21,7 @@ use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
 use quorate_cluster::level::{self, FeatureLevel};
+use quorate_cluster::replication::limits::REVISION_JUMP;
 use quorate_cluster::storage::MemberIdentity;
 use quorate_model::base::advice::TOKEN_REFUSED;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
@@ -79,6 +80,8 @@ pub(crate) struct Joined {
     pub(crate) members: MemberList,
     /// True if the history of the cluster has an earlier member with the name of this node.
     pub(crate) replaces_member: bool,
+    /// True if the revisions of the cluster have jumped, as at each takeover with a configuration.
+    pub(crate) has_jumped: bool,
 }
 
 /// The reason why a node has not joined, or does not know whether it has.
@@ -254,8 +257,8 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
             // Earlier programs send less of this rest.
             let (learners, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
             grant.members.learners = learners;
-            let replaces_member = postcard::from_bytes(rest).unwrap_or(false);
-            Ok(Joined { replaces_member, ..joined(*grant, key, random::number()?) })
+            let (replaces_member, has_jumped) = postcard::from_bytes(rest).unwrap_or_default();
+            Ok(Joined { replaces_member, has_jumped, ..joined(*grant, key, random::number()?) })
         }
         Ok((JoinReply::Granted(_), _)) => {
             let source = io::Error::other("the member does not know the token");
@@ -312,6 +315,7 @@ async fn check_address(address: &str, greeting: Digest) -> Result<(), String> {
 fn joined(grant: JoinGrant, key: MemberKey, nonce: u64) -> Joined {
     Joined {
         replaces_member: false,
+        has_jumped: false,
         credentials: key.certified(grant.certificate, grant.authority),
         identity: MemberIdentity {
             cluster: grant.cluster,
@@ -458,8 +462,10 @@ pub(super) async fn admit(
     };
     let is_granted = matches!(reply, JoinReply::Granted(_));
     let replaces_member = is_granted && agent.view().cluster.removed_members.contains(&full_name);
+    let has_jumped = is_granted && agent.view().cluster.revision >= REVISION_JUMP;
     // Postcard only fails for sequences of unknown length, and the reply contains none.
-    let reply = postcard::to_stdvec(&(reply, learners, replaces_member)).unwrap_or_default();
+    let reply =
+        postcard::to_stdvec(&(reply, learners, replaces_member, has_jumped)).unwrap_or_default();
     match frame::write(&mut stream, &reply, STEP_TIMEOUT).await {
         Ok(()) => {}
         Err(error) if is_granted => {

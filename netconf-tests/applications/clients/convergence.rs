@@ -225,6 +225,18 @@ impl Plant {
                 is_applied(node, &format!("lan/y{}", slots.next()?)).then_some(())
             });
         }
+
+        // A confirmation is judged by the change that it confirms.
+        let mut session = self.cluster.session(0);
+        let mut is_confirmed_plainly = |words: &str| {
+            session.edit("candidate", &plant::plant(words)).ok();
+            session.ok("<commit><confirmed/></commit>");
+            !session.request("<commit/>").raw.contains("applied=")
+        };
+        eventually("a plain confirmation", || {
+            is_confirmed_plainly(&format!("lan/y{}", slots.next()?)).then_some(())
+        });
+        assert!(!is_confirmed_plainly("wan wan/x8"));
         fs::remove_file(fault).unwrap();
     }
 

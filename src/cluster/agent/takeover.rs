@@ -11,6 +11,7 @@ use crate::level::{ONE_DEVICE, ROLES};
 use crate::limits::TAKEOVER_WAIT_MS;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use crate::replication::fork::{Fork, content_digest, is_ahead};
+use crate::replication::history_marks::new_beginning;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::{Member, State};
 use crate::replication::takeover::{Follower, Takeover};
@@ -138,7 +139,7 @@ impl Agent {
             let followers = invite_followers(&mut self.around, random);
             let (survivor, name) =
                 (self.around.parameters.incarnation, SmolStr::new(self.around.own_name()));
-            let comment = format!("takeover by {name}, without {}", lost.join(", "));
+            let comment = new_beginning(&format!("takeover by {name}"), lost);
             let random =
                 u64::try_from(u128::from_le_bytes(random) >> u64::BITS).unwrap_or_default();
             let takeover = Takeover {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 const PREFIX: &str = " [confirmed commit: ";
 const UNCHECKED: &str = " [unchecked by: ";
+const WITHOUT: &str = ", without ";
 const MARKS: [&str; 4] = ["started", "extended", "confirmed", "cancelled"];
 
 pub(super) fn marked(comment: Option<&str>, step: Option<&ConfirmedStep>) -> Option<String> {
@@ -58,14 +59,24 @@ pub(super) fn removal(member: &str) -> String {
     format!("member {member} was removed")
 }
 
-/// Returns the names in these comments. Unlike a commit, a removal makes no revision.
+/// Returns the comment for a takeover or a restore, which ends the membership of the `lost` ones.
+pub fn new_beginning(cause: &str, lost: &[String]) -> String {
+    if lost.is_empty() { cause.to_owned() } else { format!("{cause}{WITHOUT}{}", lost.join(", ")) }
+}
+
+/// Returns the names in both kinds of comment. Unlike a commit, a removal makes no revision, and a new
+/// beginning has no transaction.
 pub(crate) fn removed_members(state: &State) -> Vec<String> {
     let pairs = state.history.iter().zip(state.history.iter().skip(1));
     let notes = pairs.filter(|(before, line)| before.revision == line.revision);
-    let name = |comment: &str| {
-        Some(comment.strip_prefix("member ")?.strip_suffix(" was removed")?.to_owned())
-    };
-    notes.filter_map(|(_, line)| name(line.comment.as_deref()?)).collect()
+    let removed = notes.filter_map(|(_, line)| {
+        line.comment.as_deref()?.strip_prefix("member ")?.strip_suffix(" was removed")
+    });
+
+    let beginnings = state.history.iter().filter(|line| line.txid.is_none());
+    let lists = beginnings.filter_map(|line| line.comment.as_deref()?.split_once(WITHOUT));
+    let lost = lists.flat_map(|(_, names)| names.split(", "));
+    removed.chain(lost).map(str::to_owned).collect()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use quorate_model::base::web_logins::SignOutLimits;
 /// Commits in the history.
 pub(crate) const HISTORY_MAX: usize = 1000;
 /// At a takeover, the revision rises by a random multiple of this number, up to its square.
-pub(crate) const REVISION_JUMP: u64 = 1_000_000;
+pub const REVISION_JUMP: u64 = 1_000_000;
 /// Seconds for which the cluster remembers the names that clients give to their changes
 /// (`transaction-id`).
 pub(crate) const NAMES_KEPT_S: u64 = 600;

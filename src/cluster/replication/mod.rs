@@ -10,7 +10,7 @@ pub mod entry;
 pub(crate) mod footing;
 pub mod fork;
 pub mod founding;
-pub(crate) mod history_marks;
+pub mod history_marks;
 pub mod limits;
 pub mod message;
 pub mod models;

@@ -22,6 +22,7 @@ use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::agent::replay::replay;
 use quorate_cluster::agent::takeover::{first_snapshot, fork_of};
 use quorate_cluster::raft::{RecoveredLog, SnapshotMeta};
+use quorate_cluster::replication::history_marks::new_beginning;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::replication::takeover::Takeover;
 use quorate_cluster::rules::Rules;
@@ -73,6 +74,7 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
     let former = MemberIdentity::read(&**disk)?.context("the file identity is missing")?;
     let log = recover(Arc::clone(disk), LogOptions::default())?.raft;
     let state = recovered_state(disk, &log, schema, &former)?;
+    let last = replay(state.clone(), &log.entries, schema).map(|last| last.revision);
     let (first, members) = first_snapshot(takeover, state, &log, schema, Rules::default())
         .or_else(|why| {
             next_start::forget(&**disk)?;
@@ -85,6 +87,10 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
     let credentials = credentials.taken_over(authority, &name_of(&identity))?;
     let fork = fork_of(takeover, former.lineage, &log, &first.state, schema);
     forks::record(&**disk, forks::StoredFork { fork, members })?;
+    if let Ok(last) = last {
+        // A full disk must not stop a takeover. Without this note, an alarm may suspect leftovers.
+        drop(note_replacement(&**disk, Replacement::Fork { lineage: identity.lineage, last }));
+    }
     write_first(disk, &first, schema)?;
     write_credentials(&**disk, &credentials)?;
     identity.write(&**disk)?;
@@ -123,12 +129,18 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     // A member with the name of this node may have node-local data.
     let name = settings.cluster.name_or_default();
     let own = last.member_named(&name).or(last.member(former.incarnation));
+    let survivor = own.map_or(former.incarnation, |own| own.incarnation);
+    let others = last.members.iter().filter(|it| it.incarnation != survivor);
+    let lost = Vec::from_iter(others.map(|it| it.name.to_string()));
     let takeover = Takeover {
-        survivor: own.map_or(former.incarnation, |own| own.incarnation),
+        survivor,
         name: own.map_or_else(|| name.as_str().into(), |own| own.name.clone()),
         user: Default::default(),
         at: clock::wall(),
-        comment: format!("restored from a backup of revision {}", last.revision),
+        comment: new_beginning(
+            &format!("restored from a backup of revision {}", last.revision),
+            &lost,
+        ),
         random: random::number()?,
         followers: Vec::new(),
     };

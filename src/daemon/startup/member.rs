@@ -271,7 +271,8 @@ impl MembershipSetup<'_> {
                  with a new token",
             )?;
         }
-        let Joined { credentials, identity, members, replaces_member } = joined;
+        let replacement = self.replacement(&joined, former);
+        let Joined { credentials, identity, members, .. } = joined;
         write_credentials(disk, &credentials)?;
         let rejoin = former.map(|former| rejoin::read(disk, former.incarnation)).transpose()?;
         if rejoin.flatten().is_none_or(|rejoin| rejoin.token != token) {
@@ -280,11 +281,7 @@ impl MembershipSetup<'_> {
         super::served::forget_note(disk)?;
         erase(disk)?;
         introduction::write(disk, &members)?;
-        let is_same_history = former.is_some_and(|former| former.lineage == identity.lineage);
-        if !is_same_history {
-            let is_lost = replaces_member && former.is_none_or(|it| it.cluster != identity.cluster);
-            let replacement =
-                if is_lost { Replacement::LostDirectory } else { Replacement::OtherHistory };
+        if let Some(replacement) = replacement {
             note_replacement(disk, replacement)?;
         }
 
@@ -358,6 +355,26 @@ impl MembershipSetup<'_> {
             "saved the configuration of this node, the configuration of the cluster replaces it"
         );
         Ok(())
+    }
+
+    /// Returns the meaning of a join for the devices, unless their history simply goes on.
+    fn replacement(&self, joined: &Joined, former: Option<&MemberIdentity>) -> Option<Replacement> {
+        let MemberIdentity { cluster, lineage, .. } = joined.identity;
+        let Some(former) = former.filter(|it| it.cluster == cluster) else {
+            return Some(match joined.replaces_member {
+                true => Replacement::LostDirectory,
+                false => Replacement::OtherHistory,
+            });
+        };
+        if former.lineage == lineage {
+            return None;
+        }
+
+        let last = self.local_state(former).ok().filter(|_| joined.has_jumped);
+        Some(last.map_or(Replacement::OtherHistory, |it| Replacement::Fork {
+            lineage,
+            last: it.revision,
+        }))
     }
 
     /// Returns the state after all entries of the log.

@@ -46,6 +46,13 @@ impl Registry {
         let (attach, mut state) = (Arc::new(attach), lock(&self.state));
         state.check_place(&attach)?;
         state.make_room();
+        if let Some(Err(error)) = attach.lost.as_ref().map(|it| Losses::of(schema, &attach, it)) {
+            tracing::warn!(
+                application = attach.name,
+                reason = error.message,
+                "an application has reported a loss at a wrong path, so it gets all entries again"
+            );
+        }
 
         let (id, running) = (state.next_id(), state.newest.clone());
         let known = state.know(&attach.name, &self.signals);

@@ -165,6 +165,10 @@ impl Registry {
         })
     }
 
+    pub(crate) fn has_awaited(&self) -> bool {
+        lock(&self.state).with_waits().any(|(_, wait)| wait.is_some())
+    }
+
     /// Returns the revision up to which all applications that an ok waits for have applied running.
     pub(crate) fn applied_through(&self) -> Revision {
         let state = lock(&self.state);

@@ -6,7 +6,7 @@ use crate::application::attach::Attach;
 use crate::application::delivery::{Delivery, Event, StoredConvergence};
 use crate::runtime::lock;
 use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
-use quorate_model::base::ids::Revision;
+use quorate_model::base::ids::{Lineage, Revision};
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -56,6 +56,9 @@ struct StoredApplication {
 /// The way in which a data directory gets data that do not continue its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Replacement {
+    /// It follows a takeover into this lineage. The numbers of revisions jump at a takeover, so the new history
+    /// either has the same content for the `last` one of this directory, or none.
+    Fork { lineage: Lineage, last: Revision },
     /// It joins another cluster. The file still lists its applications.
     OtherHistory,
     /// It takes the place of a lost one, by a restore or by a join.
@@ -69,13 +72,18 @@ pub(crate) enum Replacement {
 /// The file could not be written.
 pub(crate) fn note_replacement(disk: &dyn Disk, replacement: Replacement) -> Result<(), DiskError> {
     let mut content = match read(disk) {
-        Ok(None) if replacement == Replacement::OtherHistory => return Ok(()),
+        Ok(None) if replacement != Replacement::LostDirectory => return Ok(()),
         Ok(content) => content.unwrap_or_default(),
         Err(_) => FileContent { has_replaced_data: true, ..FileContent::default() },
     };
 
-    // No member has this number, so each version of the program takes the revisions for foreign ones.
-    content.incarnation = 0;
+    if let Replacement::Fork { lineage, last } = replacement {
+        content.lineage = format!("{:x}", lineage.0);
+        content.applications.iter_mut().for_each(|it| it.state.end_at(last));
+    } else {
+        // No member has this number, so each version of the program takes the revisions for foreign ones.
+        content.incarnation = 0;
+    }
     content.has_replaced_data |= replacement == Replacement::LostDirectory;
     replace_file(disk, FILE, &serde_json::to_vec(&content).unwrap_or_default())
 }

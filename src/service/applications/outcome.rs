@@ -3,7 +3,7 @@
 use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Asker, Laggard, Receipt};
-use crate::limits::{OUTCOME_REPORT_MS, RETRY_WAIT_MS};
+use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, RETRY_WAIT_MS};
 use crate::service::SessionService;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
@@ -30,6 +30,8 @@ pub(in crate::service) enum ChangeEffect {
     Revision(Option<Revision>, Vec<Receipt>),
     /// The view of this member had the change already. It may still have made this revision.
     Repetition(Option<Revision>),
+    /// It has only confirmed a commit.
+    Confirmation,
 }
 
 /// The members whose applications a request waits for.
@@ -137,10 +139,56 @@ impl SessionService {
         effect: ChangeEffect,
         members: AwaitedMembers,
     ) -> Option<Unapplied> {
-        let question = match effect {
-            ChangeEffect::Revision(revision, _) => revision.map(Question::Outcome),
-            ChangeEffect::Repetition(made) => Some(Question::Repetition(made)),
-        };
+        match effect {
+            ChangeEffect::Revision(revision, receipts) => {
+                let own = self.applications.await_receipts(receipts, Asker::Own);
+                self.gather(revision.map(Question::Outcome), members, own).await
+            }
+            ChangeEffect::Repetition(made) => self.repeat(made, members).await,
+            ChangeEffect::Confirmation
+                if self.may_wait() && self.has_applied_confirmed(members).await =>
+            {
+                None
+            }
+            ChangeEffect::Confirmation => self.repeat(None, members).await,
+        }
+    }
+
+    async fn repeat(&self, made: Option<Revision>, members: AwaitedMembers) -> Option<Unapplied> {
+        let own = self.applications.repeat(Asker::Own);
+        self.gather(Some(Question::Repetition(made)), members, own).await
+    }
+
+    /// Returns false if no ok waits for an application of any member.
+    fn may_wait(&self) -> bool {
+        self.applications.has_awaited() || self.agent.view().has_member_applications
+    }
+
+    /// Returns whether each change of the last confirmed commit is known to be applied.
+    async fn has_applied_confirmed(&self, members: AwaitedMembers) -> bool {
+        let cluster = self.cluster();
+        let starts = cluster.history.iter().filter(|it| it.confirmed == Some("started"));
+        let Some(first) = starts.map(|it| it.revision).max() else { return false };
+        if cluster.revision.saturating_sub(first) >= CONFIRMED_REVISIONS_MAX {
+            return false;
+        }
+
+        for revision in (first..=cluster.revision).map(Revision) {
+            let (question, own) = (Question::Outcome(revision), self.await_revision(revision));
+            if self.gather(Some(question), members, own).await.is_some() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Asks the other members while this one finds its `own` laggards.
+    async fn gather(
+        &self,
+        question: Option<Question>,
+        members: AwaitedMembers,
+        own: impl Future<Output = Vec<Laggard>>,
+    ) -> Option<Unapplied> {
         let mut others = JoinSet::new();
         if let Some(question) = question.filter(|_| members == AwaitedMembers::All) {
             for (member, asked) in self.members_to_ask(&question) {
@@ -148,12 +196,7 @@ impl SessionService {
             }
         }
 
-        let own = match effect {
-            ChangeEffect::Revision(_, receipts) => {
-                self.applications.await_receipts(receipts, Asker::Own).await
-            }
-            ChangeEffect::Repetition(_) => self.applications.repeat(Asker::Own).await,
-        };
+        let own = own.await;
         self.unapplied(own, others.join_all().await)
     }
 

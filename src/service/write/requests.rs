@@ -353,10 +353,10 @@ fn effect_of(
     changes_running: bool,
 ) -> Option<ChangeEffect> {
     // The change of another member's node-local data is not in the view of this member.
-    let made = accepted.revision.filter(|_| !accepted.confirms);
     match awaited.receipts() {
         Some(receipts) => Some(ChangeEffect::Revision(accepted.revision, receipts)),
-        None if changes_running => Some(ChangeEffect::Repetition(made)),
+        None if accepted.confirms => Some(ChangeEffect::Confirmation),
+        None if changes_running => Some(ChangeEffect::Repetition(accepted.revision)),
         None => None,
     }
 }

@@ -28,6 +28,13 @@ pub(crate) struct StoredConvergence {
     overdue: Option<Revision>,
 }
 
+impl StoredConvergence {
+    /// Notes that the application cannot have got a later revision.
+    pub(crate) fn end_at(&mut self, last: Revision) {
+        self.versions.end_at(last);
+    }
+}
+
 impl Convergence {
     /// Returns the state after a restart.
     pub(in crate::application::delivery) fn of_stored(stored: StoredConvergence) -> Self {

@@ -63,6 +63,14 @@ impl Version {
     }
 }
 
+impl StoredVersions {
+    pub(super) fn end_at(&mut self, last: Revision) {
+        if let Some(span) = &mut self.revisions {
+            span.last.get_or_insert(last.max(span.first));
+        }
+    }
+}
+
 impl DeviceVersions {
     pub(super) fn of_stored(stored: StoredVersions) -> Self {
         let StoredVersions { revisions, has_gap, is_inherited, outline } = stored;

@@ -79,12 +79,10 @@ impl Plant {
     fn cure_hooks(&mut self) {
         for node in 0..MEMBERS {
             let directory = self.directory(node);
-            drop(fs::remove_file(directory.join("fail-panel")));
-            for list in LISTS {
+            for list in LISTS.into_iter().chain(["panel"]) {
                 drop(fs::remove_file(directory.join(format!("fail-{list}"))));
-                drop(fs::remove_file(directory.join(format!("hang-{list}"))));
             }
-            self.start_drivers(node);
+            self.free_drivers(node);
         }
     }
 
@@ -172,15 +170,23 @@ impl Plant {
         self.cluster.nodes[through].cluster_command(&["remove", &name]);
         fs::remove_dir_all(self.cluster.nodes[node].agent.path("data")).unwrap();
 
-        // Without its disk, a member knows an optional application only once that has attached.
-        self.start_drivers(node);
+        self.free_drivers(node);
         self.cluster.join_again(node, through);
         self.cluster.await_role(node, "voter");
     }
 
+    /// Lets the drivers of a member talk to their agent. Without its disk, a member knows an optional
+    /// application only once that has attached.
+    fn free_drivers(&mut self, node: usize) {
+        for list in LISTS {
+            drop(fs::remove_file(self.directory(node).join(format!("hang-{list}"))));
+        }
+        self.start_drivers(node);
+    }
+
     /// Restarts the card that holds the ports.
     fn lose_ports(&mut self, node: usize) {
-        self.start_drivers(node);
+        self.free_drivers(node);
         for bridge in fs::read_dir(self.directory(node).join("slots")).unwrap().flatten() {
             for slot in fs::read_dir(bridge.path()).into_iter().flatten().flatten() {
                 drop(fs::remove_file(slot.path()));
@@ -191,7 +197,7 @@ impl Plant {
 
     /// Founds the cluster again from a backup, which lacks the last change.
     fn restore(&mut self, node: usize, backup: &Path) {
-        self.start_drivers(node);
+        self.free_drivers(node);
         self.cluster.nodes.iter_mut().for_each(|it| it.agent.kill());
 
         let agent = &mut self.cluster.nodes[node].agent;

@@ -7,6 +7,7 @@ use crate::agent::sharing::ShareRequest;
 use crate::level::{CONVERGENCE, DEVICE_HEALTH};
 use crate::replication::history_marks::unchecked;
 use quorate_model::base::ids::Revision;
+use quorate_model::base::policy::Policy;
 use quorate_model::base::unapplied::{ApplicationReport, Fitness};
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::request::{Request, TestOption};
@@ -52,7 +53,10 @@ impl World {
         let alive =
             Vec::from_iter(members.iter().copied().filter(|n| self.nodes[*n].life.is_some()));
         let has_leader = alive.iter().any(|n| self.nodes[*n].decides());
-        if !has_leader || self.oracle.history.last_state().level < DEVICE_HEALTH {
+        let state = self.oracle.history.last_state();
+        let is_blocked =
+            state.policy == Policy::FullySynchronous && alive.len() < state.members.len();
+        if !has_leader || is_blocked || state.level < DEVICE_HEALTH {
             return Ok(());
         }
 

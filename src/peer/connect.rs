@@ -1,7 +1,7 @@
 //! Connects to other members, and connects again when a connection was lost.
 
 use super::authority::MemberName;
-use super::doubt::is_removal_proved;
+use super::doubt::{invites_back, is_removal_proved};
 use super::frame::{self, FrameError};
 use super::greeting::{ConnectionPurpose, Greeting, Opening, PeerMismatch, TAKEN_OVER, one_line};
 use super::link::{LinkIdentity, LinkStage};
@@ -267,7 +267,10 @@ async fn act_on(shared: &Arc<PeerContext>, peer: &PeerAddress, error: DialError)
 /// Returns whether this node must believe after an error that it was removed.
 async fn shows_removal(shared: &PeerContext, peer: &PeerAddress, error: &DialError) -> bool {
     if let DialError::Removed(_) = error {
-        if shared.links.is_removed(peer.incarnation) {
+        // With seeds, a removed node only waits for its admission, and serves nobody meanwhile.
+        if shared.links.is_removed(peer.incarnation)
+            && invites_back(shared, &peer.address).await != Some(false)
+        {
             return true;
         }
         shared.tell_refusal(peer.incarnation, error.to_string());

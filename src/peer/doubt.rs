@@ -186,19 +186,22 @@ impl Links {
 /// and no member disputes that in the waiting time. Most of the members that this node knows may have
 /// been replaced, and then they can never confirm it.
 pub(super) async fn is_removal_proved(shared: &PeerContext, address: &str) -> bool {
-    let Some(secret) = shared.terms.secret else { return false };
-    if shared.links.is_removal_disputed() {
+    if shared.links.is_removal_disputed() || invites_back(shared, address).await != Some(true) {
         return false;
     }
 
-    let MemberName { lineage, incarnation, .. } = shared.own.name;
-    let reply = Box::pin(secret.ask(address, Question::Removal(lineage, incarnation))).await;
-    if !matches!(reply, Ok(SeedReply::Removed)) {
-        return false;
-    }
-
+    // The node may have just lost its majority, and not have noticed yet.
     sleep(DOUBT_TIMEOUT).await;
-    !shared.links.is_removal_disputed()
+    !shared.links.is_removal_disputed() && invites_back(shared, address).await == Some(true)
+}
+
+/// Returns whether the node at this address says that this one was removed, and can be admitted again.
+/// Returns `None` without seeds, or without an answer.
+pub(super) async fn invites_back(shared: &PeerContext, address: &str) -> Option<bool> {
+    let MemberName { lineage, incarnation, .. } = shared.own.name;
+    let question = Question::Removal(lineage, incarnation);
+    let reply = Box::pin(shared.terms.secret?.ask(address, question)).await.ok()?;
+    Some(matches!(reply, SeedReply::Removed))
 }
 
 #[cfg(test)]

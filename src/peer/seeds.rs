@@ -65,7 +65,7 @@ pub(super) enum Question {
     Lineage(Option<Visitor>),
     /// Asks a member of another lineage for its side. Earlier programs do not answer.
     Meeting(Side),
-    /// Asks whether this member of this lineage was removed. Earlier programs do not answer.
+    /// Asks whether this member of this lineage was removed, and can be admitted again. Earlier programs do not answer.
     Removal(Lineage, Incarnation),
 }
 
@@ -235,7 +235,13 @@ pub(super) async fn serve(
             Question::Removal(lineage, member) => {
                 let is_removed = lineage == shared.own.name.lineage
                     && shared.roster.standing(member) == Standing::Removed;
-                return if is_removed { SeedReply::Removed } else { SeedReply::Member };
+                // The asker would give up serving its data, which may be the last copy.
+                let can_admit = shared.agent.view().cluster.leader.is_some();
+                return if is_removed && can_admit {
+                    SeedReply::Removed
+                } else {
+                    SeedReply::Member
+                };
             }
             Question::Meeting(visitor) => {
                 return SeedReply::Meeting(meeting::receive_visitor(shared, &visitor));

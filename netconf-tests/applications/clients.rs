@@ -19,6 +19,7 @@ mod rust;
 mod scripted;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod slow;
+mod successors;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod whole;
 

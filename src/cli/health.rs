@@ -30,7 +30,7 @@ pub(super) struct HealthArguments {
     /// Also check that clients can change the configuration, and that no missing application blocks changes.
     #[arg(long)]
     writes: bool,
-    /// Check instead that the other members keep accepting changes if this node is stopped now.
+    /// Check instead that the other members keep accepting changes if this node is stopped now, and that one has applied what this node has.
     #[arg(long, conflicts_with = "writes")]
     safe_to_stop: bool,
     /// The agent's local socket.

@@ -239,6 +239,10 @@ pub(crate) enum Rule {
     ReportsAgain,
     /// A leader whose application is stuck hands over only to a voter that has applied the revision (L18).
     SuccessorHasApplied,
+    /// It also hands over to a voter that lacks less, although that one is not free of trouble (L18).
+    LesserLackLeads,
+    /// A voter that was stuck as the leader is expected to meet the same trouble again (L18).
+    UselessMovesEnd,
     /// A decision names the validators that no member could ask (L19).
     UncheckedNamed,
     /// A member drops a relayed request that it may have got before (E2).
@@ -427,6 +431,8 @@ impl Rule {
         (Rule::LastDataAreTried, "last-data-are-tried"),
         (Rule::ReportsAgain, "reports-again"),
         (Rule::SuccessorHasApplied, "successor-has-applied"),
+        (Rule::LesserLackLeads, "lesser-lack-leads"),
+        (Rule::UselessMovesEnd, "useless-moves-end"),
         (Rule::UncheckedNamed, "unchecked-named"),
         (Rule::RelayedOnce, "relayed-once"),
         (Rule::CopyOnMajority, "copy-on-majority"),

@@ -96,6 +96,10 @@ pub(crate) const COMMIT_HANGS_MS: u64 = 30_000;
 pub(crate) const COMMIT_SLOW_MS: u64 = 100;
 /// Milliseconds for which a required application must have failed until its member should not lead.
 pub(crate) const APPLICATION_STUCK_MS: u64 = 30_000;
+/// The ends of an application that make a loop, if it has never run for that long in between.
+pub(crate) const RESTARTS_OF_LOOP: u32 = 3;
+/// Milliseconds without a further end, after which they no longer count.
+pub(crate) const RESTART_COUNTS_MS: u64 = 60_000;
 /// The shortest and the longest time for which the member avoids leading after that, in milliseconds.
 pub(crate) const STUCK_BACK_OFF_MS: std::ops::RangeInclusive<u64> = 5_000..=600_000;
 /// Milliseconds that another member has to report an outcome, in addition to the deadlines of its

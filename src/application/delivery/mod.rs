@@ -71,7 +71,7 @@ impl Delivery {
             Event::Expected(terms) => device.expect(terms),
             Event::HistoryLost => device.lose_history(),
             Event::Connected { sequence, terms, instance, running } => {
-                device.connected(terms, instance);
+                device.connected(now, terms, instance);
                 self.sequence = Some(sequence);
                 self.running.clone_from(&running);
                 running.into_iter().for_each(|content| self.replace_content(content, None, true));
@@ -82,7 +82,7 @@ impl Delivery {
             }
             Event::Misfit(reason) => device.refuse(&reason),
             Event::Disconnected => {
-                device.disconnected();
+                device.disconnected(now);
                 self.sequence = None;
             }
 

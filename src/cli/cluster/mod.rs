@@ -117,8 +117,8 @@ enum ClusterCommand {
     Leave,
     /// Transfer leadership to another member, for example before you stop the leader.
     TransferLeadership {
-        /// The new leader. The default is this node or, if it already leads, the member with the most
-        /// complete log.
+        /// The new leader. The default is this node or, if it already leads, the voter that is best
+        /// able to serve.
         #[arg(long, value_name = "NAME")]
         to: Option<String>,
     },

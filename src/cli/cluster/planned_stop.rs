@@ -2,13 +2,24 @@
 
 use super::state;
 use crate::cli::client::NetconfClient;
+use crate::status::parts::{ApplicationStatus, UnappliedStatus};
 use crate::status::state::ClusterStatus;
 use crate::status::text::why_not_serving;
 use anyhow::{bail, ensure};
+use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
+use quorate_model::base::unapplied::UnappliedPath;
 use quorate_model::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
+use quorate_model::management::successor::{DeviceGap, DeviceLacks, Lack, Shortfall, compare};
+use serde_json::json;
+use std::time::Duration;
 
-/// Fails with the reason, unless clients can change the configuration after a stop of this node.
+/// Under writes, an application of another member gets a second to answer what this one has answered.
+const CATCH_UP_LOOKS: u32 = 10;
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+
+/// Fails with the reason, unless clients can change the configuration after a stop of this node, and
+/// another device has applied what this one has.
 pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::Result<()> {
     let own = state::status(client)?;
     ensure!(own.members.len() > 1, "this node knows no other member");
@@ -18,6 +29,7 @@ pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::
     );
 
     let mut successors = Vec::new();
+    let mut gaps = Vec::new();
     let mut reasons = Vec::new();
     for member in &own.members {
         let name = &member.name;
@@ -33,31 +45,50 @@ pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::
             reasons.push(format!("the disk of {name} is full"));
         } else if member.witness {
             successors.push(member);
-        } else if let Err(error) = check_successor(client, &own, name) {
-            reasons.push(format!("{name} is not ready: {error:#}"));
         } else {
-            successors.push(member);
+            match check_successor(client, &own, name) {
+                Ok(gap) => {
+                    successors.push(member);
+                    gaps.push(gap.map(|gap| gap.text(name)));
+                }
+                Err(error) => reasons.push(format!("{name} is not ready: {error:#}")),
+            }
         }
     }
 
     // The card of a pair gives up its vote when it stops.
     let voters = own.members.iter().filter(|member| member.voting).count();
     let needed = if own.is_pair() { 1 } else { voters / 2 + 1 };
-    if successors.len() >= needed && successors.iter().any(|member| !member.witness) {
-        return Ok(());
+    if successors.len() >= needed && !gaps.is_empty() {
+        let Some(gaps) = gaps.into_iter().collect::<Option<Vec<_>>>() else { return Ok(()) };
+        bail!(
+            "no other member could serve as this one does: {}. See `quorate applications`. To go on \
+             regardless, stop this node without this check",
+            [gaps, reasons].concat().join("; ")
+        );
     }
 
     ensure!(!reasons.is_empty(), "the other members cannot elect a leader without this node");
     bail!(reasons.join("; "))
 }
 
-/// Asks a member itself, because it reports the alarms of its start only after a delay.
+/// Asks a member itself, because it reports the alarms of its start only after a delay. Returns what its
+/// device lacks, and that of this node has.
 fn check_successor(
     client: &mut NetconfClient,
     own: &ClusterStatus,
     name: &str,
-) -> anyhow::Result<()> {
-    let other = state::status_of_member(client, name)?;
+) -> anyhow::Result<Option<DeviceGap>> {
+    let mut other = state::status_of_member(client, name)?;
+    for _ in 0..CATCH_UP_LOOKS {
+        if other.applications.iter().all(|it| !is_behind(&other, it, own)) {
+            break;
+        }
+        #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do")]
+        std::thread::sleep(CATCH_UP_PAUSE);
+        other = state::status_of_member(client, name)?;
+    }
+
     if let Some(why) = why_not_serving(&other) {
         bail!(why);
     }
@@ -68,5 +99,46 @@ fn check_successor(
         let lacks_application = [APPLICATION_AWAITED, APPLICATION_MISSING].contains(&&*alarm.id);
         ensure!(!drops_address && !lacks_application, alarm.summary());
     }
-    Ok(())
+
+    Ok(match compare((&lacks(&other, own)).into(), (&lacks(own, own)).into()).loses {
+        Shortfall::Device(gap) => Some(gap),
+        Shortfall::None | Shortfall::Unproven | Shortfall::Log => None,
+    })
+}
+
+/// Returns what the device of the member with this `status` lacks. `own` is the status of this node.
+fn lacks(status: &ClusterStatus, own: &ClusterStatus) -> DeviceLacks {
+    let lack = |application: &ApplicationStatus| {
+        let rows = status.unapplied.iter().filter(|row| {
+            row.get("member") == status.member_name.as_ref()
+                && row.get("application") == Some(&application.name)
+        });
+        let is_out = !["present", "linked"].contains(&&*application.presence);
+        let has_failed = application.alarm.is_some() || is_behind(status, application, own);
+        Lack::new(is_out, has_failed, &Vec::from_iter(rows.filter_map(unapplied_path)))
+    };
+
+    let required = status.applications.iter().filter(|it| it.required);
+    DeviceLacks(required.map(|it| (it.name.clone(), lack(it))).collect())
+}
+
+/// Returns whether a required application has answered fewer revisions than its like on this node.
+fn is_behind(status: &ClusterStatus, application: &ApplicationStatus, own: &ClusterStatus) -> bool {
+    let answered = |of: &ClusterStatus, it: &ApplicationStatus| {
+        of.revision.saturating_sub(it.revisions_behind)
+    };
+    let mut alike = own.applications.iter().filter(|it| it.required && it.name == application.name);
+    application.required
+        && application.revisions_behind > 0
+        && alike.any(|it| answered(status, application) < answered(own, it))
+}
+
+fn unapplied_path(row: &UnappliedStatus) -> Option<UnappliedPath> {
+    Some(UnappliedPath {
+        path: row.get("path")?.clone(),
+        change: serde_json::from_value(json!(row.get("change")?)).ok()?,
+        cause: serde_json::from_value(json!(row.get("cause")?)).ok()?,
+        revision: Revision::default(),
+        reason: None,
+    })
 }

@@ -147,6 +147,7 @@ impl Surroundings {
     /// Returns the best voter to lead after this node. Diverged members and witnesses are left
     /// out, because they would not decide anything.
     pub(super) fn best_successor(&self) -> Option<Incarnation> {
-        self.node.best_voter_of(|voter| !self.peers.has_diverged(voter) && !self.is_witness(voter))
+        self.peers
+            .best_voter(self, |voter| !self.peers.has_diverged(voter) && !self.is_witness(voter))
     }
 }

@@ -12,6 +12,8 @@ mod preference;
 mod receipts;
 mod refusals;
 pub(in crate::agent) mod settings;
+mod successors;
+mod trials;
 
 use crate::agent::access::UnloggedChanges;
 use crate::agent::context::{Context, Phase};
@@ -85,6 +87,7 @@ pub(in crate::agent) struct Peers {
     missed: Option<LogIndex>,
     /// A copy of the applications that `Sharing` knows.
     pub(in crate::agent) devices: KnownDevices,
+    pub(in crate::agent) trials: trials::Trials,
 }
 
 /// The present ability of this member to write, to lead and to answer reads.
@@ -139,6 +142,7 @@ impl Peers {
             logs: BTreeMap::new(),
             claims: BTreeMap::new(),
             devices: KnownDevices::default(),
+            trials: trials::Trials::default(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             keepalive_sent: Timestamp::default(),

@@ -34,7 +34,7 @@ impl Surroundings {
                 && !witnesses.contains(&voter)
                 && !self.peers.has_diverged(voter)
         };
-        let successor = is_witness.then(|| self.node.best_voter_of(is_fit)).flatten();
+        let successor = is_witness.then(|| self.peers.best_voter(self, is_fit)).flatten();
         // Without a successor, clients would wait for a leader that never decides.
         let abstains = is_witness && (successor.is_none() || !self.rules.hold(Rule::WitnessStands));
         self.node.set_witnesses(witnesses, abstains);

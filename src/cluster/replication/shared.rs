@@ -75,7 +75,7 @@ pub enum RelayedReply {
 }
 
 impl SharedMessage {
-    pub(super) fn is_report(&self) -> bool {
+    pub(crate) fn is_report(&self) -> bool {
         matches!(
             self,
             Self::Report(..) | Self::DeviceReport(..) | Self::HealthReport(..) | Self::Holds(_)

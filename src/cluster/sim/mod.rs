@@ -51,6 +51,7 @@ mod sharing;
 mod small_members;
 mod stand_ins;
 mod status;
+mod successors;
 mod trace;
 mod upgrade;
 mod views;
@@ -241,6 +242,11 @@ impl World {
         }
         self.wait_for_applications()?;
         self.oracle.conclude()?;
+        self.play_endings()
+    }
+
+    /// Runs the scenarios that the seed has chosen for a cluster that is whole again.
+    fn play_endings(&mut self) -> Result<(), Violation> {
         if self.has_seeds() {
             founding::check(&mut self.chance, self.founders, self.rules)?;
             self.scale()?;
@@ -260,6 +266,7 @@ impl World {
             self.share()?;
         } else if self.is_one_device() {
             self.end_web_logins()?;
+            self.outlast_device_faults()?;
         }
         if self.has_disaster() { self.disaster() } else { Ok(()) }
     }

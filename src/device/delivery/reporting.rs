@@ -42,6 +42,8 @@ impl Registry {
                 wait_ms: wait.and_then(|wait| wait.as_millis().try_into().ok()),
                 has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
+                is_out: shown.is_required
+                    && record.device(|it, now| it.is_out(now, shown.presence)),
                 unapplied: first_paths(shown.unapplied, &mut bytes_left),
                 checks: attach.map(|it| checked_paths(&it, &mut checks_left)).unwrap_or_default(),
             };

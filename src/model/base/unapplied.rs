@@ -51,6 +51,8 @@ pub struct ApplicationReport {
     pub unapplied: Vec<UnappliedPath>,
     /// The paths of its subscriptions, if it validates or prepares changes.
     pub checks: Vec<String>,
+    /// True if it is required, and is absent, starts, hangs or keeps restarting.
+    pub is_out: bool,
 }
 
 /// The part of such a report that feature level 20 has.
@@ -87,7 +89,9 @@ impl From<ApplicationReport> for BriefReport {
 
 impl From<BriefReport> for ApplicationReport {
     fn from(BriefReport { name, wait_ms, has_failed, fitness, unapplied }: BriefReport) -> Self {
-        Self { name, wait_ms, has_failed, fitness, unapplied, ..Self::default() }
+        let is_out = matches!(fitness, Fitness::Unfit | Fitness::Stuck(_))
+            && unapplied.iter().all(|it| it.cause != UnappliedCause::Failed);
+        Self { name, wait_ms, has_failed, fitness, unapplied, is_out, checks: Vec::new() }
     }
 }
 

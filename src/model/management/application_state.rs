@@ -22,6 +22,8 @@ pub struct ApplicationState {
     pub missed_deadlines: u64,
     /// True if the application has followed the configuration, also before the start of this node.
     pub is_remembered: bool,
+    /// True if it has ended soon after each of its last starts.
+    pub keeps_restarting: bool,
     /// True if it is asked about changes while it is present.
     pub votes: bool,
     pub repairs: Repairs,

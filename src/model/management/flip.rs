@@ -2,11 +2,9 @@
 
 use super::alarms::tracker::DatedAlarm;
 use super::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
+use super::successor::{DeviceGap, DeviceLacks, LAG_MAX, Shortfall, compare};
 use super::view::{ClusterState, MemberState};
 use std::collections::BTreeSet;
-
-/// The entries that a member may lack under load, and still count as caught up.
-const LAG_MAX: u64 = 1024;
 
 /// The members of a flip. A step that was done by an earlier attempt changes nothing.
 #[derive(Debug, PartialEq, Eq)]
@@ -88,6 +86,32 @@ impl FlipPlan {
         };
         (cluster.uses_addresses() && !cluster.members.iter().any(can_hold))
             .then(|| format!("no member at {site} can hold the virtual IP"))
+    }
+
+    /// Returns the gaps of the new voters, if none has applied what the leader has. `own` is the device of
+    /// this node.
+    pub fn gaps(
+        &self,
+        cluster: &ClusterState,
+        own: &DeviceLacks,
+    ) -> Option<Vec<(String, DeviceGap)>> {
+        let device = |name: &str| {
+            let reports = cluster.member_applications.iter().filter(|(member, _)| member == name);
+            let reported = || DeviceLacks::of_reports(reports.map(|(_, it)| it));
+            if name == cluster.node_name { own.clone() } else { reported() }
+        };
+        let leader = device(cluster.leader.as_ref()?);
+
+        let may_lead =
+            |it: &&MemberState| self.voters.contains(&it.name) && it.active && !it.is_witness;
+        let gap =
+            |it: &MemberState| match compare((&device(&it.name)).into(), (&leader).into()).loses {
+                Shortfall::Device(gap) => Some((it.name.clone(), gap)),
+                Shortfall::None | Shortfall::Unproven | Shortfall::Log => None,
+            };
+        let gaps: Vec<_> =
+            cluster.members.iter().filter(may_lead).map(gap).collect::<Option<_>>()?;
+        (!gaps.is_empty()).then_some(gaps)
     }
 
     /// Returns the virtual addresses of the cluster, if no member of the site has any.

@@ -37,6 +37,7 @@ pub mod server;
 pub mod split;
 pub mod streams;
 pub mod subscriptions;
+pub mod successor;
 #[cfg(any(test, feature = "testing"))]
 pub mod test_server;
 pub mod undone;

@@ -29,6 +29,8 @@ pub(super) enum Question {
     /// A client has repeated a change, or has made this revision without changing its own view.
     Repetition(Option<Revision>),
     Retry(String),
+    /// An operator has retried an application on any member (PROTOCOL L18).
+    Retried,
     Forget(String),
 }
 
@@ -90,6 +92,10 @@ impl SessionService {
             Question::Outcome(revision) => Ok(self.await_revision(revision).await),
             Question::Repetition(made) => Ok(self.repeat_after(made).await),
             Question::Retry(name) => applications.retry(&name).await.map(Vec::from_iter),
+            Question::Retried => {
+                self.agent.ask(SessionEvent::Share(ShareRequest::Retried)).await;
+                Ok(Vec::new())
+            }
             Question::Forget(name) => self.forget_application(&name).await.map(|()| Vec::new()),
         };
         Standing {

@@ -4,6 +4,7 @@ use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Asker, Laggard, Receipt};
 use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, RETRY_WAIT_MS};
+use crate::runtime::tasks::spawn;
 use crate::service::SessionService;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
@@ -246,8 +247,8 @@ impl SessionService {
     ) -> Result<Option<Unapplied>, RequestError> {
         let cluster = self.cluster();
         let others = cluster.members.iter().filter(|it| it.connected).map(|it| &*it.name);
-        let all = others.chain([&*cluster.node_name]);
-        let asked: BTreeSet<&str> = member.map_or_else(|| all.collect(), |one| [one].into());
+        let all = BTreeSet::from_iter(others.chain([&*cluster.node_name]));
+        let asked = member.map_or_else(|| all.clone(), |one| [one].into());
 
         let mut answers = JoinSet::new();
         for member in asked {
@@ -267,7 +268,16 @@ impl SessionService {
                 Err(_) => laggards.push((asked, vec![silent(name.to_owned())])),
             }
         }
-        is_known.then(|| self.unapplied(Vec::new(), laggards)).ok_or_else(|| unknown(name, member))
+        if !is_known {
+            return Err(unknown(name, member));
+        }
+
+        // A member that does not hear of it only keeps its doubts about the others.
+        for member in all {
+            let (service, member) = (self.clone(), member.to_owned());
+            drop(spawn(async move { service.command(&member, Question::Retried).await }));
+        }
+        Ok(self.unapplied(Vec::new(), laggards))
     }
 
     /// Ends the alarms of an application that no repair can end, on one member.

@@ -9,6 +9,7 @@ use quorate_cluster::level::CONVERGENCE;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::flip::FlipPlan;
 use quorate_model::management::request::ClusterRequest;
+use quorate_model::management::successor::DeviceLacks;
 use quorate_model::management::view::ClusterState;
 use std::time::Duration;
 
@@ -32,9 +33,7 @@ impl SiteFlip<'_> {
         let plan = FlipPlan::new(&cluster, site)
             .map_err(|why| failure(format!("no vote was moved, because {why}")))?;
 
-        let service = &self.session.service;
-        let alarms = service.alarms.dated(&cluster, &service.applications.shown());
-        if let Some(lack) = plan.lack(&cluster, site, &alarms).filter(|_| !self.is_forced) {
+        if let Some(lack) = self.lack(&plan, &cluster, site).filter(|_| !self.is_forced) {
             let message =
                 format!("no vote was moved, because {lack}: repair that, or flip with force");
             return Err(failure(message).into());
@@ -48,6 +47,27 @@ impl SiteFlip<'_> {
             failure(message).tagged("quorate:outcome-unknown")
         })?;
         Ok(Accepted::default())
+    }
+
+    /// Returns why the site would serve clients worse than the leader does.
+    fn lack(&self, plan: &FlipPlan, cluster: &ClusterState, site: &str) -> Option<String> {
+        let service = &self.session.service;
+        let applications = service.applications.shown();
+        let alarms = service.alarms.dated(cluster, &applications);
+        if let Some(lack) = plan.lack(cluster, site, &alarms) {
+            return Some(lack);
+        }
+
+        let may_read = self
+            .session
+            .may_read_all(&self.access, "/quorate-cluster:cluster-state/unapplied/path");
+        let gaps = plan.gaps(cluster, &DeviceLacks::of_states(&applications))?.into_iter();
+        let texts =
+            gaps.map(|(member, gap)| if may_read { gap } else { gap.concealed() }.text(&member));
+        Some(format!(
+            "no member at {site} has applied what the leader has ({})",
+            Vec::from_iter(texts).join("; ")
+        ))
     }
 
     async fn follow_plan(

@@ -329,17 +329,16 @@ impl ClientSession {
     /// Returns the applications without their reasons, unless the user may read those.
     fn as_readable(&self, access: &Authorized, unapplied: Option<Unapplied>) -> Option<Unapplied> {
         let mut unapplied = unapplied?;
-        if !self.may_read_reasons(access) {
+        if !self.may_read_all(access, "/quorate-cluster:cluster-state/application/last-error") {
             unapplied.conceal_reasons();
         }
         Some(unapplied)
     }
 
     /// The reason of an application can contain any data that it has seen.
-    fn may_read_reasons(&self, access: &Authorized) -> bool {
+    pub(super) fn may_read_all(&self, access: &Authorized, path: &str) -> bool {
         let Some(rights) = access.rights() else { return true };
 
-        let path = "/quorate-cluster:cluster-state/application/last-error";
         let leaf = parse_schema_path(self.schema(), path).and_then(|mut nodes| nodes.pop());
         leaf.is_some_and(|leaf| rights.may_read_all_of(leaf) == Some(true))
     }

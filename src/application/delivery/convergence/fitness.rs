@@ -22,7 +22,7 @@ pub(super) enum Condition {
     Works(Revision),
     /// It is absent, starts or has failed, and lacks this revision.
     Broken(Revision),
-    /// It has not answered this revision for so long that an alarm says so.
+    /// It has not answered this revision, or has kept restarting, for so long that an alarm says so.
     Hangs(Revision),
 }
 

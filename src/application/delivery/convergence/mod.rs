@@ -6,6 +6,7 @@
 
 mod answers;
 mod fitness;
+mod restarts;
 mod schedule;
 mod spared;
 mod status;
@@ -20,6 +21,7 @@ pub(super) use self::unapplied::CommitError;
 pub(crate) use self::versions::{RevisionSpan, Version};
 
 use self::fitness::FitnessWatch;
+use self::restarts::Restarts;
 use self::schedule::RepairSchedule;
 use self::spared::SparedRevisions;
 use self::unapplied::UnappliedList;
@@ -77,6 +79,7 @@ pub(crate) struct Convergence {
     owes_removal: bool,
     repairs: RepairSchedule,
     fitness: FitnessWatch,
+    restarts: Restarts,
     misfit: Option<Misfit>,
 }
 
@@ -177,7 +180,7 @@ impl Convergence {
     }
 
     /// Begins a connection. An unknown `instance` counts as a new process.
-    pub(super) fn connected(&mut self, terms: Terms, instance: Option<String>) {
+    pub(super) fn connected(&mut self, now: Timestamp, terms: Terms, instance: Option<String>) {
         if instance.is_none() || instance != self.instance {
             self.versions.inherit();
             self.unapplied.inherit();
@@ -187,6 +190,7 @@ impl Convergence {
         self.terms = terms;
         self.instance = instance;
         self.link = Link::Starting;
+        self.restarts.connected(now);
         self.misfit = None;
     }
 
@@ -204,7 +208,8 @@ impl Convergence {
         self.misfit = Some(Misfit::Refused(format!("cannot attach, because {reason}")));
     }
 
-    pub(super) fn disconnected(&mut self) {
+    pub(super) fn disconnected(&mut self, now: Timestamp) {
+        self.restarts.disconnected(now);
         self.misfit = None;
         self.link = Link::Absent;
         self.voting_since = None;

@@ -204,16 +204,24 @@ impl Convergence {
         newest: Revision,
         presence: ApplicationPresence,
     ) -> Fitness {
-        let is_away = self.link != Link::Following || presence == ApplicationPresence::Late;
         let failed = self.failure.as_ref().map(|it| it.first);
         let failed = failed.or(self.unapplied.failed_deletion().map(|(revision, _)| revision));
         let condition = match (self.hanging(now), failed) {
             (Some(revision), _) => Condition::Hangs(revision),
+            (None, _) if self.restarts.are_loop(now) => Condition::Hangs(failed.unwrap_or(newest)),
             (None, Some(revision)) => Condition::Broken(revision),
-            (None, None) if is_away => Condition::Broken(newest),
+            (None, None) if self.is_out(now, presence) => Condition::Broken(newest),
             (None, None) => Condition::Works(self.applied_through(newest)),
         };
         self.fitness.look(now, condition)
+    }
+
+    /// Returns whether the application applies nothing at the moment, or nothing for long.
+    pub(crate) fn is_out(&self, now: Timestamp, presence: ApplicationPresence) -> bool {
+        self.link != Link::Following
+            || presence == ApplicationPresence::Late
+            || self.hanging(now).is_some()
+            || self.restarts.are_loop(now)
     }
 
     /// Returns the application's own words for its alarm.
@@ -244,6 +252,7 @@ impl Convergence {
         shown.alarm_reason = self.reason().filter(|_| hanging.is_none()).map(str::to_owned);
 
         shown.revisions_behind = self.behind;
+        shown.keeps_restarting = self.restarts.are_loop(now);
         shown.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,
             Some(_) => self.terms.repairs,

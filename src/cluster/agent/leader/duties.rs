@@ -37,7 +37,7 @@ impl LeaderRole {
         }
         self.look_after_partner(around);
         self.look_after_votes(around);
-        self.hand_over_if_stuck(around);
+        self.stuck.look(around);
     }
 
     /// Evaluates the commits that wait for the age of the confirmed commit, if it is known now.

@@ -38,8 +38,7 @@ pub(super) struct LeaderRole {
     votes: Votes,
     silence: silence::Silence,
     pairing: Option<pair::ProposedPairing>,
-    /// The time from which a stuck application may cause the next transfer of leadership.
-    next_handover: Timestamp,
+    stuck: stuck::StuckLeader,
 }
 
 impl LeaderRole {

@@ -1,43 +1,71 @@
-//! A leader whose required application is stuck hands over to a voter that serves (PROTOCOL L18).
+//! A leader whose required application is stuck hands over to a voter that lacks less (PROTOCOL L18).
 
-use crate::agent::leader::LeaderRole;
 use crate::agent::surroundings::Surroundings;
-use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS};
+use crate::level::DEVICE_HEALTH;
+use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, LESSER_LACK_MS};
 use crate::logging;
 use crate::rules::Rule;
+use quorate_model::base::advice::shell_operand;
+use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::time::Timestamp;
 
-impl LeaderRole {
-    /// Transfers leadership if a voter has applied what this member cannot. Unlike a slow leader, this
-    /// one never steps down: without a successor, its device is still the best one.
-    pub(super) fn hand_over_if_stuck(&mut self, around: &mut Surroundings) {
-        let Some((application, _)) = around.peers.devices.stuck().next() else { return };
+/// In this time, the reports of a new leader or of a new trouble reach all members.
+const LOOK_MS: u64 = 3 * KEEPALIVE_MS;
+
+/// The search of a stuck leader for its successor.
+#[derive(Debug, Default)]
+pub(super) struct StuckLeader {
+    /// `None` unless this leader is stuck.
+    search: Option<Search>,
+    /// The time from which it may begin the next transfer of leadership.
+    next_handover: Timestamp,
+}
+
+#[derive(Debug)]
+struct Search {
+    term: Term,
+    look_at: Timestamp,
+    /// The time since which some voter has been clearly better.
+    outdone_since: Option<Timestamp>,
+    has_explained_stay: bool,
+}
+
+impl StuckLeader {
+    /// Transfers leadership if that can help. Unlike a slow leader, this one never steps down: without a
+    /// successor, its device is still the best one.
+    pub(super) fn look(&mut self, around: &mut Surroundings) {
+        let (own, now, term) =
+            (around.parameters.incarnation, around.now.monotonic, around.node.term());
+        let Some((application, _)) = around.peers.devices.stuck(own).next() else {
+            self.search = None;
+            return;
+        };
 
         // A moving address would cut the session that must confirm. And a rollback may remove the cause.
-        let now = around.now.monotonic;
-        if around.head.state().is_some_and(|head| head.confirmed.is_some()) {
+        let Some(head) = around.head.state() else { return };
+        if head.confirmed.is_some() {
             self.next_handover = now.plus_ms(LEAD_AT_LEAST_MS);
         }
 
-        let has_heard_all = now.ms_since(around.head.since()) >= 3 * KEEPALIVE_MS;
-        if around.head.state().is_none()
-            || !has_heard_all
-            || now < self.next_handover
+        let look_at = now.plus_ms(LOOK_MS);
+        self.search.take_if(|it| it.term != term);
+        let new = Search { term, look_at, outdone_since: None, has_explained_stay: false };
+        let search = self.search.get_or_insert(new);
+        if now < search.look_at {
+            return;
+        }
+        search.look_at = look_at;
+
+        let Some(best) = search.successor(around) else {
+            return search.explain_stay(around, application);
+        };
+        if now < self.next_handover
+            || around.peers.trials.is_paused(now)
             || around.node.transferring_to().is_some()
             || around.pair.partner_yields(around, &around.peers)
         {
             return;
         }
-
-        let lately = Timestamp(now.0.saturating_sub(2 * KEEPALIVE_MS));
-        let is_fit = |voter| {
-            let has_applied = around.peers.devices.can_replace(voter)
-                || !around.rules.hold(Rule::SuccessorHasApplied);
-            has_applied
-                && around.peers.is_fit_to_lead(voter, lately)
-                && !around.peers.has_diverged(voter)
-        };
-        let Some(best) = around.node.best_voter_of(is_fit) else { return };
 
         let application = application.to_owned();
         self.next_handover = now.plus_ms(LEAD_AT_LEAST_MS);
@@ -46,6 +74,54 @@ impl LeaderRole {
                 application,
                 to = best.0,
                 "a required application does not follow the configuration: leadership is handed over"
+            );
+        }
+    }
+}
+
+impl Search {
+    fn successor(&mut self, around: &Surroundings) -> Option<Incarnation> {
+        let (peers, own, now) =
+            (&around.peers, around.parameters.incarnation, around.now.monotonic);
+        let is_better = |voter| {
+            !peers.devices.is_unsettled(voter)
+                && peers.compare(around, voter, own).is_clearly_better()
+        };
+        let is_outdone = around.node.best_voter_of(is_better).is_some();
+        self.outdone_since = is_outdone.then(|| self.outdone_since.unwrap_or(now));
+
+        // A restart, or a change that the other member has yet to answer, makes a short difference. And
+        // earlier reports do not tell a failed entry from a dead application.
+        let is_lasting =
+            self.outdone_since.is_some_and(|since| now.ms_since(since) >= LESSER_LACK_MS)
+                && around.state.level >= DEVICE_HEALTH
+                && around.rules.hold(Rule::LesserLackLeads);
+        let can_help = |voter| {
+            if !peers.expected_lacks(around, voter).is_flawless() {
+                return is_lasting;
+            }
+            peers.devices.has_applied_beyond(voter, own)
+                || !around.rules.hold(Rule::SuccessorHasApplied)
+        };
+        peers.best_voter(around, |it| peers.is_fit_now(around, it) && is_better(it) && can_help(it))
+    }
+
+    fn explain_stay(&mut self, around: &Surroundings, application: &str) {
+        let peers = &around.peers;
+        let only_looks_well =
+            |voter| peers.trials.expected(voter).is_some() && !peers.devices.has_trouble(voter);
+        if self.has_explained_stay || self.outdone_since.is_some() {
+            return;
+        }
+
+        if let Some(tried) = around.node.best_voter_of(only_looks_well) {
+            self.has_explained_stay = true;
+            logging::warn!(
+                application,
+                "a required application does not follow the configuration, but this node remains the leader, \
+                 because {} did no better when it led. To try it again: quorate applications --retry {}",
+                around.state.name_of(tried),
+                shell_operand(application)
             );
         }
     }

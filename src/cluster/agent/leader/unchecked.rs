@@ -34,9 +34,7 @@ pub(super) fn unchecked_validators<'a>(
             !asked.contains(&it.name) && it.checks.iter().any(|path| touches(schema, path, changed))
         };
 
-        if *incarnation == around.parameters.incarnation {
-            names.extend(devices.own().iter().filter(is_missed).map(|it| &*it.name));
-        } else if around.peers.connected().contains(incarnation) {
+        if around.peers.reaches(around, *incarnation) {
             names.extend(devices.of(*incarnation).filter(is_missed).map(|it| &*it.name));
         } else {
             // A member that is down has no report, but the log has the validators that it had.

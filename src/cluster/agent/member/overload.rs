@@ -224,15 +224,13 @@ impl MemberRole {
             around.node.step_down();
             return true;
         }
-        let since = Timestamp(around.now.monotonic.0.saturating_sub(2 * KEEPALIVE_MS));
         let is_fit = |voter| {
-            around.peers.is_fit_to_lead(voter, since)
-                && !around.peers.has_diverged(voter)
+            around.peers.is_fit_now(around, voter)
                 && !around.pair.partner_yields(around, &around.peers)
         };
         let best = around
-            .node
-            .best_voter_of(is_fit)
+            .peers
+            .best_voter(around, is_fit)
             .or(partner)
             .or_else(|| around.peers.take_last_resort(&around.context));
         let why = self.why_strained(around).unwrap_or_default();

@@ -304,7 +304,7 @@ fn better_connected_voter(context: &Context, peers: &Peers) -> Option<Incarnatio
         peers.is_fit_to_lead(*voter, lately)
             && peers.can_store(context, *voter)
             && !peers.has_diverged(*voter)
-            && !peers.devices.is_unfit(*voter)
+            && peers.serves_as_well(context, *voter)
     };
     let best = voters.iter().copied().filter(is_fit).max_by_key(links)?;
     (links(&best) > links(&context.parameters.incarnation)).then_some(best)

@@ -3,12 +3,15 @@
 use crate::replication::state::State;
 use quorate_model::base::ids::{Incarnation, Revision};
 use quorate_model::base::unapplied::{ApplicationReport, Fitness};
+use quorate_model::management::successor::DeviceLacks;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The applications at one moment. A copy is cheap.
 #[derive(Debug, Clone, Default)]
 pub(in crate::agent) struct KnownDevices {
+    /// This member, once it has stated its applications.
+    pub(super) member: Option<Incarnation>,
     pub(super) own: Arc<Vec<ApplicationReport>>,
     pub(super) others: Arc<BTreeMap<Incarnation, Vec<ApplicationReport>>>,
 }
@@ -32,36 +35,48 @@ impl KnownDevices {
         })
     }
 
-    /// Returns the required applications of this member that are stuck, each with its revision.
-    pub(in crate::agent) fn stuck(&self) -> impl Iterator<Item = (&str, Revision)> {
-        self.own.iter().filter_map(|it| match it.fitness {
+    /// Returns the required applications of a member that are stuck, each with its revision.
+    pub(in crate::agent) fn stuck(
+        &self,
+        member: Incarnation,
+    ) -> impl Iterator<Item = (&str, Revision)> {
+        self.of(member).filter_map(|it| match it.fitness {
             Fitness::Stuck(revision) => Some((&*it.name, revision)),
             Fitness::Irrelevant | Fitness::Fit(_) | Fitness::Unfit => None,
         })
     }
 
-    /// Returns whether a required application of another member does not work.
-    pub(in crate::agent) fn is_unfit(&self, member: Incarnation) -> bool {
-        self.of(member).any(|it| matches!(it.fitness, Fitness::Unfit | Fitness::Stuck(_)))
+    /// Returns whether a required application of a member has just begun or ceased to have trouble.
+    pub(in crate::agent) fn is_unsettled(&self, member: Incarnation) -> bool {
+        self.of(member).any(|it| it.fitness == Fitness::Unfit)
     }
 
-    /// Returns whether another member has applied all that this one is stuck with.
-    pub(in crate::agent) fn can_replace(&self, member: Incarnation) -> bool {
-        let has_applied = |(name, revision): (&str, Revision)| {
+    pub(in crate::agent) fn has_trouble(&self, member: Incarnation) -> bool {
+        self.is_unsettled(member) || self.stuck(member).next().is_some()
+    }
+
+    pub(in crate::agent) fn lacks(&self, member: Incarnation) -> DeviceLacks {
+        DeviceLacks::of_reports(self.of(member))
+    }
+
+    /// Returns whether a member has applied the revisions that the `other` one is stuck with.
+    pub(in crate::agent) fn has_applied_beyond(
+        &self,
+        member: Incarnation,
+        other: Incarnation,
+    ) -> bool {
+        self.stuck(other).all(|(name, revision)| {
             let mut alike = self.of(member).filter(|it| it.name == name);
             alike.any(|it| matches!(it.fitness, Fitness::Fit(applied) if applied >= Some(revision)))
-        };
-        !self.is_unfit(member) && self.stuck().all(has_applied)
+        })
     }
 
-    pub(in crate::agent) fn own(&self) -> &[ApplicationReport] {
-        &self.own
-    }
-
+    /// Returns the applications of a member, which may be this one.
     pub(in crate::agent) fn of(
         &self,
         member: Incarnation,
     ) -> impl Iterator<Item = &ApplicationReport> {
-        self.others.get(&member).into_iter().flatten()
+        let own = (self.member == Some(member)).then_some(&*self.own);
+        own.or_else(|| self.others.get(&member)).into_iter().flatten()
     }
 }

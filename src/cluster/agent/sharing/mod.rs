@@ -78,6 +78,8 @@ pub enum ShareRequest {
     Adopted(CopyName, Serial),
     /// These are the applications of this member now. The answer is `Ok`.
     Applications(Vec<ApplicationReport>),
+    /// An operator has retried an application, so each voter may be tried as the leader again. The answer is `Ok`.
+    Retried,
 }
 
 /// An answer to a `ShareRequest`.
@@ -201,6 +203,7 @@ impl Sharing {
                 self.reports.set_applications(around, all);
                 around.answer(reply, Answer::Ok);
             }
+            ShareRequest::Retried => around.answer(reply, Answer::Ok),
             ShareRequest::Relay(member, request) => self.relay.ask(around, reply, &member, request),
             ShareRequest::Push(name, bytes) => self.copies.push(around, reply, name, bytes),
             ShareRequest::Confirm(name, serial) => self.copies.confirm(around, reply, name, serial),
@@ -267,6 +270,16 @@ impl Agent {
         if is_tick && self.around.now.monotonic < self.sharing.look_at {
             return;
         }
+        if matches!(event, ShareEvent::Request(_, ShareRequest::Retried)) {
+            self.around.peers.trials.forget(self.around.context.now.monotonic);
+        }
+
+        // A relayed request changes no report, and there can be one for each commit.
+        let may_change_reports = match &event {
+            ShareEvent::Request(_, request) => matches!(request, ShareRequest::Applications(_)),
+            ShareEvent::Message(_, message) => message.is_report(),
+            ShareEvent::LinkChanged(_) | ShareEvent::Tick => true,
+        };
         let waits = if is_tick { waits::present(self) } else { BTreeSet::new() };
         let around = &mut ShareContext {
             now: self.around.now.monotonic,
@@ -288,6 +301,11 @@ impl Agent {
             ShareEvent::LinkChanged(member) => self.sharing.link_changed(around, member),
             ShareEvent::Tick => self.sharing.look(around, waits),
         }
-        self.around.peers.devices = self.sharing.reports.devices();
+
+        if may_change_reports {
+            let peers = &mut self.around.peers;
+            peers.devices = self.sharing.reports.devices();
+            peers.trials.look(&self.around.context, &peers.devices);
+        }
     }
 }

@@ -51,6 +51,7 @@ impl ReportExchange {
         around: &mut ShareContext<'_>,
         applications: Vec<ApplicationReport>,
     ) {
+        self.devices.member = Some(around.own);
         self.devices.own = Arc::new(applications);
         self.tell_news(around);
     }

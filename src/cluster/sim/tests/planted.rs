@@ -247,6 +247,8 @@ fn planted_bugs_of_sharing_are_detected() {
         ("push-outranks-adoption", 1012, "S41"),
         ("successor-has-applied", 1012, "S51"),
         ("unchecked-named", 1012, "S53"),
+        ("useless-moves-end", 26, "V27"),
+        ("lesser-lack-leads", 235, "V28"),
     ] {
         notices(rule, 3, seed, &[by]);
     }

@@ -47,6 +47,17 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
     let since = application.since.date_and_time();
     let start = format!("Start it. {SEE}");
     let restart = format!("If this lasts, restart it. {SEE}");
+    if *is_required && application.keeps_restarting {
+        let cause = format!("The required application {name} keeps restarting.");
+        let remedy =
+            format!("Find the cause in its log. The alarm ends when it has run for 30 s. {SEE}");
+        let blocks_changes = is_asked && *presence != ApplicationPresence::Present;
+        return Some(NodeAlarm {
+            blocks_changes,
+            ..Major.alarm(APPLICATION_MISSING, name, cause, remedy)
+        });
+    }
+
     let (away, remedy) = match (presence, is_required) {
         (ApplicationPresence::Absent, true) => ("has not been connected", start),
         (ApplicationPresence::Starting, true) => ("has been starting", restart),

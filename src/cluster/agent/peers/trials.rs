@@ -1,0 +1,144 @@
+//! The troubles that members have had as leaders (PROTOCOL L18).
+//!
+//! A driver may program its hardware only while its member leads, so the report of a follower promises
+//! nothing. Each member watches the reports of the leader, and remembers what it was stuck with.
+
+use crate::agent::context::Context;
+use crate::agent::sharing::KnownDevices;
+use crate::limits::{LEAD_AT_LEAST_MS, LEADER_PROVEN_MS};
+use crate::rules::Rule;
+use quorate_model::base::ids::{Digest, Incarnation, Revision, Term};
+use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::conditions::digest_at;
+use quorate_model::management::path_edit::key_path;
+use quorate_model::management::successor::{DeviceLacks, compare};
+use quorate_model::yang::path_text;
+use std::collections::BTreeMap;
+
+/// The members that were stuck while they led.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct Trials {
+    tried: BTreeMap<Incarnation, Trial>,
+    /// The present term, and the time since which this node knows its leader.
+    office: (Term, Timestamp),
+    /// The last time at which that leader had any trouble.
+    troubled_at: Timestamp,
+    /// The revision at which the failed paths were last compared.
+    compared_at: Revision,
+    /// After a change that may have removed the cause, the leader has until then to show that.
+    pause_end: Timestamp,
+}
+
+#[derive(Debug)]
+struct Trial {
+    term: Term,
+    lacks: DeviceLacks,
+    /// The digests of the configuration at the paths of `lacks`.
+    contents: Vec<Option<Digest>>,
+    /// Its trouble in the term before.
+    earlier: Option<DeviceLacks>,
+    /// The lacks of a successor that has done better. The member may have been repaired, so it counts as
+    /// that good until its next try.
+    of_successor: Option<DeviceLacks>,
+}
+
+impl Trials {
+    /// Returns the trouble that a member is expected to have again as the leader.
+    pub(in crate::agent) fn expected(&self, member: Incarnation) -> Option<&DeviceLacks> {
+        self.tried.get(&member).map(Trial::expected).filter(|it| !it.is_flawless())
+    }
+
+    pub(in crate::agent) fn is_paused(&self, now: Timestamp) -> bool {
+        now < self.pause_end
+    }
+
+    /// Gives each member another try, because an operator has asked for it.
+    pub(in crate::agent) fn forget(&mut self, now: Timestamp) {
+        self.tried.clear();
+        self.pause_end = now.plus_ms(LEAD_AT_LEAST_MS);
+    }
+
+    /// Follows the reports of the leader. It is fast if no member has been stuck.
+    pub(in crate::agent) fn look(&mut self, context: &Context, devices: &KnownDevices) {
+        let (now, term) = (context.now.monotonic, context.node.term());
+        let Some(leader) = context.node.leader() else { return };
+        if self.office.0 != term {
+            (self.office, self.troubled_at) = ((term, now), now);
+        }
+        if devices.has_trouble(leader) {
+            self.troubled_at = now;
+        }
+
+        let is_stuck = devices.stuck(leader).next().is_some();
+        if !is_stuck && self.tried.is_empty() || !context.rules.hold(Rule::UselessMovesEnd) {
+            return;
+        }
+
+        self.drop_outdated(context);
+        let lacks = devices.lacks(leader);
+        if now.ms_since(self.office.1) >= LEADER_PROVEN_MS {
+            let others = self.tried.iter_mut().filter(|(member, _)| **member != leader);
+            others.for_each(|(_, it)| it.note_successor(&lacks));
+        }
+
+        if is_stuck {
+            self.record(context, leader, lacks);
+        } else if now.ms_since(self.troubled_at) >= LEADER_PROVEN_MS
+            && self.tried.remove(&leader).is_some_and(|own| own.term == term)
+        {
+            // The trouble has ended where it was, so its cause is gone for all.
+            self.tried.clear();
+        }
+    }
+
+    fn record(&mut self, context: &Context, leader: Incarnation, lacks: DeviceLacks) {
+        let term = self.office.0;
+        if self.tried.get(&leader).is_some_and(|it| it.term == term && it.lacks == lacks) {
+            return;
+        }
+
+        let last = self.tried.remove(&leader);
+        let earlier = last.and_then(|it| if it.term == term { it.earlier } else { Some(it.lacks) });
+        let contents = contents(context, leader, &lacks);
+        self.tried.insert(leader, Trial { term, lacks, contents, earlier, of_successor: None });
+    }
+
+    /// Drops the trials of former members, and those at whose paths the configuration has changed.
+    fn drop_outdated(&mut self, context: &Context) {
+        self.tried.retain(|member, _| context.state.member(*member).is_some());
+        if std::mem::replace(&mut self.compared_at, context.state.revision)
+            == context.state.revision
+        {
+            return;
+        }
+
+        let count = self.tried.len();
+        self.tried.retain(|member, it| contents(context, *member, &it.lacks) == it.contents);
+        if self.tried.len() < count {
+            self.pause_end = context.now.monotonic.plus_ms(LEAD_AT_LEAST_MS);
+        }
+    }
+}
+
+impl Trial {
+    fn expected(&self) -> &DeviceLacks {
+        self.of_successor.as_ref().unwrap_or(&self.lacks)
+    }
+
+    /// Takes the lacks of a leader that has had the time to meet the same trouble.
+    fn note_successor(&mut self, leader: &DeviceLacks) {
+        let is_same =
+            |earlier: &DeviceLacks| compare(earlier.into(), (&self.lacks).into()).is_alike();
+        let is_relapse = self.earlier.as_ref().is_some_and(is_same);
+        if !is_relapse && compare(leader.into(), self.expected().into()).is_clearly_better() {
+            self.of_successor = Some(leader.clone());
+        }
+    }
+}
+
+fn contents(context: &Context, member: Incarnation, lacks: &DeviceLacks) -> Vec<Option<Digest>> {
+    let (schema, view) = (context.state.models(&context.schema), context.state.view(member));
+    let content =
+        |path| Some(digest_at(schema, &view, &key_path(schema, &path_text::parse(schema, path)?)));
+    lacks.paths().map(content).collect()
+}

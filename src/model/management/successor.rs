@@ -1,0 +1,315 @@
+//! Compares two members as successors of a leader (PROTOCOL L20).
+
+use super::view::{ApplicationPresence, ApplicationState};
+use crate::base::unapplied::{
+    ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The entries that a member may lack under load, and still count as caught up.
+pub(super) const LAG_MAX: u64 = 1024;
+
+/// The paths that a message names.
+const NAMED_PATHS_MAX: usize = 3;
+
+/// The configuration that the device of a member lacks, by the names of its required applications.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeviceLacks(pub BTreeMap<String, Lack>);
+
+/// The configuration that one application has not applied.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Lack {
+    /// True if it is absent, starts, hangs or keeps restarting, so that it applies nothing.
+    is_out: bool,
+    paths: BTreeSet<String>,
+    /// True if it may lack more than these paths.
+    is_cut: bool,
+}
+
+/// A member that could lead.
+#[derive(Debug, Clone, Copy)]
+pub struct Successor<'a> {
+    /// The entries of the log that it lacks.
+    pub lag: u64,
+    pub device: &'a DeviceLacks,
+}
+
+/// The effect of choosing one member instead of another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Comparison {
+    pub loses: Shortfall,
+    pub gains: Shortfall,
+}
+
+/// The part that one member lacks, and another one has. The order is that of their weight.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Shortfall {
+    None,
+    /// A list is cut, or the members have different applications.
+    Unproven,
+    Device(DeviceGap),
+    Log,
+}
+
+/// The configuration that an application has applied on one member, but not on another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeviceGap {
+    application: String,
+    is_out: bool,
+    paths: Vec<String>,
+}
+
+/// Returns what `one` loses and gains as a successor, beside `other`. The log comes before the device, but
+/// a member that keeps up counts as complete.
+pub fn compare(one: Successor<'_>, other: Successor<'_>) -> Comparison {
+    let [own_lag, other_lag] = [one.lag, other.lag].map(|lag| lag.max(LAG_MAX));
+    let shortfall = |lag, beside| if lag > beside { Shortfall::Log } else { Shortfall::None };
+    if own_lag != other_lag {
+        let (loses, gains) = (shortfall(own_lag, other_lag), shortfall(other_lag, own_lag));
+        return Comparison { loses, gains };
+    }
+
+    let loses = one.device.beside(other.device);
+    let gains = other.device.beside(one.device);
+    Comparison { loses, gains }
+}
+
+impl<'a> From<&'a DeviceLacks> for Successor<'a> {
+    /// Returns a member that keeps up with the log.
+    fn from(device: &'a DeviceLacks) -> Self {
+        Self { lag: 0, device }
+    }
+}
+
+impl Comparison {
+    /// Returns whether the member is known to lack a strict subset of what the other one lacks.
+    pub fn is_clearly_better(&self) -> bool {
+        self.loses == Shortfall::None && self.gains.is_proven()
+    }
+
+    /// Returns whether the member is the better guess, if one of the two must lead.
+    pub fn is_preferable(&self) -> bool {
+        self.gains.weight() > self.loses.weight()
+    }
+
+    /// Returns whether nothing is known that tells the two apart.
+    pub fn is_alike(&self) -> bool {
+        !self.loses.is_proven() && !self.gains.is_proven()
+    }
+}
+
+impl Shortfall {
+    fn is_proven(&self) -> bool {
+        matches!(self, Self::Device(_) | Self::Log)
+    }
+
+    fn weight(&self) -> u8 {
+        match self {
+            Self::None => 0,
+            Self::Unproven => 1,
+            Self::Device(_) => 2,
+            Self::Log => 3,
+        }
+    }
+}
+
+impl DeviceGap {
+    /// Returns the same without its paths, which can contain data.
+    pub fn concealed(self) -> Self {
+        Self { paths: Vec::new(), ..self }
+    }
+
+    /// Returns a clause about the `member` that has the gap.
+    pub fn text(&self, member: &str) -> String {
+        let lack = match &*self.paths {
+            _ if self.is_out => return format!("{} does not work on {member}", self.application),
+            [] => "the configuration".to_owned(),
+            paths if paths.len() <= NAMED_PATHS_MAX => paths.join(", "),
+            paths => {
+                let named = Vec::from_iter(paths.iter().take(NAMED_PATHS_MAX).map(String::as_str));
+                format!("{} and more", named.join(", "))
+            }
+        };
+        format!("{} on {member} has not applied {lack}", self.application)
+    }
+}
+
+impl DeviceLacks {
+    /// Returns the lacks in the reports of a member.
+    pub fn of_reports<'a>(reports: impl IntoIterator<Item = &'a ApplicationReport>) -> Self {
+        let lack = |it: &ApplicationReport| match it.fitness {
+            Fitness::Irrelevant => None,
+            Fitness::Fit(_) => Some(Lack::default()),
+            Fitness::Unfit => Some(Lack::new(it.is_out, it.has_failed, &it.unapplied)),
+            Fitness::Stuck(_) => Some(Lack::new(it.is_out, true, &it.unapplied)),
+        };
+        Self(reports.into_iter().filter_map(|it| Some((it.name.clone(), lack(it)?))).collect())
+    }
+
+    /// Returns the lacks of the applications of this node.
+    pub fn of_states(states: &[ApplicationState]) -> Self {
+        let lack = |it: &ApplicationState| {
+            let works =
+                matches!(it.presence, ApplicationPresence::Present | ApplicationPresence::Linked);
+            Lack::new(!works || it.keeps_restarting, it.alarm.is_some(), &it.unapplied)
+        };
+        Self(
+            states
+                .iter()
+                .filter(|it| it.is_required)
+                .map(|it| (it.name.clone(), lack(it)))
+                .collect(),
+        )
+    }
+
+    pub fn is_flawless(&self) -> bool {
+        self.0.values().all(Lack::is_empty)
+    }
+
+    /// Returns whether a required application applies nothing.
+    pub fn is_out(&self) -> bool {
+        self.0.values().any(|it| it.is_out)
+    }
+
+    /// Returns the paths that are known one by one.
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        self.0.values().flat_map(|it| &it.paths).map(String::as_str)
+    }
+
+    pub fn add(&mut self, more: &Self) {
+        for (name, more) in &more.0 {
+            let own = self.0.entry(name.clone()).or_default();
+            own.is_out |= more.is_out;
+            own.is_cut |= more.is_cut;
+            own.paths.extend(more.paths.iter().cloned());
+        }
+    }
+
+    fn beside(&self, other: &Self) -> Shortfall {
+        let troubled = self.0.iter().filter(|(_, lack)| !lack.is_empty());
+        let each = troubled.map(|(name, lack)| {
+            other.0.get(name).map_or(Shortfall::Unproven, |other| lack.beside(name, other))
+        });
+        each.max_by_key(Shortfall::weight).unwrap_or(Shortfall::None)
+    }
+}
+
+impl Lack {
+    /// Returns the lack of an application with these unapplied paths. A leftover does not count, because
+    /// the device has all that is configured. If it `has_failed` without any path, it may lack anything.
+    pub fn new(is_out: bool, has_failed: bool, unapplied: &[UnappliedPath]) -> Self {
+        let mut lack = Self { is_out, ..Self::default() };
+        for it in unapplied.iter().filter(|it| it.cause != UnappliedCause::Missed) {
+            if it.change == UnappliedChange::Unknown {
+                lack.is_cut = true;
+            } else {
+                lack.paths.insert(it.path.clone());
+            }
+        }
+
+        lack.is_cut |= has_failed && lack.paths.is_empty();
+        lack
+    }
+
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Compares a lack that is not empty with that of the same application on another member.
+    fn beside(&self, application: &str, other: &Self) -> Shortfall {
+        let gap = |paths| {
+            let application = application.to_owned();
+            Shortfall::Device(DeviceGap { application, is_out: self.is_out, paths })
+        };
+        match (self.is_out, other.is_out) {
+            (true, true) => return Shortfall::None,
+            (true, false) => return gap(Vec::new()),
+            (false, true) if self.is_cut => return Shortfall::Unproven,
+            (false, true) => return Shortfall::None,
+            (false, false) if other.is_cut => return Shortfall::Unproven,
+            (false, false) => {}
+        }
+
+        // After a restart, the failure of one leaf comes back as that of its whole entry.
+        let is_covered = |path: &&String| other.paths.iter().any(|it| is_within(path, it));
+        let is_wider = |path: &&String| other.paths.iter().any(|it| is_within(it, path));
+        let open = Vec::from_iter(self.paths.iter().filter(|path| !is_covered(path)));
+        let apart = Vec::from_iter(open.iter().copied().filter(|path| !is_wider(path)).cloned());
+
+        if !apart.is_empty() || other.is_empty() {
+            gap(apart)
+        } else if !open.is_empty() || self.is_cut {
+            Shortfall::Unproven
+        } else {
+            Shortfall::None
+        }
+    }
+}
+
+fn is_within(path: &str, outer: &str) -> bool {
+    path.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '[']))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A word is a path, `...` for a list that is cut, or `out`.
+    fn device(words: &str) -> DeviceLacks {
+        let mut words = BTreeSet::from_iter(words.split_whitespace().map(str::to_owned));
+        let lack = Lack { is_out: words.remove("out"), is_cut: words.remove("..."), paths: words };
+        DeviceLacks([("driver".to_owned(), lack)].into())
+    }
+
+    fn compared(one: &str, other: &str) -> Comparison {
+        compare((&device(one)).into(), (&device(other)).into())
+    }
+
+    #[test]
+    fn only_a_strict_subset_is_clearly_better() {
+        for (one, other) in
+            [("", "/a"), ("", "..."), ("/a", "/a /b"), ("/a", "out /a"), ("/a/x", "/a /b")]
+        {
+            assert!(compared(one, other).is_clearly_better(), "{one} beside {other}");
+            assert!(!compared(other, one).is_preferable(), "{other} beside {one}");
+        }
+        for (one, other) in [
+            ("/a", "/a"),
+            ("/a", "/b /c"),
+            ("/a", "/ab"),
+            ("/a ...", "/a /b"),
+            ("...", "out"),
+            ("out", "out /a"),
+        ] {
+            assert!(!compared(one, other).is_clearly_better(), "{one} beside {other}");
+        }
+    }
+
+    #[test]
+    fn an_entry_that_fails_on_both_is_no_loss_however_it_is_listed() {
+        for (one, other) in
+            [("/a", "/a"), ("/a", "/a/x"), ("/a/x", "/a"), ("...", "/a"), ("/a", "...")]
+        {
+            assert!(compared(one, other).is_alike(), "{one} beside {other}");
+        }
+
+        let Shortfall::Device(gap) = compared("/a /b ...", "/a").loses else { panic!("no gap") };
+        assert_eq!(gap.text("n2"), "driver on n2 has not applied /b");
+        assert_eq!(gap.concealed().text("n2"), "driver on n2 has not applied the configuration");
+    }
+
+    #[test]
+    fn the_log_comes_first_but_a_member_that_keeps_up_is_complete() {
+        let (healthy, failed) = (device(""), device("/a"));
+        let with_lag = |lag| compare(Successor { lag, device: &healthy }, (&failed).into());
+
+        assert!(with_lag(LAG_MAX).is_clearly_better());
+        assert_eq!(with_lag(LAG_MAX + 1).loses, Shortfall::Log);
+    }
+
+    #[test]
+    fn a_member_with_other_applications_is_a_guess_and_no_more() {
+        let comparison = compare((&DeviceLacks::default()).into(), (&device("/a")).into());
+        assert!(comparison.is_preferable() && !comparison.is_clearly_better());
+    }
+}

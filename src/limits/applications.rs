@@ -96,6 +96,8 @@ pub(crate) const COMMIT_HANGS_MS: u64 = 30_000;
 pub(crate) const COMMIT_SLOW_MS: u64 = 100;
 /// Milliseconds for which a required application must have failed until its member should not lead.
 pub(crate) const APPLICATION_STUCK_MS: u64 = 30_000;
+/// Milliseconds for which its commit hook may run until other members are better successors.
+pub(crate) const COMMIT_SUSPECT_MS: u64 = 5_000;
 /// The ends of an application that make a loop, if it has never run for that long in between.
 pub(crate) const RESTARTS_OF_LOOP: u32 = 3;
 /// Milliseconds without a further end, after which they no longer count.

@@ -285,6 +285,21 @@ mod long {
     }
 
     #[test]
+    #[ignore = "takes two minutes: `tools/check --long` runs it"]
+    fn cards_whose_drivers_hang_only_while_active_swap_once() {
+        let chassis = pair();
+        let cluster = &chassis.cluster;
+        let (_devices, first) = (Devices::start(cluster), cluster.leader());
+        chassis.await_armed();
+
+        let follow_role = |leader: usize, _| {
+            fs::write(hardware(cluster, leader).join("hang-bridge"), "").unwrap();
+            drop(fs::remove_file(hardware(cluster, 1 - leader).join("hang-bridge")));
+        };
+        assert_eq!(watch(cluster, 110, follow_role), [first, 1 - first]);
+    }
+
+    #[test]
     #[ignore = "takes a minute and a half: `tools/check --long` runs it"]
     fn beside_an_entry_that_fails_everywhere_only_a_dead_driver_moves_the_leadership() {
         let cluster = Cluster::start_like(3, &settings());

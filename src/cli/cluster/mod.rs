@@ -188,7 +188,7 @@ enum ClusterCommand {
         /// The site, as in the setting cluster.site of its members.
         #[arg(long, value_name = "SITE")]
         to: String,
-        /// Flip even if the site lacks the virtual IP or a required application.
+        /// Flip even if the site lacks the virtual IP, a required application, or what the leader has applied.
         #[arg(long)]
         force: bool,
     },

@@ -139,6 +139,6 @@ fn unapplied_path(row: &UnappliedStatus) -> Option<UnappliedPath> {
         change: serde_json::from_value(json!(row.get("change")?)).ok()?,
         cause: serde_json::from_value(json!(row.get("cause")?)).ok()?,
         revision: Revision::default(),
-        reason: None,
+        reason: row.get("reason").cloned(),
     })
 }

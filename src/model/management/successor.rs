@@ -24,6 +24,8 @@ pub struct Lack {
     paths: BTreeSet<String>,
     /// True if it may lack more than these paths.
     is_cut: bool,
+    /// The reasons of its failures, without their digits, which differ between members.
+    reasons: BTreeSet<String>,
 }
 
 /// A member that could lead.
@@ -91,11 +93,6 @@ impl Comparison {
     pub fn is_preferable(&self) -> bool {
         self.gains.weight() > self.loses.weight()
     }
-
-    /// Returns whether nothing is known that tells the two apart.
-    pub fn is_alike(&self) -> bool {
-        !self.loses.is_proven() && !self.gains.is_proven()
-    }
 }
 
 impl Shortfall {
@@ -137,11 +134,15 @@ impl DeviceGap {
 impl DeviceLacks {
     /// Returns the lacks in the reports of a member.
     pub fn of_reports<'a>(reports: impl IntoIterator<Item = &'a ApplicationReport>) -> Self {
-        let lack = |it: &ApplicationReport| match it.fitness {
+        // The paths that only wait change with each commit, and say no more than `is_out`.
+        let failed = |it: &'a ApplicationReport| {
+            it.unapplied.iter().filter(|it| it.cause == UnappliedCause::Failed)
+        };
+        let lack = |it: &'a ApplicationReport| match it.fitness {
             Fitness::Irrelevant => None,
             Fitness::Fit(_) => Some(Lack::default()),
-            Fitness::Unfit => Some(Lack::new(it.is_out, it.has_failed, &it.unapplied)),
-            Fitness::Stuck(_) => Some(Lack::new(it.is_out, true, &it.unapplied)),
+            Fitness::Unfit => Some(Lack::new(it.is_out, it.has_failed, failed(it))),
+            Fitness::Stuck(_) => Some(Lack::new(it.is_out, true, failed(it))),
         };
         Self(reports.into_iter().filter_map(|it| Some((it.name.clone(), lack(it)?))).collect())
     }
@@ -182,6 +183,7 @@ impl DeviceLacks {
             own.is_out |= more.is_out;
             own.is_cut |= more.is_cut;
             own.paths.extend(more.paths.iter().cloned());
+            own.reasons.extend(more.reasons.iter().cloned());
         }
     }
 
@@ -197,9 +199,14 @@ impl DeviceLacks {
 impl Lack {
     /// Returns the lack of an application with these unapplied paths. A leftover does not count, because
     /// the device has all that is configured. If it `has_failed` without any path, it may lack anything.
-    pub fn new(is_out: bool, has_failed: bool, unapplied: &[UnappliedPath]) -> Self {
+    pub fn new<'a>(
+        is_out: bool,
+        has_failed: bool,
+        unapplied: impl IntoIterator<Item = &'a UnappliedPath>,
+    ) -> Self {
         let mut lack = Self { is_out, ..Self::default() };
-        for it in unapplied.iter().filter(|it| it.cause != UnappliedCause::Missed) {
+        for it in unapplied.into_iter().filter(|it| it.cause != UnappliedCause::Missed) {
+            lack.reasons.extend(it.reason.iter().map(|text| text.replace(char::is_numeric, "")));
             if it.change == UnappliedChange::Unknown {
                 lack.is_cut = true;
             } else {
@@ -215,6 +222,13 @@ impl Lack {
         *self == Self::default()
     }
 
+    /// Without paths, only the reasons tell a broken driver from an entry that fails everywhere.
+    fn has_other_cause_than(&self, other: &Self) -> bool {
+        let is_known =
+            |own: &String| other.reasons.iter().any(|it| it.contains(own) || own.contains(it));
+        self.paths.is_empty() && !other.reasons.is_empty() && !self.reasons.iter().all(is_known)
+    }
+
     /// Compares a lack that is not empty with that of the same application on another member.
     fn beside(&self, application: &str, other: &Self) -> Shortfall {
         let gap = |paths| {
@@ -226,6 +240,9 @@ impl Lack {
             (true, false) => return gap(Vec::new()),
             (false, true) if self.is_cut => return Shortfall::Unproven,
             (false, true) => return Shortfall::None,
+            (false, false) if self.is_cut && self.has_other_cause_than(other) => {
+                return gap(Vec::new());
+            }
             (false, false) if other.is_cut => return Shortfall::Unproven,
             (false, false) => {}
         }
@@ -257,7 +274,12 @@ mod tests {
     /// A word is a path, `...` for a list that is cut, or `out`.
     fn device(words: &str) -> DeviceLacks {
         let mut words = BTreeSet::from_iter(words.split_whitespace().map(str::to_owned));
-        let lack = Lack { is_out: words.remove("out"), is_cut: words.remove("..."), paths: words };
+        let lack = Lack {
+            is_out: words.remove("out"),
+            is_cut: words.remove("..."),
+            paths: words,
+            ..Lack::default()
+        };
         DeviceLacks([("driver".to_owned(), lack)].into())
     }
 
@@ -290,12 +312,36 @@ mod tests {
         for (one, other) in
             [("/a", "/a"), ("/a", "/a/x"), ("/a/x", "/a"), ("...", "/a"), ("/a", "...")]
         {
-            assert!(compared(one, other).is_alike(), "{one} beside {other}");
+            assert!(!compared(one, other).loses.is_proven(), "{one} beside {other}");
         }
 
         let Shortfall::Device(gap) = compared("/a /b ...", "/a").loses else { panic!("no gap") };
         assert_eq!(gap.text("n2"), "driver on n2 has not applied /b");
         assert_eq!(gap.concealed().text("n2"), "driver on n2 has not applied the configuration");
+    }
+
+    #[test]
+    fn a_failure_without_paths_is_a_loss_if_it_has_another_reason() {
+        let failing = |change, reason: &str| {
+            let (path, reason) = ("/a".to_owned(), Some(reason.to_owned()));
+            let row = UnappliedPath {
+                path,
+                change,
+                cause: UnappliedCause::Failed,
+                revision: Default::default(),
+                reason,
+            };
+            DeviceLacks([("driver".to_owned(), Lack::new(false, true, [&row]))].into())
+        };
+
+        for change in [UnappliedChange::Create, UnappliedChange::Unknown] {
+            let own = failing(change, "process 17: the port is taken");
+            let loses = |reason| {
+                compare((&failing(UnappliedChange::Unknown, reason)).into(), (&own).into()).loses
+            };
+            assert_eq!(loses("process 4: the port is taken"), Shortfall::Unproven);
+            assert!(loses("no such library").is_proven());
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use super::versions::{DeviceVersions, StoredVersions};
 use super::{CommitKind, Convergence, Failure, Link, Misfit, Occasion, OpenCommit, PendingMark};
 use crate::application::changed_paths::{ChangedPaths, PathQuery};
 use crate::application::planted::{Bug, is_planted};
+use crate::limits::COMMIT_SUSPECT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange, UnappliedPath};
@@ -210,18 +211,33 @@ impl Convergence {
             (Some(revision), _) => Condition::Hangs(revision),
             (None, _) if self.restarts.are_loop(now) => Condition::Hangs(failed.unwrap_or(newest)),
             (None, Some(revision)) => Condition::Broken(revision),
-            (None, None) if self.is_out(now, presence) => Condition::Broken(newest),
+            (None, None) if self.is_away(presence) => Condition::Broken(newest),
             (None, None) => Condition::Works(self.applied_through(newest)),
         };
-        self.fitness.look(now, condition)
+
+        // A slow commit makes a poor successor at once, but only a hang makes the application stuck.
+        match self.fitness.look(now, condition) {
+            Fitness::Fit(_) if self.may_hang(now) => Fitness::Unfit,
+            fitness => fitness,
+        }
     }
 
     /// Returns whether the application applies nothing at the moment, or nothing for long.
     pub(crate) fn is_out(&self, now: Timestamp, presence: ApplicationPresence) -> bool {
-        self.link != Link::Following
-            || presence == ApplicationPresence::Late
+        self.is_away(presence)
+            || self.may_hang(now)
             || self.hanging(now).is_some()
             || self.restarts.are_loop(now)
+    }
+
+    fn is_away(&self, presence: ApplicationPresence) -> bool {
+        self.link != Link::Following || presence == ApplicationPresence::Late
+    }
+
+    /// Returns whether the commit of a change has been open for unusually long.
+    fn may_hang(&self, now: Timestamp) -> bool {
+        let change = self.open.front().filter(|it| matches!(it.kind, CommitKind::Change { .. }));
+        change.is_some_and(|it| now.ms_since(it.since) >= COMMIT_SUSPECT_MS)
     }
 
     /// Returns the application's own words for its alarm.

@@ -195,6 +195,21 @@ fn an_application_that_hangs_in_a_vote_is_stuck_too() {
     assert_eq!(fitness_after(30_000), Fitness::Stuck(Revision(0)));
 }
 
+#[test]
+fn a_commit_that_may_hang_makes_no_successor_long_before_it_is_stuck() {
+    let mut world = world(json!({}), Driver::default());
+    world.driver.hangs = true;
+    world.commit(ports([1]));
+    while world.step() {}
+
+    let mut fitness_after = |ms| {
+        world.machine.fitness(world.now.plus_ms(ms), Revision(1), ApplicationPresence::Present)
+    };
+    assert!(matches!(fitness_after(4_000), Fitness::Fit(_)));
+    assert_eq!(fitness_after(5_000), Fitness::Unfit);
+    assert_eq!(fitness_after(30_000), Fitness::Stuck(Revision(1)));
+}
+
 /// Returns a library of the third protocol, whose port `a1` has failed.
 fn with_bad_port() -> World {
     let mut world = world(json!({ "protocol": 3, "pipeline": true }), Driver::new(true, true));

@@ -73,6 +73,7 @@ impl StuckLeader {
             logging::warn!(
                 application,
                 to = best.0,
+                successor = around.state.name_of(best),
                 "a required application does not follow the configuration: leadership is handed over"
             );
         }

@@ -127,10 +127,14 @@ impl Trial {
 
     /// Takes the lacks of a leader that has had the time to meet the same trouble.
     fn note_successor(&mut self, leader: &DeviceLacks) {
-        let is_same =
-            |earlier: &DeviceLacks| compare(earlier.into(), (&self.lacks).into()).is_alike();
-        let is_relapse = self.earlier.as_ref().is_some_and(is_same);
-        if !is_relapse && compare(leader.into(), self.expected().into()).is_clearly_better() {
+        let is_less = |one: &DeviceLacks, other: &DeviceLacks| {
+            compare(one.into(), other.into()).is_clearly_better()
+        };
+        let is_relapse = self
+            .earlier
+            .as_ref()
+            .is_some_and(|it| !is_less(it, &self.lacks) && !is_less(&self.lacks, it));
+        if !is_relapse && is_less(leader, self.expected()) {
             self.of_successor = Some(leader.clone());
         }
     }

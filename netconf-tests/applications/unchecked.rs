@@ -41,7 +41,7 @@ fn the_reply_the_cli_and_the_audit_line_name_an_absent_validator_of_the_changed_
 
     assert!(!set(&mut session, "lan wan wan/a1").raw.contains("unchecked"));
     assert!(set(&mut session, "wan wan/a1").raw.contains(NAMED));
-    agent.await_log("result=\"ok\" unchecked_by=\"guard\" paths=");
+    agent.await_log("[name='lan']\" unchecked_by=\"guard\"");
 
     assert!(agent.terminate().success());
     agent.run();

@@ -12,7 +12,12 @@ const MARK: &[u8] = b"\xfftime";
 /// Returns whether a message carries the time.
 pub(super) fn is_carrier(message: &PeerMessage) -> bool {
     let PeerMessage::Shared(shared) = message else { return false };
-    matches!(**shared, SharedMessage::Report(..) | SharedMessage::DeviceReport(..))
+    matches!(
+        **shared,
+        SharedMessage::Report(..)
+            | SharedMessage::DeviceReport(..)
+            | SharedMessage::HealthReport(..)
+    )
 }
 
 /// Adds the time to the encoding of such a message.

@@ -182,6 +182,9 @@ fn a_required_application_is_stuck_after_half_a_minute_and_then_backs_off() {
         world.connect();
         world.run_for(0);
         assert_eq!(seconds_until(&mut world, |it| matches!(it, Fitness::Fit(_))), back_off_s);
+
+        // Otherwise, the three absences would be one loop of restarts.
+        world.run_for(30);
     }
 }
 

@@ -130,8 +130,8 @@ impl SessionRole {
             operation = source.map(|source| source.operation),
             comment,
             result = "ok",
-            unchecked_by = history_marks::unchecked(stored),
             paths = paths(),
+            unchecked_by = history_marks::unchecked(stored),
             "change committed"
         );
     }

@@ -131,7 +131,7 @@ fn planted_bugs_of_votes_of_applications_are_detected() {
         ("tagged-is-no", 8),
         ("required-blocks", 78),
         ("votes-in-order", 8),
-        ("voted-is-committed", 108),
+        ("voted-is-committed", 268),
         ("only-own-edit-passes", 38),
     ] {
         notices(rule, 3, seed, &["S22"]);

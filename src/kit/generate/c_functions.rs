@@ -42,10 +42,19 @@ impl<'a> PlaceFunctions<'a> {
                 "typedef struct {{\n    {stem}_callback *validate, *prepare, *commit, *abort;"
             );
             emit!(code, "    void *data;\n}} {stem}_callbacks;");
+            self.declare_instances(code);
         }
         for Function { purpose, signature, .. } in self.functions() {
             emit!(code, "/* {purpose} */\n{signature};");
         }
+    }
+
+    fn declare_instances(&self, code: &mut String) {
+        emit!(code, "typedef struct {{\n    size_t count; /* The length of each array. */");
+        if self.place.keys.is_some() {
+            emit!(code, "    {};", self.keys().0);
+        }
+        emit!(code, "    {};\n    void *memory;\n}} {}_all;", self.content("values"), self.stem);
     }
 
     pub(super) fn define(&self, code: &mut String) {
@@ -60,6 +69,10 @@ impl<'a> PlaceFunctions<'a> {
             add_table("output", output);
         }
         members.push(format!("is_list = {}", place.is_list));
+        if place.role == Role::Configuration && place.keys.is_some() {
+            let steps = Vec::from_iter(place.key_steps.iter().map(usize::to_string));
+            members.push(format!("key_steps = (const unsigned[]){{{}}}", steps.join(", ")));
+        }
 
         if place.role != Role::State {
             let parameters = ["quorate_function *function", CALL, "const void *const *data"];
@@ -97,7 +110,7 @@ impl<'a> PlaceFunctions<'a> {
 
     fn functions(&self) -> Vec<Function> {
         match &self.place.role {
-            Role::Configuration => vec![self.follow()],
+            Role::Configuration => vec![self.follow(), self.read(), self.free()],
             Role::State => self.of_state(),
             Role::Operation { output } => self.of_operation(&tag(self.prefix, output)),
             Role::Notification => self.of_notification(),
@@ -116,6 +129,29 @@ impl<'a> PlaceFunctions<'a> {
         let callbacks = format!("const {stem}_callbacks *callbacks");
         let signature = self.signature("void", "follow", &[AGENT, &callbacks]);
         Function { purpose: "Registers callbacks, like quorate_entries.", signature, body }
+    }
+
+    fn read(&self) -> Function {
+        let stem = &self.stem;
+        let keys = if self.place.keys.is_some() { "found.keys, " } else { "" };
+        Function {
+            purpose: "Reads all instances after the change, as a sweep needs them. Returns 0, or fails the call.",
+            signature: self.signature("int", "read", &[CALL, &format!("{stem}_all *all")]),
+            body: format!(
+                "quorate_instances found;\n\
+                 int result = quorate_typed_read(call, &{stem}_place, &found);\n\
+                 *all = ({stem}_all){{found.count, {keys}found.values, found.memory}};\n\
+                 return result"
+            ),
+        }
+    }
+
+    fn free(&self) -> Function {
+        Function {
+            purpose: "Frees them. Until then, they stay valid.",
+            signature: self.signature("void", "free", &[&format!("{}_all *all", self.stem)]),
+            body: "quorate_typed_free(all->memory)".to_owned(),
+        }
     }
 
     fn of_state(&self) -> Vec<Function> {

@@ -71,6 +71,8 @@ pub(super) struct Place {
     pub(super) content: Name,
     /// The record with the keys of the lists around it.
     pub(super) keys: Option<Name>,
+    /// For each of these keys, the step of the path that has its list.
+    pub(super) key_steps: Vec<usize>,
 }
 
 /// The use of a place.

@@ -230,6 +230,7 @@ impl Planner<'_> {
             is_list: self.schema.node(id).list().is_some(),
             content: self.record(id, part),
             keys: self.keys_record(id),
+            key_steps: self.key_steps(id),
         };
         self.plan.places.push(place);
     }
@@ -261,6 +262,12 @@ impl Planner<'_> {
         self.plan.records.push(Record { name: name.clone(), description, fields });
         self.records.insert((id, part), name.clone());
         name
+    }
+
+    fn key_steps(&self, id: NodeId) -> Vec<usize> {
+        let above = self.schema.path_to(self.schema.node(id).parent);
+        let steps = above.iter().enumerate();
+        steps.flat_map(|(step, list)| self.schema.keys(*list).iter().map(move |_| step)).collect()
     }
 
     fn keys_record(&mut self, id: NodeId) -> Option<Name> {

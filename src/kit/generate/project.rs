@@ -38,6 +38,7 @@ const LIBRARY: &[(&str, &str)] = library![
     "rust/src/limits.rs",
     "rust/src/losses.rs",
     "rust/src/message.rs",
+    "rust/src/role.rs",
     "rust/src/runner.rs",
     "rust/src/running_call.rs",
     "rust/src/session.rs",

@@ -481,6 +481,9 @@ typedef struct {
     int has_unnamed_failure; /* A callback has failed that belongs to no path. */
 } commit_progress;
 
+/* The role of an active-only application. A paused one has lost its permit, but may get it back. */
+typedef enum { NO_ROLE, STANDBY, PAUSED, ACTIVE } member_role;
+
 struct quorate {
     struct sockaddr_un address;
     quorate_settings settings;
@@ -508,6 +511,10 @@ struct quorate {
     quorate_leftovers_policy leftovers;
     quorate_callback *sweep;
     void *sweep_data;
+    member_role role;      /* The last one that has arrived. Only an ordinary application has none. */
+    member_role told_role; /* The last one for which the callback has run. */
+    quorate_callback *role_callback;
+    void *role_data;
     char instance[64]; /* The name of the memory of applied entries. */
     char error[ERROR_BYTES];
     char name[];
@@ -1056,10 +1063,23 @@ static applied *new_applied(const quorate_value *entry, const quorate_value *ver
 
 /* ---- Changes ---- */
 
+static int await_turn(quorate *agent);
+
+/* Returns whether a callback may begin. Otherwise, the call has failed. */
+static int may_begin(quorate_call *call)
+{
+    if (call->agent->role == NO_ROLE || await_turn(call->agent))
+        return 1;
+    fail_call(call, FAILED, "the member is standby");
+    return 0;
+}
+
 /* Runs a callback for an entry or an item. Returns whether it succeeded. */
 static int deliver(quorate_call *call, registration *to, quorate_change *callback,
                    const quorate_value *entry)
 {
+    if (callback != to->options.abort && !may_begin(call))
+        return 0;
     call->data = to->options.data;
     call->subscription = to;
     call->entry = entry;
@@ -1078,6 +1098,9 @@ static int is_deletion(const quorate_value *entry)
 static int commit_with(quorate_call *call, registration *to, const quorate_value *entry,
                        const quorate_value *before, const quorate_value *after)
 {
+    if (!may_begin(call))
+        return 0;
+
     /* Each failure has its own message, but the first one is that of the commit. */
     char first_message[ERROR_BYTES];
     int first_code = call->code;
@@ -1360,7 +1383,7 @@ static void commit_unnamed(quorate_call *call, quorate_callback *callback, void 
     call->data = data;
     call->subscription = NULL;
     call->entry = NULL;
-    if (callback && (!succeeded(call, callback(call)) || call->code != code))
+    if (callback && (!may_begin(call) || !succeeded(call, callback(call)) || call->code != code))
         call->agent->commit.has_unnamed_failure = 1;
 }
 
@@ -1567,7 +1590,7 @@ static void deliver_whole(quorate_call *call, const char *phase)
                                      : !strcmp(phase, "validate") ? agent->whole.validate
                                                                   : NULL;
     int is_concerned = call->items.length || call->items.failed || quorate_true(call->parameters, "first");
-    if (!callback || !is_concerned || (call->code && !is_commit))
+    if (!callback || !is_concerned || (call->code && !is_commit) || !may_begin(call))
         return;
 
     document *items = collected_items(call);
@@ -1686,6 +1709,41 @@ static void handle_subscriber(quorate *agent, const char *method, const quorate_
     }
 }
 
+/* Drops all that has begun or is applied, because another member goes on. */
+static void forget_hardware(quorate *agent)
+{
+    end_commit(agent);
+    while (agent->prepared)
+        end_prepared(agent, agent->prepared->question, ABORTED);
+    reset_call(&agent->change);
+
+    for (registration *one = agent->registrations; one; one = one->next)
+        for (size_t i = 0; i < one->bucket_count; i++)
+            while (one->buckets[i])
+                forget_applied(one, &one->buckets[i]);
+}
+
+static member_role role_in(const quorate_value *parameters)
+{
+    return has_text(parameters, "role", "active") ? ACTIVE : has_text(parameters, "role", "paused") ? PAUSED : STANDBY;
+}
+
+/* Handles the news of a role in its turn. Without parameters, the connection has ended. */
+static void follow_role(quorate *agent, const quorate_value *parameters)
+{
+    member_role role = role_in(parameters) == STANDBY ? STANDBY : ACTIVE;
+    if (role == STANDBY)
+        forget_hardware(agent);
+    if (role == agent->told_role || (role == ACTIVE && !await_turn(agent)))
+        return;
+
+    /* The callback asks for the role. If the first one is outdated already, the next message follows. */
+    if (role == STANDBY && quorate_is_active(agent))
+        return;
+    agent->told_role = role;
+    tell(agent, agent->role_callback, agent->role_data, parameters);
+}
+
 static void handle_change(quorate *agent, const quorate_value *message)
 {
     const quorate_value *parameters = quorate_member(message, "params");
@@ -1702,6 +1760,11 @@ static void handle_change(quorate *agent, const quorate_value *message)
         end_prepared(agent, question, ABORTED);
     } else if (!strcmp(method, "committed")) {
         end_prepared(agent, question, COMMITTED);
+    } else if (!strcmp(method, "role")) {
+        follow_role(agent, parameters);
+    } else if (!strcmp(method, "sync")) {
+        quorate_call call = {.agent = agent, .id = quorate_number(message, "id")};
+        respond(&call, NULL);
     } else if (!strcmp(method, "notification")) {
         handle_notification(agent, parameters);
     } else if (!strcmp(method, "subscribed") || !strcmp(method, "unsubscribed")) {
@@ -1774,6 +1837,7 @@ static void send_attach(quorate *agent)
     add_text_if_set(&line, NULL, validate);
     add_text_if_set(&line, NULL, prepare);
     add_text_if_set(&line, NULL, commit);
+    add_text_if_set(&line, NULL, agent->role == NO_ROLE ? NULL : "active-only");
     add(&line, "]");
     add_registrations(&line, agent, "subscriptions", SUBSCRIPTION);
     add_registrations(&line, agent, "providers", PROVIDER);
@@ -1830,6 +1894,10 @@ static void disconnect(quorate *agent)
         end_prepared(agent, agent->prepared->question, ABORTED);
     for (registration *one = agent->registrations; one; one = one->next)
         end_subscribers(agent, one, NO_ID);
+    if (agent->role != NO_ROLE)
+        agent->role = STANDBY;
+    if (agent->told_role == ACTIVE)
+        follow_role(agent, NULL);
     /* Their ids mean nothing on the next connection. */
     for (quorate_call *call = agent->later; call; call = call->outer) {
         call->id = NO_ID;
@@ -1929,6 +1997,8 @@ static void sort_message(quorate *agent, document *message, operation_policy pol
     } else if (has_text(root, "method", "login")) {
         answer(agent, root, LOGIN);
     } else if (quorate_member(root, "method")) {
+        if (has_text(root, "method", "role"))
+            agent->role = role_in(quorate_member(root, "params"));
         *(agent->queue ? agent->queue_end : &agent->queue) = message;
         agent->queue_end = &message->next;
         return;
@@ -1967,6 +2037,25 @@ static int step(quorate *agent, operation_policy policy)
     }
     agent->nesting--;
     return message != NULL;
+}
+
+/* Takes in all that has arrived, and waits while the role is paused. Returns whether it is active. */
+static int await_turn(quorate *agent)
+{
+    if (!agent->is_broken)
+        receive(agent);
+    for (;;) {
+        while (step(agent, RUN_OPERATIONS))
+            ;
+        if (agent->is_broken || agent->role != PAUSED)
+            return quorate_is_active(agent);
+        await(agent, 0);
+    }
+}
+
+int quorate_is_active(const quorate *agent)
+{
+    return agent && (agent->role == NO_ROLE || (agent->role == ACTIVE && !agent->is_broken));
 }
 
 quorate_wait_result quorate_wait(quorate_call *call, int fd, int timeout_ms)
@@ -2457,6 +2546,15 @@ void quorate_sweep(quorate *agent, quorate_callback *sweep, const quorate_option
     agent->leftovers = QUORATE_LEFTOVERS_SWEEP;
 }
 
+void quorate_active_only(quorate *agent, quorate_callback *role, const quorate_options *options)
+{
+    if (!agent)
+        return;
+    agent->role = STANDBY;
+    agent->role_callback = role;
+    agent->role_data = options ? options->data : NULL;
+}
+
 void quorate_provide(quorate *agent, const char *path, quorate_callback *read,
                      const quorate_options *options)
 {
@@ -2527,6 +2625,11 @@ void quorate_logins(quorate *agent, quorate_callback *password, quorate_callback
 /* ---- For quorate_typed.c ---- */
 
 void quorate_set_data(quorate_call *call, void *data) { call->data = data; }
+
+void quorate_put_question(quorate_call *draft, const quorate_call *call)
+{
+    quorate_put_number(draft, "question", call->id);
+}
 
 quorate_call *quorate_draft(quorate *agent)
 {

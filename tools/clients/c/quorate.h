@@ -111,6 +111,13 @@ void quorate_leftovers(quorate *agent, quorate_leftovers_policy policy);
 /* Lets `sweep` remove all that this program has created, and that is not configured. It runs with each
  * whole content that is not stale, before anything is created. quorate_get_side reads that content. */
 void quorate_sweep(quorate *agent, quorate_callback *sweep, const quorate_options *options);
+/* Lets the callbacks for changes run only on the active member, for hardware that the members share. It
+ * needs quorate_sweep. `role` can be NULL. It runs with the first role and with each change: see
+ * quorate_is_active. Without the agent, the program is standby. Whenever it becomes active, the sweep and all
+ * entries follow. "lineage" and "term" in quorate_parameters let hardware refuse an earlier leader. */
+void quorate_active_only(quorate *agent, quorate_callback *role, const quorate_options *options);
+/* Returns whether the program may program the hardware, as of the last dispatch or callback. */
+int quorate_is_active(const quorate *agent);
 /* Lets no change be prepared before the last one has ended with a commit or an abort. */
 void quorate_serial(quorate *agent);
 /* Lets `amend` add edits to each change of the list or container at `path`, with quorate_amend. */
@@ -300,6 +307,8 @@ const quorate_value *quorate_request_draft(quorate_call *draft, const char *meth
 /* Adds the object to the "types" that the agent checks at each connect. Returns a copy of `kept`, which
  * lives as long as the application, or NULL if memory runs out. `draft` can be NULL. */
 void *quorate_expect_draft(quorate *agent, quorate_call *draft, const void *kept, size_t size);
+/* Writes the member "question", with which a request refers to the change of `call`. */
+void quorate_put_question(quorate_call *draft, const quorate_call *call);
 /* Sets the result of quorate_data. */
 void quorate_set_data(quorate_call *call, void *data);
 

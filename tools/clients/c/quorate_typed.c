@@ -62,6 +62,7 @@ typedef struct block {
 typedef struct {
     block *blocks;
     bool has_failed;
+    bool copies_texts; /* Otherwise, they stay in the message. */
 } arena;
 
 static char *allocate(arena *memory, size_t count, size_t size)
@@ -118,6 +119,10 @@ static void read_value(arena *memory, const quorate_type *type, const quorate_va
     if (type->kind == QUORATE_RECORD) {
         EACH_NODE(node, type)
             read_member(memory, node, quorate_member(json, node->name), value);
+    } else if (json && memory->copies_texts && type->kind == QUORATE_TEXT) {
+        char *copy = allocate(memory, strlen(quorate_text(json, NULL)) + 1, 1);
+        if (copy)
+            read_text(type, strcpy(copy, quorate_text(json, NULL)), value);
     } else if (json) {
         read_text(type, quorate_text(json, NULL), value);
     }
@@ -168,6 +173,88 @@ static void read_member(arena *memory, const quorate_node *node, const quorate_v
         read_value(memory, node->type, json, record + node->offset);
     }
 }
+
+/* ---- Reading all instances ---- */
+
+typedef struct {
+    const quorate_place *place;
+    arena memory;
+    size_t count;
+    char *keys, *values;         /* NULL while the instances are only counted. */
+    const quorate_value **above; /* The present entry or container of each step of the path. */
+} collector;
+
+static void collect_instance(collector *all, const quorate_value *json)
+{
+    const quorate_place *place = all->place;
+    size_t at = all->count++;
+    if (!all->values)
+        return;
+
+    read_value(&all->memory, place->content, json, all->values + at * place->content->size);
+    if (!all->keys)
+        return;
+    EACH_NODE(key, place->keys) {
+        const quorate_value *entry = all->above[place->key_steps[key - place->keys->nodes]];
+        const char *slash = strchr(key->name, '/');
+        read_member(&all->memory, key, quorate_member(entry, slash ? slash + 1 : key->name),
+                    all->keys + at * place->keys->size);
+    }
+}
+
+/* Follows the `rest` of the path, which begins with the slash before this step. */
+static void collect(collector *all, const quorate_value *parent, const char *rest, unsigned step)
+{
+    if (!*rest) {
+        collect_instance(all, parent);
+        return;
+    }
+
+    size_t length = strcspn(rest + 1, "/");
+    char name[length + 1];
+    name[length] = 0;
+    const quorate_value *node = quorate_member(parent, memcpy(name, rest + 1, length));
+
+    /* The entries of a list have no names. An empty list is absent. */
+    const quorate_value *first = quorate_first(node);
+    bool is_list = first && !*quorate_name(first);
+    for (const quorate_value *one = is_list ? first : node; one; one = is_list ? quorate_next(one) : NULL) {
+        all->above[step] = one;
+        collect(all, one, rest + 1 + length, step + 1);
+    }
+}
+
+int quorate_typed_read(quorate_call *call, const quorate_place *place, quorate_instances *found)
+{
+    *found = (quorate_instances){0};
+    quorate_call *draft = quorate_draft(quorate_agent(call));
+    if (!draft)
+        return quorate_refuse(call, "the application is out of memory");
+    quorate_put_question(draft, call);
+    quorate_put_text(draft, "side", "after");
+    quorate_put_text(draft, "path", place->path);
+    quorate_put_bool(draft, "defaults", true);
+    const quorate_value *result = quorate_request_draft(draft, "get");
+    if (!result)
+        return quorate_refuse(call, "cannot read %s: %s", place->path, quorate_error(quorate_agent(call)));
+
+    const quorate_value *data = quorate_member(result, "data"), *above[strlen(place->path)];
+    collector all = {.place = place, .memory = {.copies_texts = true}, .above = above};
+    collect(&all, data, place->path, 0);
+    all.values = allocate(&all.memory, all.count, place->content->size);
+    all.keys = place->keys ? allocate(&all.memory, all.count, place->keys->size) : NULL;
+    all.count = 0;
+    collect(&all, data, place->path, 0);
+
+    if (all.memory.has_failed) {
+        free_arena(&all.memory);
+        return quorate_refuse(call, "the application is out of memory");
+    }
+    *found = (quorate_instances){all.count, all.keys, all.values, all.memory.blocks};
+    return 0;
+}
+
+void quorate_typed_free(void *memory) { free_arena(&(arena){.blocks = memory}); }
 
 /* ---- Writing ---- */
 

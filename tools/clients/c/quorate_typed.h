@@ -55,6 +55,7 @@ typedef struct {
     const quorate_type *keys, *content, *output;
     bool is_list;
     quorate_caller *caller;
+    const unsigned *key_steps; /* For each key, the step of the path with its list. The first one is 0. */
 } quorate_place;
 
 /* The functions are for validate, prepare, commit and abort. */
@@ -65,6 +66,16 @@ void quorate_typed_serve(quorate *agent, const quorate_place *place, quorate_fun
 void quorate_typed_receive(quorate *agent, const quorate_place *place, quorate_function *function,
                            const quorate_options *options);
 void quorate_typed_expect(quorate *agent, const quorate_place *place);
+
+/* The instances of a place. Both arrays have `count` elements. */
+typedef struct {
+    size_t count;
+    const void *keys, *values;
+    void *memory;
+} quorate_instances;
+
+int quorate_typed_read(quorate_call *call, const quorate_place *place, quorate_instances *all);
+void quorate_typed_free(void *memory);
 
 void quorate_typed_reply(quorate_call *call, const quorate_type *type, const void *record);
 void quorate_typed_put(quorate_call *call, const quorate_place *place, const void *keys,

@@ -11,6 +11,7 @@ Any other exception is logged, and reported as a failure.
 import collections
 import collections.abc
 import contextlib
+import io
 import itertools
 import json
 import logging
@@ -157,6 +158,9 @@ class Application:
     names them. With "send", `commit` gets their deletions, perhaps also of a node that the device never had.
     With "sweep", the program removes them itself: see `sweep`. With "none", the device starts empty.
 
+    With `active_only`, the functions for changes run only on the active member, for hardware that the members
+    share. It needs a `sweep`. See also `role`.
+
     Inside a registered function, `current.request` has the parameters of the agent's request.
     `current.entry` has the `path`, `keys`, `moved` and `previous` of the changed entry.
     `current.call` is the `Call` of an operation.
@@ -164,7 +168,7 @@ class Application:
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
                  states=None, linger_ms=None, after=None, replicated_states=None, merge_ms=None,
-                 serial=None, retry=None, leftovers=None):
+                 serial=None, retry=None, leftovers=None, active_only=False):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=3, application=name, priority=priority, wait=wait,
@@ -178,6 +182,7 @@ class Application:
         self._is_stopped, self._attaching = False, None
         self._subscribers = {}
         self._losses = _Losses()
+        self._is_active_only, self._told_role = active_only, None
 
     def validate(self, path, form=None):
         """Registers a function that checks a change below `path`, and reserves nothing.
@@ -228,6 +233,22 @@ class Application:
         """
         self._settings["leftovers"] = "sweep"
         return self._register(self._hooks, "sweep")(function)
+
+    def role(self, function: "collections.abc.Callable[[bool], object]") -> "collections.abc.Callable[[bool], object]":
+        """Registers `function(is_active)`, which tells an active-only application its first role and each change.
+
+        Without the agent, it is standby. Whenever it becomes active, the sweep and all entries follow. The
+        `lineage` and `term` in `current.request` let hardware refuse an earlier leader.
+        """
+        return self._register(self._hooks, "role")(function)
+
+    @property
+    def is_active(self) -> bool:
+        """True if this application may program the hardware now. Any thread can ask."""
+        connection = self._connection
+        if not self._is_active_only:
+            return True
+        return connection is not None and connection.read_role() == "active"
 
     def applied(self, function):
         """Registers `function(first)`, which runs after the last entry or item of each commit.
@@ -470,7 +491,7 @@ class Application:
                     **self._settings,
                     **_members(notifications=list(self._notifications) or None, logins=bool(self._logins) or None),
                     **_members(subscribers=list(self._subscribers) or None, lost=self._losses.report()),
-                    "phases": sorted(phases),
+                    "phases": sorted(phases) + ["active-only"] * bool(self._is_active_only),
                     "subscriptions": [one.settings for one in self._subscriptions],
                     "providers": [settings for _, settings in self._providers.values()],
                     "operations": [settings for _, settings in self._operations.values()]})
@@ -487,6 +508,8 @@ class Application:
             threading.Thread(target=self._greet, args=(connection,), daemon=True).start()
         deletes_unknown = self._settings.get("leftovers") == "send"
         changes = _Changes(self._subscriptions, self._hooks, self.current, connection.protocol, deletes_unknown)
+        if self._is_active_only:
+            changes.await_turn = connection.await_turn
         self.current.connection = connection
         present = {}
         try:
@@ -498,15 +521,32 @@ class Application:
                     for index in message["params"].pop("matches"):
                         self._tell_of(present, index, message["params"], message["method"] == "subscribed")
                     connection.count_untold(message["params"]["session"], -1)
+                elif message["method"] == "role":
+                    self._follow_role(connection, changes, message["params"])
                 elif answer := changes.handle(message):
                     self._losses.end(message.get("params", {}).get("lost", 0))
                     connection.write(answer)
         finally:
             connection.close()
             changes.abort_all()
+            if self._is_active_only:
+                self._follow_role(connection, changes, {"role": "standby"})
             for (index, _), subscriber in list(present.items()):
                 self._tell_of(present, index, subscriber, False)
             self.current.connection = None
+
+    def _follow_role(self, connection: "_Connection", changes: "_Changes", news: dict) -> None:
+        is_active = news["role"] != "standby"
+        if not is_active:
+            changes.forget_hardware()
+        if is_active == self._told_role or (is_active and not connection.await_turn()):
+            return
+
+        self._told_role, self.current.request = is_active, news
+        try:
+            self._hooks.get("role", bool)(is_active)
+        except Exception:
+            _log.exception("quorate: the function for the role failed")
 
     def _tell(self, notification):
         self.current.request, functions = notification, list(self._notifications.values())
@@ -660,6 +700,10 @@ class _Subscription:
         self._applied.pop(path, None)
         self._places.pop(path, None)
 
+    def forget_all(self) -> None:
+        for table in self._applied, self._failed, self._places, self._unplaced:
+            table.clear()
+
     def _anchor(self, entry):
         return self._places.get(entry.get("previous"), (0, 0))[0]
 
@@ -786,6 +830,8 @@ class _Changes:
         # The first error of the request that has begun to arrive.
         self._error, self._commit = None, None
         self._items = collections.defaultdict(list)
+        # Returns whether a function may begin.
+        self.await_turn: "collections.abc.Callable[[], bool] | None" = None
 
     def handle(self, message):
         """Processes a message, and returns the line of the response if it needs one."""
@@ -800,6 +846,8 @@ class _Changes:
             self._abort(question)
         elif method == "committed":
             self._prepared.pop(question, None)
+        elif method == "sync":
+            return _line(id=message["id"], result={})
         elif "id" in message:
             error = {"code": _UNKNOWN_METHOD, "message": f"unknown method {method}"}
             return _line(id=message["id"], error=error)
@@ -807,6 +855,20 @@ class _Changes:
     def abort_all(self):
         for question in reversed(list(self._prepared)):
             self._abort(question)
+
+    def forget_hardware(self) -> None:
+        """Drops all that has begun or is applied, because another member goes on."""
+        self.abort_all()
+        self._error, self._commit, self._edits = None, None, []
+        self._items.clear()
+        for subscription in self._subscriptions:
+            subscription.forget_all()
+
+    def _may_begin(self) -> bool:
+        if not self.await_turn or self.await_turn():
+            return True
+        self._error = self._error or {"code": _FAILED, "message": "the member is standby"}
+        return False
 
     def _part(self, id, phase, request):
         self._current.id, self._current.request = id, request
@@ -863,6 +925,8 @@ class _Changes:
 
     def _apply(self, subscription, entry):
         path = entry["path"]
+        if not self._may_begin():
+            return None
         try:
             is_called = subscription.commit(entry, self._deletes_unknown)
         except Exception as error:
@@ -917,6 +981,8 @@ class _Changes:
                 self._prepared.setdefault(id, []).append((whole, items))
 
     def _attempt(self, function, *arguments):
+        if not self._may_begin():
+            return
         try:
             function(*arguments)
         except Exception as error:
@@ -936,6 +1002,26 @@ class _Changes:
                 _log.exception("quorate: an abort function failed")
 
 
+class _Input(io.RawIOBase):
+    """The bytes from the agent, for which a reader need not wait."""
+
+    def __init__(self, source: socket.socket) -> None:
+        self._source, self.flags, self.has_ended = source, 0, False
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: memoryview) -> "int | None":
+        try:
+            count = self._source.recv_into(buffer, 0, self.flags)
+        except BlockingIOError:
+            return None
+        except OSError:
+            count = 0
+        self.has_ended = not count
+        return count
+
+
 class _Connection:
     """A socket that several threads share.
 
@@ -947,7 +1033,8 @@ class _Connection:
         with socket.socket(socket.AF_UNIX) as opened:
             opened.connect(path)
             self._socket = opened.dup()
-        self._lines, self._start = self._socket.makefile("rb", 64 * 1024), start
+        self._input, self._role = _Input(self._socket), "standby"
+        self._lines, self._start = io.BufferedReader(self._input, 64 * 1024), start
         self._writing, self._sorting = threading.Lock(), threading.Lock()
         self._arrival, self._sleepers = threading.Condition(self._sorting), 0
         self._ids, self._responses, self._changes = itertools.count(1), {}, collections.deque()
@@ -1008,6 +1095,26 @@ class _Connection:
         self.wait(lambda: self._changes)
         return self._changes.popleft()
 
+    def read_role(self) -> str:
+        """Returns the role of an active-only application, after all that has arrived."""
+        with contextlib.suppress(ConnectionError):
+            self.wait(lambda: self._is_reading or not self._has_input())
+        return self._role if self.is_open else "standby"
+
+    def await_turn(self) -> bool:
+        """Waits while the role is paused. Returns whether it is active."""
+        while (role := self.read_role()) == "paused":
+            with contextlib.suppress(ConnectionError):
+                self.wait(lambda: self._role != "paused")
+        return role == "active"
+
+    def _has_input(self) -> bool:
+        self._input.flags = socket.MSG_DONTWAIT
+        try:
+            return bool(self._lines.peek(1)) or self._input.has_ended
+        finally:
+            self._input.flags = 0
+
     def _send_part(self, id, rows):
         line = _line(method="part", params={"response": id, "data": rows})
         if len(line) <= _PART_BYTES or len(rows) == 1:
@@ -1066,6 +1173,8 @@ class _Connection:
         elif method == "cancel":
             self.wanted.discard(message["params"]["question"])
         else:
+            if method == "role":
+                self._role = message["params"]["role"]
             if method in ("subscribed", "unsubscribed"):
                 self.count_untold(message["params"]["session"], 1)
             self._changes.append(message)

@@ -67,7 +67,7 @@ class Device:
         self._listen()
 
     def start(self, *command: str | Path, wait: bool = True) -> subprocess.Popen[bytes]:
-        """Starts an application, and waits until it has its configuration and votes.
+        """Starts an application, and waits until it has its configuration and votes, or is standby.
 
         One that only sends requests or receives notifications needs `wait=False`.
         """
@@ -79,7 +79,7 @@ class Device:
                 raise RuntimeError(f"{command[0]} has ended with status {process.returncode}")
             listed = self.status().get("application", [])
             own = [it for it in listed if _session_of(it.get("process")) == process.pid]
-            return bool(own) and all(it["presence"] == "present" for it in own)
+            return bool(own) and all(it["presence"] in ("present", "standby") for it in own)
 
         if wait:
             wait_until(is_present, f"{command[0]} to attach", TIMEOUT_S)

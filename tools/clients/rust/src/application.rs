@@ -7,6 +7,7 @@ use crate::entry::Entry;
 use crate::failure::Failure;
 use crate::follower::{Follower, Subscriber, Transaction};
 use crate::functions::{Functions, Listener, Responder};
+use crate::role::{Role, RoleFunction};
 use crate::runner::{Endpoint, LinkedAgent, Runner};
 use crate::sessions::{Purpose, Sessions};
 use crate::subscribers::Presence;
@@ -249,6 +250,16 @@ impl Application {
     ) -> Self {
         self.follower.sweep = Some(Box::new(remove));
         self.leftovers(Leftovers::Sweep)
+    }
+
+    /// Lets the functions for changes run only on the active member, for hardware that the members share.
+    /// It needs [`Application::sweep`]. `learn` gets the first role and each change, on the thread for changes.
+    /// Without the agent, the role is standby. After [`Role::Active`], the sweep and all entries follow.
+    #[must_use]
+    pub fn active_only(mut self, learn: impl FnMut(Role) + Send + 'static) -> Self {
+        self.lists.is_active_only = true;
+        self.follower.role = Some(RoleFunction { learn: Box::new(learn), told: None });
+        self
     }
 
     /// Says what becomes of the nodes that were deleted while the program did not run.

@@ -63,6 +63,9 @@ pub(crate) struct FurtherLists {
     pub(crate) instance: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<LossReport>,
+    /// This is sent as a phase, because earlier agents refuse an unknown one.
+    #[serde(skip)]
+    pub(crate) is_active_only: bool,
 }
 
 /// The way in which a device loses the nodes that were deleted while its program did not run.

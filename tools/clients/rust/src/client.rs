@@ -231,6 +231,13 @@ impl Client {
         Ok(())
     }
 
+    /// Returns whether the application is connected, and may program the hardware now. See
+    /// [`Application::active_only`](crate::Application::active_only).
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.sessions.current(Purpose::Offers).is_some_and(|session| session.is_active())
+    }
+
     /// Says that the hardware has lost what is below `path`, which can lack keys. Soon, the `commit`
     /// functions get those entries again, without `before`. While the agent is away, that happens after
     /// the next connect.

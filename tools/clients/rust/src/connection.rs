@@ -121,8 +121,12 @@ impl Connection {
             Self { reader, writer, last_id: 0, kept: VecDeque::new(), protocol: PROTOCOL_VERSION };
 
         let protocol = if lists.instance.is_some() { FAILURES_WAIT } else { PROTOCOL_VERSION };
-        let welcome =
-            connection.request("attach", &AttachParameters { protocol, attach, lists })?;
+        let mut params = serde_json::json!(AttachParameters { protocol, attach, lists });
+        if let Some(phases) = params.get_mut("phases").and_then(serde_json::Value::as_array_mut) {
+            phases.extend(lists.is_active_only.then(|| "active-only".into()));
+        }
+
+        let welcome = connection.request("attach", &params)?;
         let welcome: serde_json::Value = serde_json::from_str(welcome.get()).unwrap_or_default();
         let agreed = welcome.get("protocol").and_then(serde_json::Value::as_u64);
         connection.protocol = agreed.and_then(|it| it.try_into().ok()).unwrap_or(PROTOCOL_VERSION);

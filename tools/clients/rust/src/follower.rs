@@ -12,6 +12,7 @@ use crate::entry::{Effect, Entry, RawEntry};
 use crate::failure::Failure;
 use crate::lock;
 use crate::message::{ChangeParameters, ChangePart, Changes, Message};
+use crate::role::{Permit, Role, RoleFunction};
 use crate::session::Session;
 use crate::sessions::Sessions;
 use crate::whole::WholeFollower;
@@ -32,6 +33,8 @@ pub(crate) struct Follower {
     pub(crate) sweep: Option<AfterCommit>,
     pub(crate) leftovers: Option<Leftovers>,
     pub(crate) whole: Option<WholeFollower>,
+    /// `None` unless the application is active only.
+    pub(crate) role: Option<RoleFunction>,
     /// The entries that an abort must undo, by the id of their `prepare`.
     prepared: BTreeMap<u64, Vec<(usize, RawEntry)>>,
     progress: Progress,
@@ -92,15 +95,34 @@ impl Follower {
                     }
                     Message::Abort(id) => self.abort(id),
                     Message::Committed(id) => drop(self.forget(id)),
+                    Message::Role(news) if news.role == Permit::Standby => self.drop_all(),
+                    Message::Role(_) => {
+                        if let Some(role) = self.role.as_mut().filter(|_| session.await_turn()) {
+                            role.tell(Role::Active);
+                        }
+                    }
+                    // After an error, the reader finds the connection closed.
+                    Message::Sync(id) => drop(session.writer.answer(id, &Answer::Done)),
                     _ => unreachable!("the backlog has only messages about changes"),
                 }
             }
 
-            // If one of these changes is committed after all, the next whole content shows it.
-            while let Some((&id, _)) = self.prepared.last_key_value() {
-                self.abort(id);
-            }
-            self.end_request();
+            self.drop_all();
+        }
+    }
+
+    /// Ends all that has begun, because the connection has ended or the member is standby.
+    fn drop_all(&mut self) {
+        // If one of these changes is committed after all, the next whole content shows it.
+        while let Some((&id, _)) = self.prepared.last_key_value() {
+            self.abort(id);
+        }
+        self.end_request();
+
+        // Another member goes on with the hardware.
+        if let Some(role) = &mut self.role {
+            self.subscribers.values_mut().for_each(|it| it.applied = AppliedEntries::default());
+            role.tell(Role::Standby);
         }
     }
 
@@ -215,7 +237,7 @@ impl Follower {
         self.apply_all(deletions, transaction);
 
         if let Some(function) = self.sweep.as_mut().filter(|_| first && !stale) {
-            self.progress.note(attempt(|| function(transaction)));
+            self.progress.note(transaction.attempt(|| function(transaction)));
         }
     }
 
@@ -269,7 +291,7 @@ impl Follower {
             self.progress.note(whole.deliver(transaction.part.id, Phase::Commit, transaction));
         }
         if let Some(function) = &mut self.after_commit {
-            self.progress.note(attempt(|| function(transaction)));
+            self.progress.note(transaction.attempt(|| function(transaction)));
         }
     }
 
@@ -341,7 +363,7 @@ impl Subscriber {
             let entry = typed(entry).map_err(Answer::Failed)?;
             let path = (phase != Phase::Commit).then(|| entry.path.clone());
             let with_path = |failure: Failure| Failure { path: failure.path.or(path), ..failure };
-            attempt(|| function(entry, transaction).map_err(with_path))
+            transaction.attempt(|| function(entry, transaction).map_err(with_path))
         });
         self.functions.insert(phase, untyped);
     }
@@ -379,6 +401,17 @@ impl Transaction<'_> {
         self.session.protocol < FAILURES_WAIT
     }
 
+    /// Calls a function of the application. Its error is a refusal, and its panic a failure.
+    pub(crate) fn attempt<T>(
+        &self,
+        function: impl FnOnce() -> Result<T, Failure>,
+    ) -> Result<T, Answer> {
+        if !self.session.await_turn() {
+            return Err(Answer::Failed(Failure::new("the member is standby")));
+        }
+        catch_panic(function).map_err(Answer::Failed)?.map_err(Answer::Refused)
+    }
+
     /// Returns the facts about the change, such as its user and its revision.
     #[must_use]
     pub fn parameters(&self) -> &ChangeParameters {
@@ -394,11 +427,6 @@ impl Transaction<'_> {
         let params = json!({ "question": self.part.id, "side": side, "path": path });
         Ok(member(self.session.request("get", &params)?, "data"))
     }
-}
-
-/// Calls a function of the application. Its error is a refusal, and its panic a failure.
-pub(crate) fn attempt<T>(function: impl FnOnce() -> Result<T, Failure>) -> Result<T, Answer> {
-    catch_panic(function).map_err(Answer::Failed)?.map_err(Answer::Refused)
 }
 
 fn typed<T: DeserializeOwned>(entry: &RawEntry) -> Result<Entry<T>, Failure> {

@@ -51,6 +51,7 @@ mod functions;
 pub mod limits;
 mod losses;
 mod message;
+mod role;
 mod runner;
 mod running_call;
 mod session;
@@ -69,6 +70,7 @@ pub use entry::{Entry, ItemOperation};
 pub use failure::Failure;
 pub use follower::{Side, Transaction};
 pub use functions::{after_reply, current_call};
+pub use role::Role;
 #[doc(hidden)]
 pub use runner::LinkedAgent;
 pub use running_call::RunningCall;
@@ -81,6 +83,7 @@ pub mod protocol {
     pub use crate::attach::{Attach, Offer, Phase};
     pub use crate::connection::{Connection, RequestError};
     pub use crate::message::{ChangeParameters, ChangePart, Changes, Message, Request};
+    pub use crate::role::RoleNews;
     pub use crate::writer::{Answer, Writer};
 }
 

@@ -2,6 +2,7 @@
 
 use crate::attach::Phase;
 use crate::failure::Failure;
+use crate::role::RoleNews;
 use crate::subscribers::{Presence, Subscriber};
 use serde::Deserialize;
 use serde::de::Error as _;
@@ -20,6 +21,10 @@ pub enum Message {
     Committed(u64),
     /// The application is asked about changes from now on.
     Voting,
+    /// The role of an active-only application.
+    Role(RoleNews),
+    /// Such an application answers this request when it has handled all earlier changes.
+    Sync(u64),
     /// A request for state.
     Read(Request),
     /// An rpc or action.
@@ -107,6 +112,10 @@ pub struct ChangeParameters {
     pub session: Option<u64>,
     /// The member to which that user is connected.
     pub node: Option<String>,
+    /// For an active-only application: the history of its cluster, which a takeover begins anew.
+    pub lineage: Option<String>,
+    /// The term of its member. Hardware can refuse a lower one of the same lineage.
+    pub term: Option<u64>,
     /// The highest number of the reports of losses that this whole content covers.
     pub(crate) lost: Option<u64>,
     // Only a `part` has these two. They are here so that its long text is parsed only once.
@@ -199,6 +208,8 @@ impl Message {
             ("abort", None) => question().map(Self::Abort),
             ("committed", None) => question().map(Self::Committed),
             ("cancel", None) => question().map(Self::Cancel),
+            ("role", None) => from_str(params).map(Self::Role),
+            ("sync", Some(id)) => Ok(Self::Sync(id)),
             ("voting", None) => Ok(Self::Voting),
             ("subscribed", None) => Ok(Self::Subscriber(from_str(params)?, Presence::Subscribed)),
             ("unsubscribed", None) => {

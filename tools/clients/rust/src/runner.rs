@@ -7,6 +7,7 @@ use crate::functions::Functions;
 use crate::lock;
 use crate::losses::LossReport;
 use crate::message::Message;
+use crate::role::Permit;
 use crate::session::Session;
 use crate::sessions::{Purpose, Sessions};
 use std::convert::Infallible;
@@ -77,6 +78,9 @@ impl Runner {
     fn run(&mut self, mut connection: Connection) -> Result<Infallible, Failure> {
         loop {
             let session = Arc::new(Session::new(connection.writer().clone(), connection.protocol));
+            if self.lists.is_active_only {
+                session.set_permit(Permit::Standby);
+            }
             self.sessions.publish(self.purposes, &session);
             self.report_new_losses(&session);
             self.functions.on_connect();
@@ -101,8 +105,13 @@ impl Runner {
     ) -> io::Result<Infallible> {
         loop {
             match connection.receive()? {
-                message @ (Message::Change(_) | Message::Abort(_) | Message::Committed(_)) => {
-                    session.queue_change(message)?;
+                message @ (Message::Change(_)
+                | Message::Abort(_)
+                | Message::Committed(_)
+                | Message::Sync(_)) => session.queue_change(message)?,
+                Message::Role(news) => {
+                    session.set_permit(news.role);
+                    session.queue_change(Message::Role(news))?;
                 }
                 Message::Response { id, result } => session.end_request(id, result),
                 Message::Cancel(id) => session.cancel(id),

@@ -3,6 +3,7 @@
 use crate::failure::Failure;
 use crate::limits::{BACKLOG_BYTES_MAX, OPEN_REQUESTS_MAX, READ_AHEAD_BYTES};
 use crate::message::Message;
+use crate::role::Permit;
 use crate::running_call::{Ending, RunningCall};
 use crate::writer::Writer;
 use crate::{lock, lock_when};
@@ -38,6 +39,14 @@ struct SessionState {
     /// The messages about changes that the follower has not taken.
     backlog: VecDeque<Message>,
     backlog_bytes: usize,
+    /// The last role that has arrived. An ordinary application has none.
+    permit: Option<Permit>,
+}
+
+impl SessionState {
+    fn is_active(&self) -> bool {
+        self.permit.is_none_or(|permit| permit == Permit::Active && !self.is_closed)
+    }
 }
 
 impl Session {
@@ -160,14 +169,31 @@ impl Session {
         lock(&self.state).wanted.contains(&id)
     }
 
+    pub(crate) fn set_permit(&self, permit: Permit) {
+        lock(&self.state).permit = Some(permit);
+        self.changed.notify_all();
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        lock(&self.state).is_active()
+    }
+
+    /// Waits while the role is paused. Returns whether a function for changes may begin.
+    pub(crate) fn await_turn(&self) -> bool {
+        let is_decided =
+            |state: &SessionState| state.permit != Some(Permit::Paused) || state.is_closed;
+        lock_when(&self.state, &self.changed, is_decided).is_active()
+    }
+
     /// Adds a message to the backlog, when there is room for it.
     pub(crate) fn queue_change(&self, message: Message) -> io::Result<()> {
         // The follower itself may wait for a response, so reading must go on while one is due.
-        // Nor may a cancellation wait behind the changes.
+        // Nor may a cancellation or a role wait behind the changes.
         let mut state = lock_when(&self.state, &self.changed, |state| {
             state.backlog_bytes < READ_AHEAD_BYTES
                 || !state.open_requests.is_empty()
                 || !state.watched.is_empty()
+                || state.permit.is_some()
                 || state.is_closed
         });
         if state.backlog_bytes > BACKLOG_BYTES_MAX {

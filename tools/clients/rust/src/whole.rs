@@ -4,7 +4,7 @@ use crate::attach::Phase;
 use crate::catch_panic;
 use crate::entry::Entry;
 use crate::failure::Failure;
-use crate::follower::{Transaction, attempt};
+use crate::follower::Transaction;
 use crate::writer::Answer;
 use std::collections::BTreeMap;
 
@@ -59,10 +59,10 @@ impl WholeFollower {
         match phase {
             Phase::Amend | Phase::Validate => {}
             Phase::Prepare => {
-                attempt(|| self.code.prepare(&items, change))?;
+                change.attempt(|| self.code.prepare(&items, change))?;
                 self.prepared.insert(id, items);
             }
-            Phase::Commit => attempt(|| self.code.commit(&items, change))?,
+            Phase::Commit => change.attempt(|| self.code.commit(&items, change))?,
         }
         Ok(())
     }

@@ -69,6 +69,21 @@ fn generated_rust_invents_no_values_during_a_model_upgrade() {
 }
 
 #[test]
+fn members_take_turns_with_drivers_in_c() {
+    check("test_active_only.py", "not python and not rust");
+}
+
+#[test]
+fn members_take_turns_with_drivers_in_python() {
+    check("test_active_only.py", "python");
+}
+
+#[test]
+fn members_take_turns_with_drivers_in_rust() {
+    check("test_active_only.py", "rust");
+}
+
+#[test]
 fn the_tutorial_works_as_printed() {
     check("test_tutorial.py", "");
 }

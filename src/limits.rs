@@ -290,6 +290,12 @@ pub(crate) const CERTIFICATE_FILE_BYTES_MAX: u64 = 16 << 20;
 pub(crate) const FENCE_TIMEOUT_S: u64 = 60;
 /// The highest setting for that time.
 pub(crate) const FENCE_TIMEOUT_S_MAX: u64 = 600;
+/// Milliseconds before a reply asks again for the active member, while the leader is not active yet.
+pub(crate) const ACTIVE_AGAIN_MS: u64 = 20;
+/// Seconds for which a card with an absence check waits for its partner after a start, by default.
+pub(crate) const PARTNER_WAIT_S: u64 = 60;
+/// The range of that wait.
+pub(crate) const PARTNER_WAIT_S_RANGE: std::ops::RangeInclusive<u64> = 5..=3_600;
 /// Bytes at the end of the standard error of a fence that explain its failure.
 pub(crate) const FENCE_STDERR_BYTES_MAX: usize = 300;
 

@@ -1,8 +1,10 @@
-//! Two control cards, either of which goes on without the other (PROTOCOL P1 to P9).
+//! Two control cards, either of which goes on without the other (PROTOCOL P1 to P10).
 
+mod active_only;
 mod alone;
 pub(crate) mod chassis;
 mod fence;
+mod lone_start;
 mod long;
 mod overlaps;
 mod slow_disk;

@@ -80,6 +80,10 @@ def failure(device: Device) -> str:
     return alarms(device).get("participant-failed", "")
 
 
+def trial(device: Device) -> str:
+    return alarms(device).get("application-on-trial", "")
+
+
 def stop_application(device: Device) -> None:
     """Ends the application, so that a restart of the agent does not start it again."""
     for _, process in device._applications:
@@ -107,7 +111,7 @@ def switch(mock: Mock) -> None:
     command(mock.leader(), "cluster", "switch-models")
 
 
-def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(
+def test_new_code_gets_a_converted_copy_until_the_cluster_switches(
     project: Project, tmp_path: Path
 ) -> None:
     upgrade = Upgrade(tmp_path, project, "leaf max-rpm", "leaf top-rpm")
@@ -126,13 +130,16 @@ def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(
             upgrade.install(member, "s/max-rpm/top-rpm/g")
             upgrade.start_new(member)
 
-            cause = eventually(lambda it=member: failure(it))
-            assert member.get(f"{FAN}/rpm") is None
+            cause = eventually(lambda it=member: trial(it))
+            assert member.get(f"{FAN}/rpm") == "80"
+            assert set(alarms(member)) == {"application-on-trial"}
             assert "/rack:shelf/fan/top-rpm may replace /rack:shelf/fan/max-rpm" in cause
 
         # The application is required, and cannot check this.
         with pytest.raises(quorate.AgentError, match="rack"):
             mock.members[0].client.edit({"path": FAN, "value": {"max-rpm": "101"}})
+        assert command(mock.members[0], "health") == "ok\n"
+        assert command(mock.members[0], "health", "--writes", check=False) != "ok\n"
 
         switch(mock)
         for member in mock.members:
@@ -140,9 +147,7 @@ def test_a_renamed_leaf_has_an_alarm_until_the_cluster_switches(
             eventually(lambda it=member: not alarms(it))
 
 
-def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(
-    script: Project, tmp_path: Path
-) -> None:
+def test_a_change_during_the_upgrade_reaches_the_device(script: Project, tmp_path: Path) -> None:
     upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
     script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
 
@@ -158,8 +163,10 @@ def test_a_change_during_the_upgrade_reaches_the_device_after_the_switch(
             upgrade.install(member, "s/max-rpm/top-rpm/g")
             upgrade.start_new(member)
             member.client.edit({"path": FAN, "value": {"max-rpm": str(speed)}})
+            eventually(lambda it=member, rpm=2 * speed: it.get(f"{FAN}/rpm") == str(rpm))
 
-        switch(mock)
+        # The earlier builds are behind, so they have no outlines.
+        command(mock.leader(), "cluster", "switch-models")
         for member in mock.members:
             eventually(lambda it=member: read(it, f"{FAN}/rpm") == "86")
             # After a conversion, the agent cannot compare the device with earlier revisions.
@@ -190,6 +197,25 @@ def test_only_a_converter_that_removes_entries_leaves_an_alarm(
         eventually(lambda: set(alarms(device)) == expected)
 
 
+def test_new_code_gets_nothing_while_the_dry_run_loses_data(
+    script: Project, tmp_path: Path
+) -> None:
+    upgrade = Upgrade(tmp_path, script, "leaf max-rpm", "leaf top-rpm")
+    script.main.write_text(OLD_PROGRAM.replace("max_rpm", "top_rpm"))
+
+    with Mock(upgrade.old_models, directory=script.folder) as mock:
+        (device,) = mock.members
+        device.edit(FAN, {"max-rpm": "40"})
+        upgrade.install(device, "s/max-rpm>41<.max-rpm/top-rpm>41<\\/top-rpm/")
+        upgrade.start_new(device)
+        assert "cannot be converted" in eventually(lambda: failure(device))
+        assert device.get(f"{FAN}/rpm") is None
+
+        device.client.edit({"path": FAN, "value": {"max-rpm": "41"}})
+        eventually(lambda: device.get(f"{FAN}/rpm") == "82")
+        eventually(lambda: set(alarms(device)) == {"application-on-trial"})
+
+
 def test_an_added_leaf_holds_nothing_up(project: Project, tmp_path: Path) -> None:
     added = "leaf colour { type string; default red; } leaf rpm"
     upgrade = Upgrade(tmp_path, project, "leaf rpm", added)
@@ -217,7 +243,7 @@ def test_a_renamed_list_has_an_alarm_with_new_code_and_then_with_old_code(
         device.edit(FAN, {"max-rpm": "40"})
         upgrade.install(device, "s/fan>/blower>/g")
         upgrade.start_new(device)
-        cause = eventually(lambda: failure(device))
+        cause = eventually(lambda: trial(device))
         assert "/rack:shelf/blower/max-rpm may replace /rack:shelf/fan/max-rpm" in cause
 
         stop_application(device)
@@ -247,7 +273,7 @@ def test_the_earlier_build_ends_the_alarm_and_learns_of_missed_deletions(
 
         upgrade.start_new(device)
         device.client.edit({"path": FAN, "op": "delete"})
-        eventually(lambda: "top-rpm" in failure(device))
+        eventually(lambda: "top-rpm" in trial(device))
 
         stop_application(device)
         upgrade.start_old(device)

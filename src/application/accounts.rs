@@ -55,7 +55,7 @@ impl AccountRules {
                 format!("only the account {owner} may attach as the application {name}")
             }
             // The node must become ready, or the upgrade of its models could not go on.
-            Some(_) if attach.withheld.is_some() => return Ok(true),
+            Some(_) if attach.trial.is_some() => return Ok(true),
             Some(requirement) => return requirement.check_paths(attach).map(|()| true),
             None => return Ok(true),
         };

@@ -2,6 +2,7 @@
 
 use super::losses::LossReport;
 use super::message::{invalid, parameters, printable};
+use super::trial::Trial;
 use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
     APPLICATION_PATHS_MAX,
@@ -61,8 +62,10 @@ pub(crate) struct Attach {
     pub(crate) notifications: Vec<String>,
     /// The paths and streams about whose subscribers it is told.
     pub(crate) subscribers: Vec<String>,
-    /// The reason why its subscriptions wait for the switch of models.
-    pub(crate) withheld: Option<String>,
+    /// True if it gets hooks only while its member is active.
+    pub(crate) is_active_only: bool,
+    /// Set if its subscriptions are nodes of the offered models.
+    pub(crate) trial: Option<Trial>,
 }
 
 /// The way in which a device loses the nodes that were deleted while its application was away.
@@ -123,7 +126,7 @@ struct AttachParameters {
     protocol: u64,
     application: String,
     #[serde(default)]
-    phases: Vec<ChangePhase>,
+    phases: Vec<GivenPhase>,
     #[serde(default)]
     subscriptions: Vec<SubscriptionParameters>,
     #[serde(default)]
@@ -161,11 +164,35 @@ struct AttachParameters {
     subscribers: Vec<String>,
 }
 
+/// An element of `phases`. Earlier agents ignore an unknown parameter, but refuse an unknown phase. So an
+/// active-only application says here what it is.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum GivenPhase {
+    Amend,
+    Validate,
+    Prepare,
+    Commit,
+    ActiveOnly,
+}
+
 #[derive(Deserialize)]
 struct SubscriptionParameters {
     path: String,
     form: Option<ChangeForm>,
     index: Option<usize>,
+}
+
+impl GivenPhase {
+    fn of_change(self) -> Option<ChangePhase> {
+        match self {
+            Self::Amend => Some(ChangePhase::Amend),
+            Self::Validate => Some(ChangePhase::Validate),
+            Self::Prepare => Some(ChangePhase::Prepare),
+            Self::Commit => Some(ChangePhase::Commit),
+            Self::ActiveOnly => None,
+        }
+    }
 }
 
 impl ChangePhase {
@@ -191,7 +218,8 @@ impl Attach {
         let offers =
             given.providers.len() + given.operations.len() + given.subscribers.len() + states;
         let deadline_ms = given.deadline_ms.unwrap_or(PARTICIPANT_DEADLINE_MS);
-        let mut phases = given.phases;
+        let is_active_only = given.phases.contains(&GivenPhase::ActiveOnly);
+        let mut phases = Vec::from_iter(given.phases.iter().filter_map(|it| it.of_change()));
         if phases.is_empty() && !given.subscriptions.is_empty() {
             phases.push(ChangePhase::Commit);
         }
@@ -215,6 +243,10 @@ impl Attach {
             "wait needs the phase commit".to_owned()
         } else if !given.after.is_empty() && !phases.contains(&ChangePhase::Commit) {
             "after needs the phase commit".to_owned()
+        } else if is_active_only
+            && (given.leftovers != Leftovers::Sweep || !phases.contains(&ChangePhase::Commit))
+        {
+            "an active-only application needs the phase commit, and a sweep".to_owned()
         } else if given.merge_ms > APPLICATION_MERGE_MS_MAX {
             format!("merge-ms must be at most {APPLICATION_MERGE_MS_MAX}")
         } else if given.merge_ms > 0 && (given.wait || phases != [ChangePhase::Commit]) {
@@ -245,7 +277,8 @@ impl Attach {
                 checks_logins: given.logins,
                 notifications: given.notifications,
                 subscribers: given.subscribers,
-                withheld: None,
+                is_active_only,
+                trial: None,
             });
         };
         Err(invalid(fault))
@@ -253,8 +286,7 @@ impl Attach {
 
     /// Returns whether the application does more than a user does.
     pub(crate) fn takes_part(&self) -> bool {
-        let follows = !self.subscriptions.is_empty() || self.withheld.is_some();
-        self.has_offers || self.checks_logins || follows
+        self.has_offers || self.checks_logins || !self.subscriptions.is_empty()
     }
 
     /// Finds the data that decide about the defaults in its subscriptions. That takes time with large
@@ -316,10 +348,11 @@ impl Attach {
             let form = if it.form == ChangeForm::Items { "items" } else { "entries" };
             json!({ "path": it.text, "form": form })
         };
+        let phases = self.phases.iter().map(|phase| phase.name());
         json!({
             "protocol": self.protocol,
             "application": self.name,
-            "phases": Vec::from_iter(self.phases.iter().map(|phase| phase.name())),
+            "phases": Vec::from_iter(phases.chain(self.is_active_only.then_some("active-only"))),
             "subscriptions": Vec::from_iter(self.subscriptions.iter().map(subscription)),
             "deadline-ms": self.deadline_ms,
             "wait": self.is_awaited,
@@ -465,7 +498,7 @@ impl Subscription {
 
 /// Returns false if a change certainly changes nothing at or below a schema path. It compares only
 /// pointers, and looks only into these `entries` of lists, so its time does not depend on the change.
-fn may_touch(
+pub(super) fn may_touch(
     path: &[NodeId],
     entries: &BTreeMap<NodeId, Key>,
     before: &Tree,

@@ -24,7 +24,10 @@ pub(crate) fn without_later_paths(
         return params.to_owned();
     };
     let has = |schema: &Schema, path: &str| matches!(KeyedPath::parse(schema, path), Ok(Some(_)));
-    for name in LISTS {
+
+    // The subscriptions of an application on trial are for the offered models.
+    for name in LISTS.into_iter().filter(|it| *it != "subscriptions" || withheld.changes.is_none())
+    {
         let Some(Value::Array(list)) = given.get_mut(name).filter(|it| it.get(0).is_some()) else {
             continue;
         };
@@ -36,10 +39,7 @@ pub(crate) fn without_later_paths(
                 subscription.insert("index".to_owned(), index.into());
             }
         }
-        let is_withheld = |path: &str| match name {
-            "subscriptions" => withheld.changes.is_some(),
-            _ => withheld.operations.contains_key(path),
-        };
+        let is_withheld = |path: &str| withheld.operations.contains_key(path);
         let is_later = |path: &str| !has(served, path) && has(offered, path);
         let kept = |it: &&Value| {
             let path = it.get("path").unwrap_or(it).as_str();

@@ -44,6 +44,11 @@ struct LostPath {
 }
 
 impl Losses {
+    /// Returns the loss of all entries.
+    pub(super) fn everything() -> Self {
+        Self { paths: vec![LostPath::default()], ..Self::default() }
+    }
+
     pub(super) fn extent(&self) -> LossExtent {
         match self.is_partial {
             _ if self.is_empty() => LossExtent::None,

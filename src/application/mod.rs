@@ -28,5 +28,6 @@ pub(crate) mod state;
 pub(crate) mod state_tree;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trial;
 pub(crate) mod types;
 mod xml_data;

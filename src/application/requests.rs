@@ -81,6 +81,11 @@ struct EditParameters<'a> {
 }
 
 impl Get {
+    /// Returns whether the parameters ask for a side of a change.
+    pub(crate) fn is_about_question(params: &str) -> bool {
+        parameters(params).is_ok_and(|it: GetParameters| it.question.is_some())
+    }
+
     /// Parses the parameters. For access control, the request is a `<get-config>`, or a `<get-data>`
     /// if it reads the operational datastore.
     ///

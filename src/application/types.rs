@@ -49,7 +49,7 @@ struct Expectation {
 /// would read defaults in place of the given values. Each text names the nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Withheld {
-    /// Set if it gets no changes. With only some of them, it could remove the rest from the device.
+    /// Set if it gets a converted copy in place of running.
     pub(crate) changes: Option<String>,
     /// The operations that it does not serve, by their paths.
     pub(crate) operations: BTreeMap<String, String>,

@@ -55,7 +55,9 @@ impl HealthArguments {
     fn check_in_session(&self) -> anyhow::Result<()> {
         let mut client = NetconfClient::connect(&self.socket)?;
         if self.safe_to_stop {
-            cluster::check_planned_stop(&mut client)?;
+            for note in cluster::check_planned_stop(&mut client)? {
+                writeln!(io::stderr(), "note: {note}")?;
+            }
         } else {
             self.check_service(&mut client)?;
         }

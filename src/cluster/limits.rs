@@ -338,6 +338,14 @@ pub(crate) const FOREIGN_MEMBER_MS: u64 = 10_000;
 /// Milliseconds between two repetitions of a report or of the settings while a member is idle.
 pub(crate) const IDLE_REPEAT_MS: u64 = 2_000;
 
+/// Milliseconds between two runs of the absence check of a card that waits for its partner.
+pub(crate) const ABSENCE_CHECK_PAUSE_MS: u64 = 5_000;
+
+// Active-only applications
+
+/// Milliseconds by which the permit of a member must have moved before its applications hear of that.
+pub(crate) const PERMIT_STEP_MS: u64 = 100;
+
 // A switch to new models
 
 /// Milliseconds for which a switch waits for locks and for changes in the candidate of the cluster.

@@ -276,6 +276,14 @@ pub(crate) enum Rule {
     ArmedAcrossSwitch,
     /// The only voter of a pair follows no other leader (P8).
     SplitKeepsLogs,
+    /// An active-only application begins when its last hook on the former leader has returned (AO3).
+    HookReturnsFirst,
+    /// It gets the whole content once more if that hook returns later (AO4).
+    LateHookIsRepaired,
+    /// A card starts alone only if a program has found its partner absent (P10).
+    AbsenceIsProved,
+    /// A card that was catching up never does (P10).
+    LaggardWaits,
     /// A member holds a long entry only once, however often it arrives (F12).
     CopiesAreDropped,
     /// The messages that wait for a long entry stay within the memory budget (F12).
@@ -286,7 +294,7 @@ pub(crate) enum Rule {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Rules {
     #[cfg(any(test, feature = "sim"))]
-    without: u128,
+    without: [u128; 2],
 }
 
 impl Rules {
@@ -299,7 +307,7 @@ impl Rules {
     /// Returns whether the rule is in force.
     #[cfg(any(test, feature = "sim"))]
     pub(crate) fn hold(self, rule: Rule) -> bool {
-        self.without & rule.bit() == 0
+        self.without(rule).without != self.without
     }
 
     /// Returns the members that get the node-local data of a changed view.
@@ -310,15 +318,17 @@ impl Rules {
     /// Returns these rules without `rule`, which plants a bug.
     #[cfg(any(test, feature = "sim"))]
     pub(crate) fn without(self, rule: Rule) -> Self {
-        Self { without: self.without | rule.bit() }
+        let (bits, [low, high]) = (rule.bits(), self.without);
+        Self { without: [low | bits[0], high | bits[1]] }
     }
 }
 
 #[cfg(any(test, feature = "sim"))]
 impl Rule {
     #[allow(clippy::as_conversions, reason = "the number of a variant")]
-    const fn bit(self) -> u128 {
-        1 << (self as u32)
+    const fn bits(self) -> [u128; 2] {
+        let bit = 1 << (self as u32 % u128::BITS);
+        if (self as u32) < u128::BITS { [bit, 0] } else { [0, bit] }
     }
 
     /// All rules of the replication protocol that the simulator can disable, with their names on
@@ -449,6 +459,10 @@ impl Rule {
         (Rule::SwitchIsAwaited, "switch-is-awaited"),
         (Rule::ArmedAcrossSwitch, "armed-across-switch"),
         (Rule::SplitKeepsLogs, "split-keeps-logs"),
+        (Rule::HookReturnsFirst, "hook-returns-first"),
+        (Rule::LateHookIsRepaired, "late-hook-is-repaired"),
+        (Rule::AbsenceIsProved, "absence-is-proved"),
+        (Rule::LaggardWaits, "laggard-waits"),
         (Rule::CopiesAreDropped, "copies-are-dropped"),
         (Rule::QueuesFollowBudget, "queues-follow-budget"),
     ];

@@ -127,7 +127,9 @@ impl LateSockets {
 
     async fn close_before_agent(&mut self) -> Result<(), JoinError> {
         self.attend.shutdown.request();
-        if !self.keeps_applications {
+
+        // The next leader must hear that the last hook of an active-only application has returned.
+        if !self.keeps_applications && !self.registry.has_active_only() {
             self.applications.close().await?;
         }
         self.attend.close().await

@@ -7,9 +7,10 @@ use crate::limits::{
     ADDRESS_LAST_CALL_MS, ATTEND_FOLLOWER_REST_MS, ATTEND_FRESH_PERMIT_MS, ATTEND_HOLDER_REST_MS,
     ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS,
 };
-use crate::runtime::clock;
 use crate::runtime::connection::{Connection, Service, SessionRefusal};
 use crate::runtime::shutdown::Shutdown;
+use crate::runtime::tasks::spawn_blocking;
+use crate::runtime::{clock, lone_start};
 use crate::service::SessionService;
 use quorate_cluster::agent::event::EndCause;
 use quorate_model::attend::FAREWELL;
@@ -42,6 +43,7 @@ struct AttendMemory {
     taken: TakenAddresses,
     /// The configured addresses of the last process that may have set them, and when they have expired.
     last_set: Option<(String, Timestamp)>,
+    data_dir: PathBuf,
 }
 
 impl AttendMemory {
@@ -53,6 +55,16 @@ impl AttendMemory {
             && clock::now() < *gone_at
         {
             report.held.get_or_insert_default();
+        }
+    }
+
+    /// Lets the next start know whether this card has an absence check.
+    async fn store_wait(&self, report: &AttendReport) {
+        let wait_ms = report.absence.as_ref().map(|absence| absence.wait_ms);
+        let data_dir = self.data_dir.clone();
+        let stored = spawn_blocking(move || lone_start::write_wait(&data_dir, wait_ms)).await;
+        if let Ok(Err(error)) = stored {
+            tracing::warn!(%error, "could not store the wait for the partner");
         }
     }
 
@@ -69,7 +81,8 @@ impl AttendMemory {
 impl AttendService {
     /// Creates the service. After the shutdown signal, it lets the addresses be removed, and ends.
     pub(crate) fn new(sessions: SessionService, shutdown: Shutdown, data_dir: PathBuf) -> Self {
-        let memory = AttendMemory { taken: TakenAddresses::read(data_dir), last_set: None };
+        let taken = TakenAddresses::read(data_dir.clone());
+        let memory = AttendMemory { taken, last_set: None, data_dir };
         Self { sessions, shutdown, turn: Arc::new(Mutex::new(memory)) }
     }
 
@@ -91,9 +104,14 @@ impl AttendService {
                 .held
                 .iter_mut()
                 .for_each(|held| held.retain(|it| it == ' ' || it.is_ascii_graphic()));
-            let result = report.fence.as_mut().and_then(|fence| fence.last.as_mut());
-            if let Some(FenceResult { outcome: Err(why), .. }) = result {
-                *why = failure_line(why);
+            let check = report.absence.as_mut().map(|absence| &mut absence.check);
+            for program in report.fence.iter_mut().chain(check) {
+                if let Some(FenceResult { outcome: Err(why), .. }) = &mut program.last {
+                    *why = failure_line(why);
+                }
+            }
+            if last.is_none() {
+                memory.store_wait(&report).await;
             }
             memory.add_leftovers(&mut report);
             if let Some((_, permit_ms)) = last.take().filter(|(earlier, _)| *earlier == report) {

@@ -12,6 +12,7 @@ pub(crate) mod fair_queue;
 pub(crate) mod handle;
 pub(crate) mod host;
 pub(crate) mod login;
+pub(crate) mod lone_start;
 pub(crate) mod member_clocks;
 pub(crate) mod memory;
 pub(crate) mod moving;

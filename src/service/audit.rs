@@ -472,6 +472,7 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         | ClusterRequest::TakeSnapshot
         | ClusterRequest::FactoryReset
         | ClusterRequest::TestFence
+        | ClusterRequest::AcceptLoneStart
         | ClusterRequest::ReplaceCookieKey => None,
     }
 }

@@ -11,11 +11,12 @@ use std::collections::BTreeSet;
 const FAILED: &str = "participant-failed";
 
 /// The alarms whose resources are names that mean something else on each member.
-const OF_OWN_RESOURCES: [&str; 16] = [
+const OF_OWN_RESOURCES: [&str; 17] = [
     "application-awaited",
     "application-missing",
     "application-late",
     "application-absent",
+    "application-on-trial",
     "application-behind",
     "deletions-missed",
     FAILED,

@@ -89,6 +89,8 @@ pub(crate) struct ApplicationStatus {
     pub(crate) name: String,
     pub(crate) required: bool,
     pub(crate) presence: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) proven: bool,
     pub(crate) since: String,
     pub(crate) process: Option<u32>,
     pub(crate) account: Option<String>,
@@ -123,6 +125,7 @@ impl ApplicationStatus {
             name: text("name").unwrap_or_default(),
             required: entry.get("required").unwrap_or(false),
             presence: text("presence").unwrap_or_default(),
+            proven: entry.child("proven").is_some(),
             since: text("since").unwrap_or_default(),
             process: entry.get("process"),
             account: text("account"),

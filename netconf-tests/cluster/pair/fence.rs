@@ -14,7 +14,7 @@ use std::process::Command;
 const TEST_FENCE: &[&str] = &["test-fence", "--yes"];
 
 /// A shell writes the file. If this process had it open during a fork, it could not be executed.
-fn write_script(path: &Path, text: &str) {
+pub(super) fn write_script(path: &Path, text: &str) {
     let write = r#"printf '#!/bin/sh\ncd "${0%%/*}"\n%s\n' "$1" >"$0" && chmod 755 "$0""#;
     let status = Command::new("sh").args(["-c", write]).arg(path).arg(text).status();
     assert!(status.unwrap().success());

@@ -202,6 +202,10 @@ impl Backlog {
         (self.tasks, self.revisions, self.bytes) = (ends, 0, 0);
     }
 
+    pub(super) fn clear(&mut self) {
+        (self.tasks, self.revisions, self.bytes) = (VecDeque::new(), 0, 0);
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.tasks.is_empty()
     }

@@ -11,7 +11,7 @@ use crate::application::changes::WholeAdditions;
 use crate::application::losses::Losses;
 use crate::application::message::NamedFailures;
 use crate::application::outline::Outline;
-use quorate_model::api::hook::{CallId, HookAnswer, Proposed};
+use quorate_model::api::hook::{CallId, HookAnswer, Proposed, RoleOrder, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::yang::tree::Tree;
 
@@ -34,6 +34,16 @@ pub(crate) enum Event {
     Rationed(u64),
     /// The node has caught up with its cluster.
     BecameCurrent,
+    /// The member has begun or ceased to lead.
+    Leads(bool),
+    /// The agent gives an order to an active-only application.
+    Role(RoleOrder),
+    /// A revision may concern an application on trial, but has no converted copy yet.
+    Unconverted(Revision),
+    /// The hooks have got the copy of this revision, as `Content` or `Committed`.
+    Converted(Revision),
+    /// There is no copy. The text names the nodes that the new models replace.
+    NotConverted(String),
 
     /// The agent asks about a change.
     Vote {
@@ -60,11 +70,6 @@ pub(crate) enum Event {
         terms: Terms,
         instance: Option<String>,
         running: Option<WholeContent>,
-    },
-    /// The application is there, but its generated code gets no changes before the switch of models.
-    Withheld {
-        sequence: Box<Sequence>,
-        reason: String,
     },
     /// The generated code of the absent application does not fit the models.
     Misfit(String),
@@ -132,6 +137,8 @@ pub(crate) enum Action {
     Announce,
     /// Tell the application that it takes part in votes.
     Admit,
+    /// Drop the open requests, wait until the last hook has returned, and tell the agent.
+    Retire,
     /// End the loop.
     End,
 }
@@ -222,6 +229,7 @@ impl Event {
                 | Self::Aborted(_)
                 | Self::Voted { .. }
                 | Self::Hurried
+                | Self::Role(RoleOrder { step: RoleStep::Extend(_), .. })
         )
     }
 }

@@ -6,6 +6,7 @@
 mod backlog;
 mod convergence;
 mod event;
+mod role;
 mod sequence;
 #[cfg(test)]
 mod tests;
@@ -18,10 +19,12 @@ pub(crate) use self::event::{
     Action, CommitAnswer, Event, HookRequest, Inquiry, PrintedChange, Recall, Recalled, Remark,
     Reservation, WholeRequest,
 };
+pub(crate) use self::role::{Role, ShownRole};
 pub(crate) use self::sequence::Sequence;
 
 use self::backlog::ChangeTask;
-use quorate_model::api::hook::CallId;
+use self::role::RoleState;
+use quorate_model::api::hook::{CallId, RoleOrder, RoleStep};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::unapplied::Fitness;
@@ -37,6 +40,7 @@ pub(crate) struct Delivery {
     sequence: Option<Box<Sequence>>,
     /// The memory for the earlier versions of an absent application.
     bytes_max: Option<u64>,
+    role: RoleState,
 }
 
 impl Delivery {
@@ -68,22 +72,39 @@ impl Delivery {
                 device.became_current(now);
             }
 
-            Event::Expected(terms) => device.expect(terms),
+            Event::Leads(leads) => {
+                self.role.member_leads = leads;
+                self.follow_role();
+            }
+            Event::Role(order) => self.obey(order),
+            Event::Unconverted(revision) => device.await_copy(revision),
+            Event::Converted(revision) => device.got_copy(revision),
+            Event::NotConverted(reason) => {
+                device.withhold(&reason);
+                self.sequence.iter_mut().for_each(|sequence| sequence.announce());
+            }
+
+            Event::Expected(terms) => {
+                self.role.is_active_only = terms.is_active_only;
+                device.expect(terms);
+                self.follow_role();
+            }
             Event::HistoryLost => device.lose_history(),
             Event::Connected { sequence, terms, instance, running } => {
+                self.role.is_active_only = terms.is_active_only;
+                self.role.forget_orders();
                 device.connected(now, terms, instance);
                 self.sequence = Some(sequence);
                 self.running.clone_from(&running);
+                self.follow_role();
                 running.into_iter().for_each(|content| self.replace_content(content, None, true));
-            }
-            Event::Withheld { sequence, reason } => {
-                device.withhold(&reason);
-                self.sequence = Some(sequence);
             }
             Event::Misfit(reason) => device.refuse(&reason),
             Event::Disconnected => {
                 device.disconnected(now);
                 self.sequence = None;
+                self.role.forget_orders();
+                self.follow_role();
             }
 
             Event::Restated(revision, error) => device.restate(revision, error),
@@ -114,12 +135,26 @@ impl Delivery {
 
     /// Returns the next thing to do for the hooks. Without one, wait for an event, or until `due`.
     pub(crate) fn next_action(&mut self, now: Timestamp) -> Option<Action> {
-        self.sequence.as_mut()?.next_action(now, &mut self.convergence, self.running.as_ref())
+        let sequence = self.sequence.as_mut()?;
+        if self.role.is_paused(now) && !sequence.has_begun() {
+            return None;
+        }
+        sequence.next_action(now, &mut self.convergence, self.running.as_ref())
     }
 
     /// Returns from when `next_action` may have an action without a further event.
     pub(crate) fn due(&self, now: Timestamp) -> Option<Timestamp> {
-        self.sequence.as_ref()?.due(now, &self.convergence)
+        self.sequence.as_ref().filter(|_| !self.role.is_paused(now))?.due(now, &self.convergence)
+    }
+
+    /// Returns the role of a connected active-only application, once the agent has decided it.
+    pub(crate) fn role(&self, now: Timestamp) -> Option<ShownRole> {
+        self.role.shown(now)
+    }
+
+    /// Returns the number of the tenure, while such an application is active.
+    pub(crate) fn tenure(&self) -> Option<u64> {
+        self.role.tenure()
     }
 
     /// Returns the next question whose answer completes the status. Ask regularly.
@@ -159,15 +194,49 @@ impl Delivery {
         self.sequence.as_ref().is_some_and(|sequence| sequence.unsettled.is_some())
     }
 
-    /// Returns the sequence of hooks that get changes. Those of withheld generated code do not.
+    /// Returns the sequence, if the hooks get changes.
     fn follower(&mut self) -> Option<&mut Sequence> {
-        self.sequence.as_deref_mut().filter(|_| self.convergence.is_connected())
+        self.sequence.as_deref_mut().filter(|_| self.role.gets_hooks())
+    }
+
+    fn obey(&mut self, order: RoleOrder) {
+        let Some(sequence) = self.sequence.as_mut() else { return };
+        let was_active = self.role.tenure().is_some();
+        self.role.obey(order);
+
+        match order.step {
+            RoleStep::Standby if was_active => {
+                sequence.retire();
+                self.convergence.stand_by();
+                self.follow_role();
+            }
+            RoleStep::Activate { .. } => {
+                sequence.lose_everything();
+                self.follow_role();
+                if let Some(content) = self.running.clone() {
+                    self.replace_content(content, None, true);
+                }
+            }
+            RoleStep::Repeat => sequence.lose_everything(),
+            RoleStep::Standby | RoleStep::Extend(_) => {}
+        }
+    }
+
+    /// A member that becomes responsible for the hardware knows nothing of it, so all of running is pending.
+    fn follow_role(&mut self) {
+        match (self.role.is_responsible(), self.convergence.is_standby()) {
+            (false, false) => self.convergence.stand_by(),
+            (true, true) => {
+                self.convergence.take_over(self.running.as_ref().map(WholeContent::version))
+            }
+            (true, false) | (false, true) => {}
+        }
     }
 
     fn replace_content(&mut self, content: WholeContent, call: Option<CallId>, is_concerned: bool) {
         let before = self.running.replace(content.clone());
         let is_replaced = before.as_ref().is_some_and(|it| !it.tree.root.same(&content.tree.root));
-        if is_concerned {
+        if is_concerned || self.role.is_active_only && before.is_none() {
             self.convergence.told(before.map(|it| it.version()), content.version());
         }
 

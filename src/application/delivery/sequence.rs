@@ -72,7 +72,6 @@ struct Batch {
 impl Sequence {
     /// Returns the sequence of new hooks. The revisions that wait for them may take `bytes_max`.
     pub(crate) fn new(kind: HookKind, schema: Arc<Schema>, bytes_max: u64) -> Box<Self> {
-        let is_withheld = kind.attach().is_some_and(|attach| attach.withheld.is_some());
         let lost = kind.attach().map(|it| Losses::of_attach(&schema, it)).unwrap_or_default();
         Box::new(Self {
             lost,
@@ -81,8 +80,7 @@ impl Sequence {
             backlog: Backlog::new(&kind, bytes_max),
             kind,
             schema,
-            // No whole content comes to withheld code, so there is nothing to wait for.
-            ready: is_withheld.then_some(Action::Announce).into_iter().collect(),
+            ready: VecDeque::new(),
             open: VecDeque::new(),
             unsettled: None,
             prepared: VecDeque::new(),
@@ -93,6 +91,33 @@ impl Sequence {
             is_announced: false,
             is_closed: false,
         })
+    }
+
+    /// Drops all tasks, because the member is standby. The application ends what it has prepared.
+    pub(super) fn retire(&mut self) {
+        self.backlog.clear();
+        self.open.clear();
+        self.prepared.clear();
+        self.ready = [Action::Retire].into();
+        (self.unsettled, self.decided, self.pause_end) = (None, None, None);
+        self.is_announced = false;
+    }
+
+    /// Lets the next whole content mark every entry as lost.
+    pub(super) fn lose_everything(&mut self) {
+        self.lost.add(Losses::everything());
+    }
+
+    /// Tells the agent of the application, unless it knows already.
+    pub(super) fn announce(&mut self) {
+        if !std::mem::replace(&mut self.is_announced, true) {
+            self.ready.push_back(Action::Announce);
+        }
+    }
+
+    /// Returns whether the next action belongs to a request that has been sent.
+    pub(super) fn has_begun(&self) -> bool {
+        !self.ready.is_empty() || !self.open.is_empty()
     }
 
     /// Adds a task. Returns false if the hooks are too far behind.
@@ -400,10 +425,7 @@ impl Sequence {
             OpenRequest::Whole(Some(call)) => {
                 self.ready.push_back(Action::Tell(call, HookAnswer::Yes));
             }
-            OpenRequest::Whole(None) if !self.is_announced && !self.kind.is_linked() => {
-                self.is_announced = true;
-                self.ready.push_back(Action::Announce);
-            }
+            OpenRequest::Whole(None) if !self.kind.is_linked() => self.announce(),
             OpenRequest::Commit if !matches!(answer, CommitAnswer::Skipped) => self.pause(now),
             OpenRequest::Whole(None) | OpenRequest::Commit | OpenRequest::Vote(..) => {}
         }

@@ -7,7 +7,7 @@ use crate::daemon::configuration::value::{LogFormat, LogLevel};
 use crate::daemon::configuration::{DEFAULT_SOCKET, LogSettings, socket_beside};
 use crate::daemon::logging;
 use crate::daemon::readiness::{SignalMeaning, Signals};
-use crate::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX};
+use crate::limits::{FENCE_TIMEOUT_S, FENCE_TIMEOUT_S_MAX, PARTNER_WAIT_S, PARTNER_WAIT_S_RANGE};
 use clap::Args;
 use quorate_model::attend::packets::VirtualAddress;
 use std::path::PathBuf;
@@ -45,7 +45,7 @@ pub(super) struct AttendArguments {
     /// status 0 only if that card was reset or is off.
     #[arg(long, value_name = "PROGRAM", env = "QUORATE_FENCE", hide_env_values = true)]
     fence: Option<PathBuf>,
-    /// The time after which the fence is killed and counts as failed.
+    /// The time after which the fence or the absence check is killed and counts as failed.
     #[arg(
         long,
         value_name = "SECONDS",
@@ -55,6 +55,20 @@ pub(super) struct AttendArguments {
         value_parser = clap::value_parser!(u64).range(1..=FENCE_TIMEOUT_S_MAX)
     )]
     fence_timeout_s: u64,
+    /// A program that lets a card of a pair start alone. Its argument is the name of the other card. It must
+    /// end with status 0 only if that card is removed, or stays off.
+    #[arg(long, value_name = "PROGRAM", env = "QUORATE_ABSENCE_CHECK", hide_env_values = true)]
+    absence_check: Option<PathBuf>,
+    /// With an absence check: the time for which a card waits for its partner after a start.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        env = "QUORATE_PARTNER_WAIT_S",
+        hide_env_values = true,
+        default_value_t = PARTNER_WAIT_S,
+        value_parser = clap::value_parser!(u64).range(PARTNER_WAIT_S_RANGE)
+    )]
+    partner_wait_s: u64,
     /// The programs in this directory run when the state changes, with QUORATE_EVENT set to ready,
     /// leader, follower, no-majority or stopped.
     #[arg(
@@ -69,11 +83,17 @@ pub(super) struct AttendArguments {
 
 impl AttendArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { socket, address: addresses, interface, check, fence, fence_timeout_s, hooks } =
-            self;
-        let socket = socket_beside(&socket, "attend");
-        let fence = fence.map(|program| FenceSettings { program, timeout_s: fence_timeout_s });
-        let settings = AttendSettings { socket, addresses, interface, hooks, check, fence };
+        let timed = |program| FenceSettings { program, timeout_s: self.fence_timeout_s };
+        let settings = AttendSettings {
+            socket: socket_beside(&self.socket, "attend"),
+            addresses: self.address,
+            interface: self.interface,
+            hooks: self.hooks,
+            check: self.check,
+            fence: self.fence.map(timed),
+            absence_check: self.absence_check.map(timed),
+            partner_wait_s: self.partner_wait_s,
+        };
         logging::start(LogSettings { level: LogLevel::Info, format: LogFormat::Text })?;
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             let mut signals = Signals::catch()?;

@@ -14,6 +14,7 @@ use self::network::AddressedNetwork;
 use crate::limits::{ATTEND_FOLLOWER_REST_MS, ATTEND_MESSAGE_BYTES_MAX, ATTEND_SILENCE_MS};
 use crate::runtime::clock;
 use quorate_cluster::limits::ATTEND_REPORT_MS;
+use quorate_model::attend::fence::{AbsenceReport, PartnerProgram};
 use quorate_model::attend::holder::{AddressHolder, AddressStep};
 use quorate_model::attend::hooks::HookQueue;
 use quorate_model::attend::packets::VirtualAddress;
@@ -41,6 +42,8 @@ pub(crate) struct AttendSettings {
     pub(crate) hooks: PathBuf,
     pub(crate) check: Option<PathBuf>,
     pub(crate) fence: Option<FenceSettings>,
+    pub(crate) absence_check: Option<FenceSettings>,
+    pub(crate) partner_wait_s: u64,
 }
 
 impl AttendSettings {
@@ -68,7 +71,9 @@ struct Attending {
 /// change the program of the check, or if the fence cannot be run.
 pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::Result<()> {
     settings.check.iter().try_for_each(|check| programs::check_owner(check))?;
-    let fence = FenceRunner::new(settings.fence.clone())?;
+    let fence = FenceRunner::new(PartnerProgram::Fence, settings.fence.clone())?;
+    let absence_check =
+        FenceRunner::new(PartnerProgram::AbsenceCheck, settings.absence_check.clone())?;
     let network = AddressedNetwork::open(&settings.addresses, settings.interface.clone()).await?;
     let shared = Attending::default();
     let gates = KernelGates::new(&settings.addresses);
@@ -78,6 +83,7 @@ pub(crate) async fn attend(settings: &AttendSettings, stop: impl Future) -> io::
         gates,
         holder: AddressHolder::default(),
         fence,
+        absence_check,
         settings,
         offered: None,
     };
@@ -112,6 +118,7 @@ struct AgentLink<'a> {
     gates: KernelGates,
     holder: AddressHolder,
     fence: FenceRunner,
+    absence_check: FenceRunner,
     settings: &'a AttendSettings,
     /// The addresses of the cluster that this process has tried last.
     offered: Option<String>,
@@ -177,6 +184,7 @@ impl AgentLink<'_> {
             self.holder.permit(sent, answer.permit_ms, report.has_gate);
             self.holder.count_members(answer.connected);
             self.fence.follow(&answer, sent);
+            self.absence_check.follow(&answer, sent);
             if last_answer.replace(answer).is_none() {
                 *is_reported = false;
                 tracing::info!("connected to the agent");
@@ -227,7 +235,9 @@ impl AgentLink<'_> {
         ];
         let trouble = troubles.into_iter().find_map(|(applies, it)| applies.then_some(it));
         let may_hold = self.holder.report() || self.network.may_have_leftovers();
+        let wait_ms = self.settings.partner_wait_s.saturating_mul(1_000);
         AttendReport {
+            absence: self.absence_check.report().map(|check| AbsenceReport { wait_ms, check }),
             held: may_hold.then(|| self.network.describe()),
             trouble,
             configured: Some(self.network.configured()),
@@ -250,9 +260,11 @@ impl AgentLink<'_> {
         let holds = self.holder.holds() && self.network.are_all_set();
         self.shared.hooks.borrow_mut().observe(clock::now(), last_answer, holds);
 
-        match last_answer {
-            Some(_) => self.fence.watch(),
-            None => self.fence.lose_agent(),
+        for runner in [&mut self.fence, &mut self.absence_check] {
+            match last_answer {
+                Some(_) => runner.watch(),
+                None => runner.lose_agent(),
+            }
         }
     }
 

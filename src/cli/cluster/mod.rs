@@ -203,6 +203,11 @@ enum ClusterCommand {
     Takeover(recovery::TakeoverArguments),
     Rejoin(recovery::RejoinArguments),
     TestFence(pair::TestFenceArguments),
+    /// End the alarm of a card that has started without its partner.
+    ///
+    /// The alarm `lone-start` says that the last changes of the partner may be missing. Check the
+    /// configuration first.
+    AcceptLoneStart,
     /// Let this node use an earlier revision, because a change has cut it off from the others.
     ///
     /// This works only without a leader. The applications of this node get the revision at once. When
@@ -387,6 +392,10 @@ fn carry_out(
         ClusterCommand::Takeover(arguments) => return arguments.run(client, socket),
         ClusterCommand::Rejoin(arguments) => return arguments.run(client, socket),
         ClusterCommand::TestFence(arguments) => return arguments.run(client),
+        ClusterCommand::AcceptLoneStart => {
+            call(client, "accept-lone-start", Vec::new())?;
+            "The alarm lone-start has ended, if this card had it.".to_owned()
+        }
         ClusterCommand::FallBack { to } => recovery::fall_back(client, to)?,
         ClusterCommand::Outcome(arguments) => arguments.ask(client)?,
         ClusterCommand::Rollback(arguments) => arguments.run(client)?,

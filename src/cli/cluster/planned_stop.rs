@@ -6,10 +6,13 @@ use crate::status::parts::{ApplicationStatus, UnappliedStatus};
 use crate::status::state::ClusterStatus;
 use crate::status::text::why_not_serving;
 use anyhow::{bail, ensure};
+use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
 use quorate_model::base::unapplied::UnappliedPath;
-use quorate_model::management::alarms::{APPLICATION_AWAITED, APPLICATION_MISSING, UNATTENDED};
+use quorate_model::management::alarms::{
+    APPLICATION_AWAITED, APPLICATION_MISSING, APPLICATION_ON_TRIAL, UNATTENDED,
+};
 use quorate_model::management::successor::{DeviceGap, DeviceLacks, Lack, Shortfall, compare};
 use serde_json::json;
 use std::time::Duration;
@@ -19,8 +22,10 @@ const CATCH_UP_LOOKS: u32 = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
 /// Fails with the reason, unless clients can change the configuration after a stop of this node, and
-/// another device has applied what this one has.
-pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::Result<()> {
+/// another device has applied what this one has. Returns notes about what is not known.
+pub(in crate::cli) fn check_planned_stop(
+    client: &mut NetconfClient,
+) -> anyhow::Result<Vec<String>> {
     let own = state::status(client)?;
     ensure!(own.members.len() > 1, "this node knows no other member");
     ensure!(
@@ -31,6 +36,7 @@ pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::
     let mut successors = Vec::new();
     let mut gaps = Vec::new();
     let mut reasons = Vec::new();
+    let mut notes = Vec::new();
     for member in &own.members {
         let name = &member.name;
         if own.member_name.as_ref() == Some(name) {
@@ -47,7 +53,8 @@ pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::
             successors.push(member);
         } else {
             match check_successor(client, &own, name) {
-                Ok(gap) => {
+                Ok((gap, other)) => {
+                    notes.extend(notes_about(&other, name, &own));
                     successors.push(member);
                     gaps.push(gap.map(|gap| gap.text(name)));
                 }
@@ -60,7 +67,7 @@ pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::
     let voters = own.members.iter().filter(|member| member.voting).count();
     let needed = if own.is_pair() { 1 } else { voters / 2 + 1 };
     if successors.len() >= needed && !gaps.is_empty() {
-        let Some(gaps) = gaps.into_iter().collect::<Option<Vec<_>>>() else { return Ok(()) };
+        let Some(gaps) = gaps.into_iter().collect::<Option<Vec<_>>>() else { return Ok(notes) };
         bail!(
             "no other member could serve as this one does: {}. See `quorate applications`. To go on \
              regardless, stop this node without this check",
@@ -73,12 +80,12 @@ pub(in crate::cli) fn check_planned_stop(client: &mut NetconfClient) -> anyhow::
 }
 
 /// Asks a member itself, because it reports the alarms of its start only after a delay. Returns what its
-/// device lacks, and that of this node has.
+/// device lacks, and that of this node has, with its status.
 fn check_successor(
     client: &mut NetconfClient,
     own: &ClusterStatus,
     name: &str,
-) -> anyhow::Result<Option<DeviceGap>> {
+) -> anyhow::Result<(Option<DeviceGap>, ClusterStatus)> {
     let mut other = state::status_of_member(client, name)?;
     for _ in 0..CATCH_UP_LOOKS {
         if other.applications.iter().all(|it| !is_behind(&other, it, own)) {
@@ -89,6 +96,9 @@ fn check_successor(
         other = state::status_of_member(client, name)?;
     }
 
+    // Only the update of this node can end a trial.
+    other.alarms.retain(|alarm| alarm.id != APPLICATION_ON_TRIAL);
+    other.member_alarms.retain(|alarm| alarm.id != APPLICATION_ON_TRIAL);
     if let Some(why) = why_not_serving(&other) {
         bail!(why);
     }
@@ -100,10 +110,40 @@ fn check_successor(
         ensure!(!drops_address && !lacks_application, alarm.summary());
     }
 
-    Ok(match compare((&lacks(&other, own)).into(), (&lacks(own, own)).into()).loses {
+    // A standby instance that has never worked is no better than one that fails.
+    let mut own_lacks = lacks(own, own);
+    for it in own.applications.iter().filter(|it| is_standby(it) && !it.proven) {
+        own_lacks.0.remove(&it.name);
+    }
+
+    let gap = match compare((&lacks(&other, own)).into(), (&own_lacks).into()).loses {
         Shortfall::Device(gap) => Some(gap),
         Shortfall::None | Shortfall::Unproven | Shortfall::Log => None,
-    })
+    };
+    Ok((gap, other))
+}
+
+/// Returns what nobody can know about the active-only applications of another member.
+fn notes_about(other: &ClusterStatus, member: &str, own: &ClusterStatus) -> Vec<String> {
+    let mut notes = Vec::new();
+    for it in &other.applications {
+        let name = &it.name;
+        let is_standby_here = own.applications.iter().any(|it| it.name == *name && is_standby(it));
+        if is_standby(it) && !is_standby_here {
+            notes.push(format!(
+                "{name} is standby on {member}, and so unproven. To try it while this node can still \
+                 take over, run `quorate cluster transfer-leadership --to {}` first",
+                shell_operand(member)
+            ));
+        } else if is_standby_here && let Some(alarm) = &it.alarm {
+            notes.push(format!("{name} on {member} {alarm}. See `quorate applications`"));
+        }
+    }
+    notes
+}
+
+fn is_standby(application: &ApplicationStatus) -> bool {
+    application.presence == "standby"
 }
 
 /// Returns what the device of the member with this `status` lacks. `own` is the status of this node.
@@ -113,7 +153,7 @@ fn lacks(status: &ClusterStatus, own: &ClusterStatus) -> DeviceLacks {
             row.get("member") == status.member_name.as_ref()
                 && row.get("application") == Some(&application.name)
         });
-        let is_out = !["present", "linked"].contains(&&*application.presence);
+        let is_out = !["present", "linked", "standby"].contains(&&*application.presence);
         let has_failed = application.alarm.is_some() || is_behind(status, application, own);
         Lack::new(is_out, has_failed, &Vec::from_iter(rows.filter_map(unapplied_path)))
     };

@@ -191,6 +191,8 @@ impl Agent {
             VoterEvent::Gone => self.member.application_left(&mut self.around, connection),
             VoterEvent::Applying => self.member.application_applies(connection),
             VoterEvent::Applied => self.member.application_has_applied(now, connection),
+            VoterEvent::Ready(tenure) => self.member.application_is_ready(connection, tenure),
+            VoterEvent::Released => self.member.application_has_released(connection),
         }
         self.member.go_on_asking(&mut self.around);
     }

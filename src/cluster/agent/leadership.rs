@@ -35,7 +35,7 @@ impl Agent {
         {
             // The first leader that a node hears of may have been elected long ago.
             let is_new = self.around.facts.last_leader.is_some() || seen.1 == own;
-            self.around.facts.last_leader = Some((seen.0, leader));
+            self.around.facts.predecessor = self.around.facts.last_leader.replace((seen.0, leader));
             if !self.around.peers.alone {
                 let name = self.around.state.member(leader).map(|member| &*member.name);
                 logging::info!(leader = name, term = seen.0.0, "a leader was elected");
@@ -121,6 +121,11 @@ impl Agent {
             && !self.around.pair.owes_vote(&self.around.context, &self.around.peers)
     }
 
+    /// Returns whether the next leader waits for the news that a hook has returned here (PROTOCOL AO3).
+    pub fn owes_release(&self) -> bool {
+        !self.around.peers.connected().is_empty() && self.member.is_releasing()
+    }
+
     /// Returns whether this node gives up its vote before it ends (PROTOCOL P1).
     pub fn is_card_of_pair(&self) -> bool {
         self.around.pair.partner_in_pair(&self.around.context).is_some()
@@ -133,7 +138,8 @@ impl Surroundings {
     pub(super) fn lead_alone(&mut self) {
         let is_alone = self.peers.alone
             || self.pair.partner_in_pair(self).is_some() && self.node.is_only_voter();
-        if is_alone && self.node.leader().is_none() && self.takes_part() {
+        let may_lead = self.takes_part() && !self.pair.awaits_partner();
+        if is_alone && self.node.leader().is_none() && may_lead {
             self.node.campaign();
         }
     }

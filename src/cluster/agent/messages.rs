@@ -169,6 +169,9 @@ impl Agent {
                 around.peers.preferences.heard(around.now.monotonic, from, preference)
             }
             PeerMessage::Pair(report) => around.pair.heard_report(&around.context, from, report),
+            PeerMessage::Activity(report) => {
+                around.peers.turns.heard(&mut around.context, from, report)
+            }
             PeerMessage::Follow(secret) => self.follow_survivor(from, secret),
             PeerMessage::SwitchModels(order) => {
                 around.context.switchover.obey(around.context.now.monotonic, order)

@@ -136,6 +136,9 @@ impl Agent {
 
         self.around.look_after_witnesses();
         let own = self.member.condition(&self.around);
+        if self.around.pair.awaits_partner() {
+            self.around.peers.ticked_to(now);
+        }
         self.around.peers.pass_time(&mut self.around.context, own);
         self.leader.slot_deadline(&mut self.around);
         self.pass_on();
@@ -188,6 +191,8 @@ impl Agent {
             self.around.switchover.due(now.monotonic).filter(|_| self.around.peers.alone),
             self.member.own_data_due(&self.around),
             self.member.commit_index_due(),
+            self.member.active_only_due(&self.around, now.monotonic),
+            self.around.pair.wait_due(now.monotonic),
         ];
         due.into_iter().flatten().min()
     }
@@ -216,6 +221,7 @@ impl Agent {
         if self.around.parameters.seeds.is_pair() {
             let own = self.member.condition(&self.around);
             self.around.pair.poll(&mut self.around.context, &mut self.around.peers, own);
+            self.start_alone_when_due();
             self.look_around();
         }
         self.go_on_after_events();
@@ -240,6 +246,9 @@ impl Agent {
             self.look_after_models();
             self.pass_on();
         }
+
+        self.member.look_after_active_only(&mut self.around);
+        self.pass_on();
 
         if self.around.node.take_snapshot_wanted() {
             self.around.effects.snapshot_wanted = true;

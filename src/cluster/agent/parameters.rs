@@ -16,6 +16,7 @@ use quorate_model::base::models::ModelOffer;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::store::Datastores;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 use std::sync::Arc;
 
 /// The identity and the settings of this node.
@@ -121,6 +122,10 @@ pub struct SeedParameters {
     pub founds: Option<ClusterIdentity>,
     /// Exists with the setting `pair`: the silence after which the active card runs the fence.
     pub fence_after_ms: Option<u64>,
+    /// The time for which this card waits for its partner before it leads alone (PROTOCOL P10).
+    pub partner_wait_ms: Option<u64>,
+    /// The partner without which it has taken over by itself, until the alarm about that ends.
+    pub started_without: Option<SmolStr>,
 }
 
 impl SeedParameters {

@@ -13,7 +13,9 @@ mod receipts;
 mod refusals;
 pub(in crate::agent) mod settings;
 mod successors;
+pub(in crate::agent) mod tenure;
 mod trials;
+mod turns;
 
 use crate::agent::access::UnloggedChanges;
 use crate::agent::context::{Context, Phase};
@@ -88,6 +90,8 @@ pub(in crate::agent) struct Peers {
     /// A copy of the applications that `Sharing` knows.
     pub(in crate::agent) devices: KnownDevices,
     pub(in crate::agent) trials: trials::Trials,
+    pub(in crate::agent) tenures: tenure::Tenures,
+    pub(in crate::agent) turns: turns::Turns,
 }
 
 /// The present ability of this member to write, to lead and to answer reads.
@@ -143,6 +147,8 @@ impl Peers {
             claims: BTreeMap::new(),
             devices: KnownDevices::default(),
             trials: trials::Trials::default(),
+            tenures: tenure::Tenures::default(),
+            turns: turns::Turns::default(),
             strangers: false,
             keepalive_at: Timestamp::default(),
             keepalive_sent: Timestamp::default(),

@@ -1,7 +1,7 @@
 //! A member that meets another lineage (PROTOCOL T8 to T11). It gives up its data by itself only if
 //! the other side has all its changes. Otherwise, it goes on until an operator chooses.
 
-use crate::agent::context::Phase;
+use crate::agent::context::{Context, Phase};
 use crate::agent::effects::{NextStart, Rejoin, RejoinOrder};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::replay::replay;
@@ -54,6 +54,11 @@ impl ForeignMembers {
         let recent =
             self.0.iter().filter(|(_, member)| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS);
         recent.map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Returns whether one of them has been met lately.
+    pub(super) fn are_near(&self, now: Timestamp) -> bool {
+        self.0.values().any(|member| now.ms_since(member.met_at) <= FOREIGN_MEMBER_MS)
     }
 
     /// Returns whether this member must leave the virtual addresses to one of them.
@@ -224,7 +229,7 @@ fn has_all_changes(around: &Surroundings, fork: &Fork) -> bool {
 
 /// Applies the rest of the log to a copy of the state, because any entry may have been acknowledged.
 /// Returns `None` if that fails, or would take long.
-fn state_after_log(around: &Surroundings) -> Option<State> {
+pub(super) fn state_after_log(around: &Context) -> Option<State> {
     let mut tail = Vec::new();
     let mut bytes: usize = 0;
     for index in around.applied.0.saturating_add(1)..=around.node.last_index().0 {

@@ -29,6 +29,7 @@ impl Agent {
         let own = self.member.condition(&self.around);
         self.around.peers.pass_time(&mut self.around.context, own);
         self.around.leaderless_since = Some(now.monotonic);
+        self.around.pair.begin_wait(&self.around.context);
         self.around.lead_alone();
         self.announce();
     }

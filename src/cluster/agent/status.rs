@@ -51,6 +51,8 @@ pub(super) struct Facts {
     pub(super) last_leadership_change: Option<WallTime>,
     /// The leader that was known last, with its term.
     pub(super) last_leader: Option<(Term, Incarnation)>,
+    /// The one before it.
+    pub(super) predecessor: Option<(Term, Incarnation)>,
     pub(super) snapshot_index: LogIndex,
     pub(super) join_progress: Option<JoinProgress>,
     pub(super) set_aside: Vec<String>,
@@ -200,7 +202,7 @@ impl Agent {
             devices: self.around.peers.devices.clone(),
             attend_trouble: self.around.peers.attend_trouble(&self.around.context),
             held_addresses: self.around.peers.held_addresses(),
-            address_claim: self.around.peers.address.claim(self.around.leading_term().is_some()),
+            address_claim: self.member.claim(&self.around),
             keeps_data: parameters.keeps_data,
             pair: self.around.pair.pair_state(),
             locks: self.lock_states(),

@@ -9,6 +9,7 @@ use crate::agent::surroundings::Surroundings;
 use crate::agent::{Agent, fault};
 use crate::level::{ONE_DEVICE, ROLES};
 use crate::limits::TAKEOVER_WAIT_MS;
+use crate::logging;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use crate::replication::fork::{Fork, content_digest, is_ahead};
 use crate::replication::history_marks::new_beginning;
@@ -140,8 +141,7 @@ impl Agent {
             let (survivor, name) =
                 (self.around.parameters.incarnation, SmolStr::new(self.around.own_name()));
             let comment = new_beginning(&format!("takeover by {name}"), lost);
-            let random =
-                u64::try_from(u128::from_le_bytes(random) >> u64::BITS).unwrap_or_default();
+            let random = number_of(random);
             let takeover = Takeover {
                 survivor,
                 name,
@@ -150,6 +150,7 @@ impl Agent {
                 comment,
                 random,
                 followers,
+                absent_partner: None,
             };
             self.session.end_for(
                 &mut self.around,
@@ -158,6 +159,37 @@ impl Agent {
             );
         }
         Ok(Answer::Output(output))
+    }
+
+    /// Lets a card lead, or take over by itself, after it has waited for its partner (P10).
+    pub(super) fn start_alone_when_due(&mut self) {
+        let around = &mut self.around;
+        if around.pair.end_wait(&around.context, &around.peers) {
+            around.lead_alone();
+        }
+        let Some(partner) = around.pair.poll_absence(&mut around.context, &around.peers) else {
+            return;
+        };
+
+        // The secret is the only random number that the agent has. It is new at each start.
+        let hash = Sha256::new().chain_update("jump").chain_update(around.parameters.rejoin_secret);
+        let name = SmolStr::new(around.own_name());
+        let takeover = Takeover {
+            survivor: around.parameters.incarnation,
+            comment: new_beginning(&format!("lone start of {name}"), &[partner.to_string()]),
+            name,
+            user: SmolStr::default(),
+            at: around.now.wall,
+            random: number_of(hash.finalize().first_chunk().copied().unwrap_or_default()),
+            followers: Vec::new(),
+            absent_partner: Some(partner.clone()),
+        };
+
+        logging::warn!(
+            partner = partner.as_str(),
+            "the partner is absent, so this card takes over"
+        );
+        self.session.end_for(around, NextStart::TakeOver(takeover), "the takeover is prepared");
     }
 
     fn own_warnings(&self) -> impl Iterator<Item = String> {
@@ -195,6 +227,10 @@ impl Agent {
         ];
         pending.into_iter().chain(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()))
     }
+}
+
+fn number_of(random: [u8; 16]) -> u64 {
+    u64::try_from(u128::from_le_bytes(random) >> u64::BITS).unwrap_or_default()
 }
 
 /// Sends each connected member the secret of a token for the new lineage, while it still trusts this one (T9).

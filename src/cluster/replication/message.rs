@@ -4,6 +4,7 @@ pub use super::room::Room;
 
 use crate::level::FeatureLevel;
 use crate::raft::{EntryPayload, LogPosition};
+use crate::replication::activity::ActivityReport;
 use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::CommitParameters;
 use crate::replication::entry::Switch;
@@ -145,6 +146,8 @@ pub enum PeerMessage {
     /// To the leader of this term: the sender has received this entry, and answers no read before it
     /// has applied it (PROTOCOL ACK). From the feature level `PAIRS` on.
     Received(LogPosition),
+    /// To all members whose programs support the feature level `DEVICE_HEALTH` (PROTOCOL AO3).
+    Activity(ActivityReport),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -568,6 +571,7 @@ impl PeerMessage {
             | Self::TriedOffer { .. }
             | Self::DryRun(_)
             | Self::Pair(_)
+            | Self::Activity(_)
             | Self::GatedKeepaliveOk { .. }
             | Self::ExpiryQuery { .. }
             | Self::ExpiryIs { .. }

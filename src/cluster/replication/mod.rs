@@ -1,5 +1,6 @@
 //! The replicated state and the log entries that change it (`PROTOCOL.md`).
 
+pub mod activity;
 pub mod apply;
 mod apply_cluster;
 mod apply_layout;

@@ -1,4 +1,4 @@
-//! The reports that the two cards of a pair send each other (PROTOCOL P1 to P9).
+//! The reports that the two cards of a pair send each other (PROTOCOL P1 to P10).
 
 use crate::replication::shared::Serial;
 use serde::{Deserialize, Serialize};

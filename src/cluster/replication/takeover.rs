@@ -25,6 +25,9 @@ pub struct Takeover {
     pub random: u64,
     #[serde(default)]
     pub followers: Vec<Follower>,
+    /// Set if a card has decided this by itself (PROTOCOL P10).
+    #[serde(default)]
+    pub absent_partner: Option<SmolStr>,
 }
 
 /// A member that was connected to the survivor, and joins it by itself (PROTOCOL T9).

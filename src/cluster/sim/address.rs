@@ -7,6 +7,7 @@ use super::oracle::{Violation, ensure};
 use super::world::{MS, World, WorldEvent};
 use crate::agent::event::{Answer, ReplyTo, SessionEvent};
 use crate::limits::{ATTEND_REPORT_MS, GATE_CLOSED_MS};
+use quorate_model::attend::fence::PartnerProgram;
 use quorate_model::attend::gate::opening_ms;
 use quorate_model::attend::holder::{AddressHolder, AddressStep};
 use quorate_model::attend::{AttendReport, AttendTrouble};
@@ -137,6 +138,7 @@ impl World {
     /// Lets the process of a node act, and send its next report.
     pub(super) fn attend(&mut self, n: usize) -> Result<(), Violation> {
         self.after(ATTEND_REPORT_MS * MS, WorldEvent::Attend(n));
+        self.drive(n)?;
         if self.attendants[n].away_until > self.time {
             return Ok(());
         }
@@ -160,6 +162,7 @@ impl World {
                 fence: self.fence_report(n),
                 has_gate,
                 takes_addresses: false,
+                absence: self.absence_report(n),
             };
             let reply = self.send_report(n, Some(report));
             self.attendants[n].asked = Some((reply, self.nodes[n].clock.now(self.time).monotonic));
@@ -182,8 +185,10 @@ impl World {
         answer: &Answer,
     ) -> Result<bool, Violation> {
         let Answer::Permit(permit_ms, order) = answer else { return Ok(false) };
-        if let Some(order) = order {
-            self.begin_fence(n, order)?;
+        match order {
+            Some(order) if order.program == PartnerProgram::Fence => self.begin_fence(n, order)?,
+            Some(order) => self.check_absence(n, order),
+            None => {}
         }
 
         let attendant = &mut self.attendants[n];

@@ -133,6 +133,8 @@ impl World {
             rewrites,
             validates,
             prepares: true,
+            is_active_only: false,
+            is_on_trial: false,
         }
     }
 
@@ -223,7 +225,7 @@ impl World {
             (Hook::Commit { revision, change, .. }, _) => {
                 return self.applications_commit(n, revision, &change);
             }
-            (_, None) | (Hook::Refused, _) => {}
+            (_, None) | (Hook::Refused | Hook::Role(_), _) => {}
             (Hook::Voting, Some(it)) => {
                 it.is_voting = true;
                 all.has_required |= it.application == REQUIRED;

@@ -27,7 +27,7 @@ use quorate_model::management::request::ClusterRequest;
 use std::sync::Arc;
 
 /// The beginning of a new lineage.
-struct NewLineage {
+pub(super) struct NewLineage {
     first: State,
     fork: Fork,
 }
@@ -185,7 +185,11 @@ impl World {
     }
 
     /// Checks that the new lineage has every committed change that is on the disk of the survivor.
-    fn check_first_state(&self, n: usize, takeover: &Takeover) -> Result<NewLineage, Violation> {
+    pub(super) fn check_first_state(
+        &self,
+        n: usize,
+        takeover: &Takeover,
+    ) -> Result<NewLineage, Violation> {
         let disk = Arc::new(self.nodes[n].disk.clone());
         let log = self.stored_log(n);
         let state = self.recovered_state(n, disk, log.base().index)?;

@@ -523,6 +523,7 @@ impl World {
     /// Ends `quorate attend` on a node, with its address and its fence.
     pub(super) fn lose_power(&mut self, n: usize) {
         self.nodes[n].card.fence = Default::default();
+        self.cut_power_of_driver(n);
         if let Some(attendant) = self.attendants.get_mut(n) {
             *attendant = super::address::SimAttendant::default();
         }

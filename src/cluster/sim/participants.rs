@@ -5,6 +5,7 @@ use super::applications::Cast;
 use super::history::History;
 use super::node::Life;
 use super::oracle::{Violation, ensure};
+use super::pair::DRIVER;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::Effects;
 use crate::agent::member::participants::LocalParticipant;
@@ -193,6 +194,7 @@ impl World {
             | Hook::Decided { .. }
             | Hook::Voting
             | Hook::Late { .. }
+            | Hook::Role(_)
             | Hook::Refused => return false,
         };
         let Some(life) = &self.nodes[n].life else { return false };
@@ -235,6 +237,10 @@ impl World {
 
     /// Handles a call to a participant.
     pub(super) fn call(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
+        if call.participant == DRIVER {
+            self.call_driver(n, &call.call);
+            return Ok(());
+        }
         if call.participant >= ParticipantId::FIRST_CONNECTION {
             if self.habits.cast == Cast::Nobody {
                 return Ok(());
@@ -262,7 +268,7 @@ impl World {
             }
             Hook::Abort { of } => return life.participants[number].abort(of),
             Hook::Decided { of } => return life.participants[number].decided(of),
-            Hook::Voting | Hook::Late { .. } | Hook::Refused => return Ok(()),
+            Hook::Voting | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return Ok(()),
             Hook::Rewrite { id, .. } if draw >= 85 => {
                 let stamp = self.next_value(n);
                 let edit = self.model.set(super::model::Spot::Stamp, &stamp);
@@ -301,6 +307,7 @@ fn brief(call: &Hook) -> String {
         Hook::Voting => "voting".to_owned(),
         Hook::Late { .. } => "late".to_owned(),
         Hook::Refused => "refused".to_owned(),
+        Hook::Role(order) => format!("{:?}", order.step),
     }
 }
 

@@ -55,6 +55,10 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::DigestHasNames, nodes: 3, script: World::move_local_data },
     Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
     Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
+    Scenario { rule: Rule::HookReturnsFirst, nodes: 2, script: World::move_during_hook },
+    Scenario { rule: Rule::LateHookIsRepaired, nodes: 2, script: World::move_during_hung_hook },
+    Scenario { rule: Rule::AbsenceIsProved, nodes: 2, script: World::start_without_link },
+    Scenario { rule: Rule::LaggardWaits, nodes: 2, script: World::start_laggard },
 ];
 
 impl World {

@@ -39,6 +39,8 @@ impl World {
             learner_timeout_ms: Some(LEARNER_TIMEOUT_MS),
             founds: None,
             fence_after_ms: self.pair.has_setting.then_some(FENCE_AFTER_MS),
+            partner_wait_ms: self.partner_wait_ms(),
+            started_without: None,
         };
         if self.has_seeds() || self.pair.has_setting { seeds } else { SeedParameters::default() }
     }

@@ -160,6 +160,10 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("digest-has-names", "S25"),
         ("armed-by-paired", "S46"),
         ("split-keeps-logs", "S48"),
+        ("hook-returns-first", "S54"),
+        ("late-hook-is-repaired", "V29"),
+        ("absence-is-proved", "S55"),
+        ("laggard-waits", "S55"),
     ] {
         let options = Options::scenario(rule).expect("the scenario exists");
         let planted = options.planted(rule).expect("the rule exists");

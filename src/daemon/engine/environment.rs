@@ -3,6 +3,7 @@
 use super::{Engine, EngineError, now, u64_of};
 use crate::daemon::migration::set_aside::forget_served_again;
 use crate::daemon::recovery::{diverged, rejoin};
+use crate::runtime::lone_start;
 use quorate_cluster::agent::effects::{
     DivergedData, Environment, Lease, MemberList, ModelsNote, NextStart, Persist, Rejoin,
     SendSnapshot, SnapshotPurpose, StartedEvaluation, ToPeer,
@@ -98,7 +99,15 @@ impl Environment for Engine {
     }
 
     fn publish(&mut self, view: Arc<View>) -> Result<(), EngineError> {
+        // A reply that finds this leader must also find its applications responsible.
+        if self.views.borrow().leads != view.leads {
+            self.participants.applications().set_leads(view.leads);
+        }
+
         let before = self.views.send_replace(Arc::clone(&view));
+        if has_lone_start(&view) == Some(false) && has_lone_start(&before) != Some(false) {
+            lone_start::forget_alarm(&*self.disk)?;
+        }
         if before.leader_term != view.leader_term {
             self.events.tell(StreamEvent::leader_change(&view.cluster));
         }
@@ -238,6 +247,11 @@ impl Environment for Engine {
         }
         Ok(())
     }
+}
+
+/// Returns whether a card has the alarm `lone-start`, once that is known.
+fn has_lone_start(view: &View) -> Option<bool> {
+    view.cluster.pair.as_ref().map(|pair| pair.started_without.is_some())
 }
 
 /// Returns the command that lets a card write, once it serves clients without its partner.

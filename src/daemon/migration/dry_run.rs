@@ -2,8 +2,11 @@
 
 use super::conversion::ModelChange;
 use super::handover::Handover;
+use crate::application::delivery::Version;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::initial::read_initial;
+use crate::device::delivery::registry::Registry;
+use crate::device::delivery::trial::TrialCopy;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;
 use quorate_cluster::agent::input::Input;
@@ -14,6 +17,7 @@ use quorate_model::base::ids::{Lineage, Revision};
 use quorate_model::base::limits::AGENT_STACK_BYTES;
 use quorate_model::base::models::DryRunResult;
 use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Tree;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -27,6 +31,9 @@ pub(crate) struct DryRunner {
     pub(in crate::daemon) lineage: Lineage,
     pub(in crate::daemon) handover: Handover,
     pub(in crate::daemon) results: mpsc::Sender<Input>,
+    pub(in crate::daemon) applications: Registry,
+    /// The name of this node, for its view.
+    pub(in crate::daemon) member: String,
 }
 
 impl DryRunner {
@@ -40,12 +47,14 @@ impl DryRunner {
         let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
             // The log lines of a conversion would report as done what is only tried.
             let run = || with_default(NoSubscriber::new(), || memory::watched(|| self.run(*state)));
-            let result = match catch_unwind(AssertUnwindSafe(run)) {
-                Ok(Ok(result)) => result,
-                Ok(Err(error)) if error.is::<NoMemory>() => DryRunResult::without_memory(),
-                Ok(Err(error)) => failure(&format!("{error:#}")),
-                Err(_) => failure("it has panicked"),
+            let failed = |result| (result, TrialCopy::Failed);
+            let (result, copy) = match catch_unwind(AssertUnwindSafe(run)) {
+                Ok(Ok(outcome)) => outcome,
+                Ok(Err(error)) if error.is::<NoMemory>() => failed(DryRunResult::without_memory()),
+                Ok(Err(error)) => failed(failure(&format!("{error:#}"))),
+                Err(_) => failed(failure("it has panicked")),
             };
+            self.applications.take_copy(copy);
             memory::trim();
 
             // The engine may have stopped in the meantime.
@@ -54,9 +63,11 @@ impl DryRunner {
         spawned.map(drop).map_err(|error| failure(&error.to_string()))
     }
 
-    fn run(&self, state: State) -> anyhow::Result<DryRunResult> {
+    fn run(&self, state: State) -> anyhow::Result<(DryRunResult, TrialCopy)> {
         if state.revision == Revision(0) {
-            return Ok(DryRunResult::default());
+            let empty =
+                Version { revision: state.revision, tree: Tree::empty(state.running.shared.seed) };
+            return Ok((DryRunResult::default(), TrialCopy::Converted(empty)));
         }
 
         let disk = ReadOnlyDisk::without_lock(&self.settings.data_dir)?;
@@ -77,8 +88,12 @@ impl DryRunner {
         prepared.check_memory(&state)?;
 
         let result = prepared.result();
+        let copy = match result.loss {
+            None => prepared.copy_for(&self.member, &state, &self.served),
+            Some(_) => TrialCopy::Failed,
+        };
         self.handover.content().prepared = Some(prepared);
-        Ok(result)
+        Ok((result, copy))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::peer::authority::MemberKey;
 use crate::peer::snapshot_files::{make_room, write_snapshot};
 use crate::peer::{forks, read_credentials, write_credentials};
 use crate::runtime::disk::read_only::ReadOnlyDisk;
-use crate::runtime::{clock, progress_line, random};
+use crate::runtime::{clock, lone_start, progress_line, random};
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::input::SnapshotContent;
@@ -37,14 +37,15 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Completes a takeover of this node.
+/// Completes a takeover of this node. Returns whether there was one.
 ///
 /// # Errors
 /// If the disk fails. Then the next start tries again.
-pub(in crate::daemon) fn complete(disk: &Arc<dyn Disk>, schema: &Schema) -> anyhow::Result<()> {
+pub(in crate::daemon) fn complete(disk: &Arc<dyn Disk>, schema: &Schema) -> anyhow::Result<bool> {
     match next_start::read(&**disk)? {
         Some(NextStart::TakeOver(takeover)) => {
-            take_over(disk, schema, &takeover).context("cannot complete the takeover")
+            take_over(disk, schema, &takeover).context("cannot complete the takeover")?;
+            Ok(true)
         }
         Some(
             NextStart::Superseded { .. }
@@ -52,7 +53,7 @@ pub(in crate::daemon) fn complete(disk: &Arc<dyn Disk>, schema: &Schema) -> anyh
             | NextStart::JoinAgain(_)
             | NextStart::Rejoin(_),
         )
-        | None => Ok(()),
+        | None => Ok(false),
     }
 }
 
@@ -90,6 +91,9 @@ fn take_over(disk: &Arc<dyn Disk>, schema: &Schema, takeover: &Takeover) -> anyh
     if let Ok(last) = last {
         // A full disk must not stop a takeover. Without this note, an alarm may suspect leftovers.
         drop(note_replacement(&**disk, Replacement::Fork { lineage: identity.lineage, last }));
+    }
+    if let Some(partner) = &takeover.absent_partner {
+        lone_start::write_alarm(&**disk, partner)?;
     }
     write_first(disk, &first, schema)?;
     write_credentials(&**disk, &credentials)?;
@@ -143,6 +147,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
         ),
         random: random::number()?,
         followers: Vec::new(),
+        absent_partner: None,
     };
     let (mut first, _) = first_snapshot(&takeover, state, &log, &schema, Rules::default())
         .map_err(anyhow::Error::msg)?;
@@ -279,6 +284,7 @@ mod tests {
             comment,
             random: 0,
             followers: Vec::new(),
+            absent_partner: None,
         };
         next_start::write(&*disk, &NextStart::TakeOver(takeover)).unwrap();
 

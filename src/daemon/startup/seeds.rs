@@ -329,5 +329,6 @@ pub(super) fn parameters(
         learner_timeout_ms: Some(seeds.learner_timeout_s.saturating_mul(1000)).filter(|ms| *ms > 0),
         founds: authority.map(|authority| ClusterIdentity { name: name.to_owned(), authority }),
         fence_after_ms: seeds.is_pair.then(|| timing.fence_after_ms()),
+        ..SeedParameters::default()
     })
 }

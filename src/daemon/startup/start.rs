@@ -28,7 +28,7 @@ use crate::runtime::clock;
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
-use crate::runtime::{allocator, memory};
+use crate::runtime::{allocator, lone_start, memory};
 use crate::service::auth::hashing::new_hash_text;
 use crate::service::events::{EventStream, EventWriter};
 use anyhow::Context;
@@ -108,7 +108,7 @@ pub(crate) fn start(
     let disk: Arc<dyn Disk> = Arc::new(disk);
     former::save_and_load(&disk, schema, models.earlier.clone())?;
     directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
-    takeover::complete(&disk, schema)?;
+    let has_taken_over = takeover::complete(&disk, schema)?;
     let settings = &super::host_name::settle(settings, schema, &*disk)?;
     let socket = bind(settings, &*disk)?;
     let address = address(settings, socket.as_ref());
@@ -189,6 +189,13 @@ pub(crate) fn start(
     let view = Arc::new(view_of(&state, identity.incarnation, datastores));
     let proof = proof(credentials, settings)?;
     let writer = event_writer(&disk, schema, &identity, total_bytes, last_index)?;
+    let mut seeds = super::seeds::parameters(settings, &proof, init.as_ref())?;
+    if settings.cluster.is_pair() {
+        // The partner can have started alone only while this card was off.
+        let is_cold = !has_taken_over && ended.is_none() && last_index > LogIndex(0);
+        seeds.partner_wait_ms = lone_start::read_wait(&settings.data_dir).filter(|_| is_cold);
+        seeds.started_without = lone_start::read_alarm(&*disk).map(Into::into);
+    }
     let parameters = Parameters {
         incarnation: identity.incarnation,
         boot: identity.boot,
@@ -220,7 +227,7 @@ pub(crate) fn start(
         required,
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
         common: settings.common(),
-        seeds: super::seeds::parameters(settings, &proof, init.as_ref())?,
+        seeds,
         models: ModelParameters {
             is_manual: settings.model_switch == Some(ModelSwitch::Manual),
             cannot_convert,
@@ -254,6 +261,8 @@ pub(crate) fn start(
         schema: Arc::clone(schema),
     });
     let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
+    let applications =
+        super::own_applications::registry(settings, schema, answers.clone(), &disk, &identity);
     let dry_runner = models.offered.clone().map(|offered| {
         Arc::new(DryRunner {
             settings: settings.clone(),
@@ -261,11 +270,11 @@ pub(crate) fn start(
             offered,
             lineage: identity.lineage,
             handover: models.handover.clone(),
-            results: answers.clone(),
+            results: answers,
+            applications: applications.clone(),
+            member: settings.cluster.name_or_default(),
         })
     });
-    let applications =
-        super::own_applications::registry(settings, schema, answers, &disk, &identity);
     let participants =
         ParticipantThreads::start(participants, schema, &applications, new_hash_text)?;
     let events = EventStream::start(writer)?;

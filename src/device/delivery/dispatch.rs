@@ -5,11 +5,14 @@ use super::mailbox::Mailbox;
 use super::receipts::Receipt;
 use super::record::ApplicationRecord;
 use super::registry::{KnownApplication, Registry, RegistryState};
+use super::trial::TrialRecord;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::application::delivery::{Event, NewRevision, Remark, Version, WholeContent};
 use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
-use quorate_model::api::hook::{CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed};
+use quorate_model::api::hook::{
+    CallId, Hook, HookAnswer, HookCall, ParticipantId, Proposed, RoleOrder, RoleStep,
+};
 use quorate_model::base::ids::Revision;
 use quorate_model::management::view::ApplicationPresence;
 use quorate_model::yang::tree::Tree;
@@ -72,6 +75,7 @@ impl Registry {
             Hook::Voting => drop(record.handle(Event::Admitted)),
             Hook::Late { of } => note_late(record, of),
             Hook::Refused => record.update(|shown| shown.refusals += 1),
+            Hook::Role(order) => give_order(record, order),
             // All applications get these together.
             Hook::Start { .. } | Hook::Commit { .. } => {}
         }
@@ -102,14 +106,14 @@ impl RegistryState {
             Hook::Abort { of } => Event::Aborted(of),
             Hook::Decided { of } => Event::Decided(of),
             // Only applications get these.
-            Hook::Voting | Hook::Late { .. } | Hook::Refused => return,
+            Hook::Voting | Hook::Late { .. } | Hook::Refused | Hook::Role(_) => return,
         };
         record.handle(event);
     }
 
     fn start(&mut self, content: &WholeContent) {
         let before = self.newest.replace(content.clone());
-        for KnownApplication { record, attach, mailbox } in self.known.values() {
+        for KnownApplication { record, attach, mailbox, .. } in self.known.values() {
             let differs = |(attach, before): (&Attach, &WholeContent)| {
                 needs_commit(attach, [&before.tree, &content.tree])
             };
@@ -138,8 +142,12 @@ impl RegistryState {
         }
 
         let change = Arc::new(change);
-        for KnownApplication { record, attach, mailbox } in self.known.values() {
+        for KnownApplication { record, attach, mailbox, trial } in self.known.values() {
             let sides = [&change.before, &change.after];
+            if let Some(trial) = trial {
+                await_copy(trial, revision, &change, receipts.as_deref_mut());
+            }
+
             let Some(attach) = attach.as_deref().filter(|it| needs_commit(it, sides)) else {
                 let version = Version { revision, tree: change.after.clone() };
                 record.handle(Event::Passed { version, bytes });
@@ -148,8 +156,8 @@ impl RegistryState {
 
             let mut new = NewRevision::new(revision, Arc::clone(&change), bytes);
             new.is_own = mailbox.as_ref().is_some_and(|mailbox| mailbox.is_own(&change));
-            if let Some(all) = receipts.as_deref_mut().filter(|_| attach.is_awaited && !new.is_own)
-            {
+            let is_awaited = attach.is_awaited && !new.is_own && trial.is_none();
+            if let Some(all) = receipts.as_deref_mut().filter(|_| is_awaited) {
                 all.push(Receipt::new(record, revision, Duration::from_millis(attach.deadline_ms)));
             }
 
@@ -167,6 +175,44 @@ impl RegistryState {
 
 fn needs_commit(attach: &Attach, [before, after]: [&Tree; 2]) -> bool {
     attach.has(ChangePhase::Commit) && attach.may_be_concerned(before, after)
+}
+
+/// Notes a revision that an application on trial gets with the next converted copy.
+fn await_copy(
+    TrialRecord { record, attach, .. }: &TrialRecord,
+    revision: Revision,
+    Proposed { before, after, .. }: &Proposed,
+    receipts: Option<&mut Vec<Receipt>>,
+) {
+    if !attach.trial.as_ref().is_some_and(|trial| trial.may_be_concerned(before, after)) {
+        return;
+    }
+
+    record.handle(Event::Unconverted(revision));
+    if let Some(all) = receipts.filter(|_| attach.is_awaited) {
+        all.push(Receipt::new(record, revision, Duration::from_millis(attach.deadline_ms)));
+    }
+}
+
+fn give_order(record: &ApplicationRecord, order: RoleOrder) {
+    let (application, term) = (&record.name, order.term.0);
+    match order.step {
+        RoleStep::Standby => {
+            tracing::info!(target: LOG_TARGET, application, term, "application is standby");
+            record.becomes(ApplicationPresence::Standby);
+        }
+        RoleStep::Activate { .. } => {
+            tracing::info!(target: LOG_TARGET, application, term, "application is active");
+            record.becomes(ApplicationPresence::Starting);
+        }
+        RoleStep::Repeat => tracing::warn!(
+            target: LOG_TARGET,
+            application,
+            "another member may have changed the hardware, sending the whole configuration again"
+        ),
+        RoleStep::Extend(_) => {}
+    }
+    record.handle(Event::Role(order));
 }
 
 fn note_late(record: &ApplicationRecord, call: CallId) {

@@ -2,7 +2,8 @@
 
 use super::mailbox::Mailbox;
 use super::record::ApplicationRecord;
-use super::registry::{Registry, RegistryState};
+use super::registry::{KnownApplication, Registry, RegistryState};
+use super::trial::TrialRecord;
 use crate::application::attach::Attach;
 use crate::application::delivery::{Event, HookKind, Sequence, Terms};
 use crate::application::losses::Losses;
@@ -32,7 +33,8 @@ pub(crate) struct Enrolment {
 }
 
 impl Registry {
-    /// Adds a connected application. Its first task is the whole configuration, unless that is withheld.
+    /// Adds a connected application. Its first task is the whole configuration.
+    /// `schema` has the nodes of its subscriptions.
     /// `process` names its process, unless that is unknown.
     ///
     /// # Errors
@@ -54,34 +56,71 @@ impl Registry {
             );
         }
 
-        let (id, running) = (state.next_id(), state.newest.clone());
+        let (id, leads) = (state.next_id(), state.leads);
+        let mut running = state.newest.clone();
         let known = state.know(&attach.name, &self.signals);
-        let (earlier, record) = (known.attach.clone(), Arc::clone(&known.record));
+        let earlier = known.attach.clone();
+        let record = if attach.trial.is_some() {
+            running = None;
+            self.begin_trial(known, &attach, leads)
+        } else {
+            self.begin_to_follow(known, &attach)
+        };
+
         let mailbox = Arc::new(Mailbox::new(&attach, &record));
+        known.mailbox = known.trial.is_none().then(|| Arc::clone(&mailbox));
         record.becomes(ApplicationPresence::Starting);
-        record.handle(Event::Rationed(memory::shares().backlog()));
 
         let kind = HookKind::Application(Arc::clone(&attach));
         let sequence = Sequence::new(kind, Arc::clone(schema), memory::shares().backlog());
-        if let Some(reason) = attach.withheld.clone() {
-            // The earlier registration stays, so that the node knows what the device misses.
-            record.handle(Event::Withheld { sequence, reason });
-        } else {
-            let has_replaced_data = self.file.as_ref().is_some_and(|file| file.has_replaced_data);
-            if has_replaced_data && !record.update(|it| it.is_remembered) {
-                record.handle(Event::HistoryLost);
-            }
-
-            known.attach = Some(Arc::clone(&attach));
-            known.mailbox = Some(Arc::clone(&mailbox));
-            let (terms, instance) = (Terms::of(&attach), attach.instance.clone().or(process));
-            record.handle(Event::Connected { sequence, terms, instance, running });
+        let (terms, instance) = (Terms::of(&attach), attach.instance.clone().or(process));
+        record.handle(Event::Connected { sequence, terms, instance, running });
+        state.connected.insert(id, Arc::clone(&mailbox));
+        if attach.trial.is_some() {
+            self.hand_out_copy_soon();
         }
 
-        state.connected.insert(id, Arc::clone(&mailbox));
-        let is_known_to_agent = attach.votes() || record.update(|it| it.is_required);
+        let is_known_to_agent =
+            attach.votes() || attach.is_active_only || record.update(|it| it.is_required);
         let registry = self.clone();
         Ok(Enrolment { registry, id, attach, record, mailbox, is_known_to_agent, earlier })
+    }
+
+    fn begin_to_follow(
+        &self,
+        known: &mut KnownApplication,
+        attach: &Arc<Attach>,
+    ) -> Arc<ApplicationRecord> {
+        let record = Arc::clone(&known.record);
+        record.handle(Event::Rationed(memory::shares().backlog()));
+        let has_replaced_data = self.file.as_ref().is_some_and(|file| file.has_replaced_data);
+        if has_replaced_data && !record.update(|it| it.is_remembered) {
+            record.handle(Event::HistoryLost);
+        }
+
+        known.attach = Some(Arc::clone(attach));
+        known.trial = None;
+        record
+    }
+
+    /// Returns the second record, which outlasts a connection like the first.
+    fn begin_trial(
+        &self,
+        known: &mut KnownApplication,
+        attach: &Arc<Attach>,
+        leads: bool,
+    ) -> Arc<ApplicationRecord> {
+        let new = || Arc::new(ApplicationRecord::new(&attach.name, Arc::clone(&self.signals)));
+        let record = known.trial.take().map_or_else(new, |trial| trial.record);
+        record.handle(Event::Leads(leads));
+
+        let settings = known.record.update(|it| (it.is_required, it.checks_logins));
+        record.update(|it| {
+            (it.is_required, it.checks_logins) = settings;
+            it.trial = attach.trial.as_ref().map(|trial| trial.replaced.clone());
+        });
+        known.trial = Some(TrialRecord::new(Arc::clone(&record), Arc::clone(attach)));
+        record
     }
 }
 
@@ -135,10 +174,6 @@ impl RegistryState {
 impl Enrolment {
     /// Lets the node remember the application, because its `attach` is accepted.
     pub(crate) fn confirm(&self) {
-        if self.attach.withheld.is_some() {
-            return;
-        }
-
         self.record.update(|it| {
             it.is_remembered = !self.attach.subscriptions.is_empty();
             it.votes = self.attach.votes();
@@ -150,11 +185,8 @@ impl Enrolment {
     /// # Errors
     /// A parameter is wrong.
     pub(crate) fn note_loss(&self, schema: &Schema, params: &str) -> Result<(), RequestError> {
-        // After the switch of models, withheld code attaches again, and repeats its report.
-        if self.attach.withheld.is_none() {
-            let losses = Losses::of(schema, &self.attach, &parameters(params)?)?;
-            self.record.handle(Event::Lost(losses));
-        }
+        let losses = Losses::of(schema, &self.attach, &parameters(params)?)?;
+        self.record.handle(Event::Lost(losses));
         Ok(())
     }
 
@@ -167,6 +199,7 @@ impl Enrolment {
                     || it.record.update(|it| it.is_required || it.checks_logins) =>
             {
                 it.attach = self.earlier.take();
+                it.trial = None;
             }
             Some(_) | None => drop(known.remove(&self.attach.name)),
         }

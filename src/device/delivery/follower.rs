@@ -3,6 +3,7 @@
 use super::enrolment::Enrolment;
 use super::history::RunningHistory;
 use super::requests::{ChangeSubject, RequestSender, SentChange};
+use super::roles::RoleTeller;
 use crate::application::attach::ChangePhase;
 use crate::application::delivery::{
     Action, CommitAnswer, Event, HookRequest, PrintedChange, Reservation,
@@ -31,6 +32,8 @@ pub(crate) struct Follower<'a, A> {
     link: &'a ApplicationLink,
     history: &'a RunningHistory,
     amendments: &'a A,
+    /// `None` unless the application is active only.
+    roles: Option<RoleTeller<'a>>,
     /// True while the agent knows that a commit holds up the votes, so that this time does not count
     /// against their deadlines.
     is_applying: AtomicBool,
@@ -61,7 +64,9 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         history: &'a RunningHistory,
         amendments: &'a A,
     ) -> Self {
-        Self { enrolment, link, history, amendments, is_applying: AtomicBool::new(false) }
+        let roles =
+            enrolment.attach.is_active_only.then(|| RoleTeller::new(&enrolment.record, link));
+        Self { enrolment, link, history, amendments, roles, is_applying: AtomicBool::new(false) }
     }
 
     /// Carries out the actions until the mailbox is closed.
@@ -69,12 +74,28 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     /// # Errors
     /// The connection or the agent has ended.
     pub(crate) async fn run(self) -> Result<(), Disconnected> {
+        let Some(roles) = &self.roles else { return self.carry_out().await };
+
+        self.register().await?;
+        tokio::select! {
+            biased;
+            Err(disconnected) = Box::pin(roles.run()) => Err(disconnected),
+            ended = Box::pin(self.carry_out()) => ended,
+        }
+    }
+
+    async fn carry_out(&self) -> Result<(), Disconnected> {
         let Enrolment { registry, record, attach, .. } = self.enrolment;
         if self.history.has_caught_up() {
             registry.become_current();
         }
 
-        let mut requests = RequestSender::new(self.enrolment, self.link, &self.history.schema);
+        let mut requests = RequestSender::new(
+            self.enrolment,
+            self.link,
+            &self.history.schema,
+            self.roles.as_ref(),
+        );
         let mut sent = VecDeque::new();
         loop {
             match record.next_action().await {
@@ -104,6 +125,10 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 }
                 Action::Announce => self.announce().await?,
                 Action::Admit => self.admit().await?,
+                Action::Retire => {
+                    sent.clear();
+                    Box::pin(self.retire()).await?;
+                }
                 Action::End => return Ok(()),
             }
         }
@@ -136,10 +161,11 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     async fn answer_to(&self, request: SentChange) -> Result<Event, Disconnected> {
         let SentChange { subject, asking, printed } = request;
         if let ChangeSubject::Vote(phase, _) = subject {
-            return Ok(self.vote_of(phase, response_to(asking).await?, printed).await);
+            let answer = self.unless_standby(response_to(asking).await?);
+            return Ok(self.vote_of(phase, answer, printed).await);
         }
 
-        let answer = self.applying(response_to(asking)).await??;
+        let answer = self.unless_standby(self.applying(response_to(asking)).await??);
         self.resume_votes().await?;
         self.note_outcome(subject, &answer);
         Ok(Event::Answered(match answer {
@@ -149,6 +175,23 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 CommitAnswer::Failed { reason, named }
             }
         }))
+    }
+
+    /// The libraries break a request off when their member becomes standby, which is no failure.
+    fn unless_standby(&self, answer: ChangeAnswer) -> ChangeAnswer {
+        let is_standby = self.roles.as_ref().is_some_and(RoleTeller::is_standby);
+        if is_standby { ChangeAnswer::NotAsked } else { answer }
+    }
+
+    /// Tells the agent when the last hook has returned.
+    async fn retire(&self) -> Result<(), Disconnected> {
+        if let Some(roles) = &self.roles {
+            roles.sync().await?;
+        }
+
+        self.enrolment.record.becomes(ApplicationPresence::Standby);
+        self.resume_votes().await?;
+        self.tell_of_voter(VoterEvent::Released).await
     }
 
     /// A repair that fails is no news, and may come every minute.
@@ -229,33 +272,39 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     async fn announce(&self) -> Result<(), Disconnected> {
         let Enrolment { attach, record, is_known_to_agent, .. } = self.enrolment;
+        if attach.is_active_only {
+            let Some(tenure) = record.with(|delivery, _| delivery.tenure()) else { return Ok(()) };
+            return self.tell_of_voter(VoterEvent::Ready(tenure)).await;
+        }
+
         if !is_known_to_agent {
             record.becomes(ApplicationPresence::Present);
             return Ok(());
         }
+        self.register().await
+    }
+
+    async fn register(&self) -> Result<(), Disconnected> {
+        let attach = &self.enrolment.attach;
+        let is_on_trial = attach.trial.is_some();
         let attached = Attached {
             name: attach.name.clone(),
-            paths: registered_paths(attach.paths()),
+            paths: registered_paths(attach.paths().filter(|_| !is_on_trial)),
             priority: attach.priority,
             deadline_ms: attach.deadline_ms,
             validates: attach.has(ChangePhase::Validate),
             prepares: attach.has(ChangePhase::Prepare),
             // The leader of every release stacks no vote on another if a voter may amend them.
-            rewrites: attach.has(ChangePhase::Amend) || attach.is_serial,
+            rewrites: attach.has(ChangePhase::Amend) || attach.is_serial && !is_on_trial,
+            is_active_only: attach.is_active_only,
+            is_on_trial,
         };
         self.tell_of_voter(VoterEvent::Present(attached)).await
     }
 
     async fn admit(&self) -> Result<(), Disconnected> {
         self.enrolment.record.becomes(ApplicationPresence::Present);
-        self.link.send(message::notification("voting", "{}")).await?;
-
-        // Its member is ready now, so that the upgrade can go on. But no change may pass a
-        // required application unchecked, so it counts as absent until the switch.
-        if self.enrolment.attach.withheld.is_some() {
-            self.tell_of_voter(VoterEvent::Gone).await?;
-        }
-        Ok(())
+        self.link.send(message::notification("voting", "{}")).await
     }
 
     async fn end(&self, method: &str, prepared: &Reservation) -> Result<(), Disconnected> {

@@ -112,6 +112,10 @@ impl ParticipantThreads {
         self.applications.has_any()
     }
 
+    pub(crate) fn applications(&self) -> &Registry {
+        &self.applications
+    }
+
     /// Queues a call for a participant or for applications.
     pub(crate) fn call(&self, call: HookCall) {
         self.applications.deliver(call);
@@ -192,6 +196,7 @@ impl Worker {
                 | Action::Recall(_)
                 | Action::Release(_)
                 | Action::Announce
+                | Action::Retire
                 | Action::Admit => unreachable!("only applications need these actions"),
             };
             self.record.handle(event);

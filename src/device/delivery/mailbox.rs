@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 
 /// The side of one connection that takes tasks.
 pub(crate) struct Mailbox {
-    attach: Arc<Attach>,
+    pub(super) attach: Arc<Attach>,
     pub(super) record: Arc<ApplicationRecord>,
     /// The session of the application, while it edits running.
     editing: Mutex<Option<SessionId>>,

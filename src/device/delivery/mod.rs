@@ -16,4 +16,6 @@ pub(crate) mod registry;
 pub(crate) mod remembered;
 mod reporting;
 mod requests;
+mod roles;
+pub(crate) mod trial;
 pub(crate) mod watch;

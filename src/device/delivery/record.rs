@@ -21,6 +21,8 @@ pub(crate) struct ApplicationRecord {
     /// These wake the task of an application, and the thread of a linked participant.
     task: Notify,
     thread: Condvar,
+    /// Wakes the task that tells an active-only application its role.
+    pub(super) role: Notify,
 }
 
 struct RecordState {
@@ -48,7 +50,14 @@ impl ApplicationRecord {
         let (name, since) = (name.to_owned(), clock::wall());
         let shown = ApplicationState { name: name.clone(), since, ..ApplicationState::default() };
         let state = Mutex::new(RecordState { shown, delivery: Delivery::default(), sleep: None });
-        Self { name, state, signals, task: Notify::new(), thread: Condvar::new() }
+        Self {
+            name,
+            state,
+            signals,
+            task: Notify::new(),
+            thread: Condvar::new(),
+            role: Notify::new(),
+        }
     }
 
     /// Returns the state for operators.
@@ -88,6 +97,7 @@ impl ApplicationRecord {
     /// Passes an event to the state machine, and wakes those whom it concerns.
     pub(super) fn handle(&self, event: Event) -> Option<Remark> {
         let (may_be_news, now) = (event.may_be_news(), clock::now());
+        let is_about_role = matches!(event, Event::Role(_));
         let failure = |it: &Delivery| (it.device().has_failed(), it.device().can_be_repaired());
 
         let mut state = lock(&self.state);
@@ -103,6 +113,9 @@ impl ApplicationRecord {
             (true, true) => self.thread.notify_one(),
             (true, false) => self.task.notify_one(),
             (false, _) => {}
+        }
+        if is_about_role {
+            self.role.notify_one();
         }
         if may_be_news {
             self.signals.progress.notify_waiters();

@@ -4,6 +4,7 @@ use super::mailbox::Mailbox;
 use super::receipts::Receipt;
 use super::record::{ApplicationRecord, RecordSignals};
 use super::remembered::ApplicationsFile;
+use super::trial::{TrialCopy, TrialRecord};
 use crate::application::attach::Attach;
 use crate::application::delivery::{Delivery, Event, StoredConvergence, Terms, WholeContent};
 use crate::limits::APPLICATION_RECORDS_MAX;
@@ -44,6 +45,8 @@ pub(super) struct RegistryState {
     /// The nodes that linked participants follow. `None` is the root.
     followed_by_linked: BTreeSet<Option<NodeId>>,
     pub(super) connections_so_far: u32,
+    pub(super) leads: bool,
+    pub(super) copy: TrialCopy,
     /// The last revision for which the client of another member has waited in vain.
     pub(super) missed_revision: Option<Revision>,
     /// The sessions with an open request. They are listed only if some member has applications.
@@ -55,8 +58,9 @@ pub(super) struct KnownApplication {
     pub(super) record: Arc<ApplicationRecord>,
     /// The last registration, if there was one.
     pub(super) attach: Option<Arc<Attach>>,
-    /// `None` while it is absent, or its changes are withheld.
+    /// `None` while it is absent, or on trial.
     pub(super) mailbox: Option<Arc<Mailbox>>,
+    pub(super) trial: Option<TrialRecord>,
 }
 
 impl Registry {
@@ -92,6 +96,36 @@ impl Registry {
         known.attach = Some(Arc::new(attach));
     }
 
+    /// Notes that this member has begun or ceased to lead.
+    pub(crate) fn set_leads(&self, leads: bool) {
+        let mut state = lock(&self.state);
+        state.leads = leads;
+        for known in state.known.values() {
+            let trial = known.trial.as_ref().map(|it| &it.record);
+            for record in trial.into_iter().chain([&known.record]) {
+                record.handle(Event::Leads(leads));
+            }
+        }
+        self.signals.news.notify_one();
+    }
+
+    pub(crate) fn has_active_only(&self) -> bool {
+        lock(&self.state).connected.values().any(|it| it.attach.is_active_only)
+    }
+
+    /// Returns the active-only applications for which an ok waits, with their deadlines.
+    pub(crate) fn awaited_active_only(&self) -> BTreeMap<String, u64> {
+        let state = lock(&self.state);
+        let all = state.known.values().filter_map(KnownApplication::shown_attach);
+        let awaited = all.filter(|it| it.is_active_only && it.is_awaited);
+        awaited.map(|it| (it.name.clone(), it.deadline_ms)).collect()
+    }
+
+    /// Returns whether this member leaves the hardware of some application to another one.
+    pub(crate) fn has_standby(&self) -> bool {
+        lock(&self.state).records().any(|record| record.device(|it, _| it.is_standby()))
+    }
+
     /// Adds a linked participant, and returns its record. With a deadline, the ok waits for it.
     pub(super) fn link(
         &self,
@@ -115,7 +149,7 @@ impl Registry {
     /// Notes why an application of this name could not attach, if it is known and absent.
     pub(crate) fn note_refused_attach(&self, name: &str, reason: &str) {
         if let Some(known) = lock(&self.state).known.get(name).filter(|it| it.mailbox.is_none()) {
-            known.record.note_error(&format!("could not attach: {reason}"));
+            known.shown_record().note_error(&format!("could not attach: {reason}"));
         }
     }
 
@@ -125,7 +159,9 @@ impl Registry {
         let mut state = lock(&self.state);
         if !state.records().any(|it| it.name == name && !it.is_absent()) {
             state.make_room();
-            state.know(name, &self.signals).record.handle(Event::Misfit(reason.to_owned()));
+            let known = state.know(name, &self.signals);
+            known.trial = None;
+            known.record.handle(Event::Misfit(reason.to_owned()));
             self.signals.news.notify_one();
         }
     }
@@ -135,7 +171,7 @@ impl Registry {
         lock(&self.state)
             .known
             .get(name)
-            .is_some_and(|it| it.record.device(|it, _| it.has_passed(revision)))
+            .is_some_and(|it| it.shown_record().device(|it, _| it.has_passed(revision)))
     }
 
     /// Lets an application get its merged revisions now, because another one waits for it.
@@ -178,9 +214,19 @@ impl Registry {
 }
 
 impl KnownApplication {
+    /// Returns the record that speaks for the application.
+    pub(super) fn shown_record(&self) -> &Arc<ApplicationRecord> {
+        self.trial.as_ref().map_or(&self.record, |trial| &trial.record)
+    }
+
+    pub(super) fn shown_attach(&self) -> Option<&Arc<Attach>> {
+        self.trial.as_ref().map(|trial| &trial.attach).or(self.attach.as_ref())
+    }
+
     /// Returns whether an operator or the lack of room can remove it from the list.
     pub(super) fn is_removable(&self) -> bool {
-        self.record.is_absent() && self.record.update(|it| !it.is_required && !it.checks_logins)
+        self.shown_record().is_absent()
+            && self.record.update(|it| !it.is_required && !it.checks_logins)
     }
 }
 
@@ -191,10 +237,10 @@ impl RegistryState {
         name: &str,
         signals: &Arc<RecordSignals>,
     ) -> &mut KnownApplication {
-        self.known.entry(name.to_owned()).or_insert_with(|| KnownApplication {
-            record: Arc::new(ApplicationRecord::new(name, Arc::clone(signals))),
-            attach: None,
-            mailbox: None,
+        self.known.entry(name.to_owned()).or_insert_with(|| {
+            let record = Arc::new(ApplicationRecord::new(name, Arc::clone(signals)));
+            record.handle(Event::Leads(self.leads));
+            KnownApplication { record, attach: None, mailbox: None, trial: None }
         })
     }
 
@@ -206,10 +252,12 @@ impl RegistryState {
     pub(super) fn with_waits(
         &self,
     ) -> impl Iterator<Item = (&Arc<ApplicationRecord>, Option<Duration>)> {
-        let wait = |it: &Attach| it.is_awaited.then(|| Duration::from_millis(it.deadline_ms));
+        let wait = |it: &Arc<Attach>| it.is_awaited.then(|| Duration::from_millis(it.deadline_ms));
         let linked = self.linked.values().map(|(record, deadline)| (record, *deadline));
-        let known =
-            self.known.values().map(move |it| (&it.record, it.attach.as_deref().and_then(wait)));
+        let known = self
+            .known
+            .values()
+            .map(move |it| (it.shown_record(), it.shown_attach().and_then(wait)));
         linked.chain(known)
     }
 

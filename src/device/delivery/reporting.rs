@@ -19,7 +19,7 @@ impl Registry {
     pub(super) fn reports(&self, is_other_stuck: bool) -> Vec<ApplicationReport> {
         let (newest, records) = {
             let state = lock(&self.state);
-            let attach = |name: &str| state.known.get(name).and_then(|it| it.attach.clone());
+            let attach = |name: &str| state.known.get(name)?.shown_attach().cloned();
             let records = state
                 .with_waits()
                 .map(|(record, wait)| (Arc::clone(record), wait, attach(&record.name)));
@@ -37,9 +37,12 @@ impl Registry {
                 Some(Fitness::Fit(_)) if !is_other_stuck => Fitness::Fit(None),
                 fitness => fitness.unwrap_or_default(),
             };
+            let wait_ms = wait.and_then(|wait| wait.as_millis().try_into().ok());
+            let is_active_only = attach.as_ref().is_some_and(|it| it.is_active_only);
             let report = ApplicationReport {
                 name: String::new(),
-                wait_ms: wait.and_then(|wait| wait.as_millis().try_into().ok()),
+                wait_ms: wait_ms.filter(|_| !record.device(|it, _| it.is_standby())),
+                active_wait_ms: wait_ms.filter(|_| is_active_only),
                 has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
                 is_out: shown.is_required
@@ -87,11 +90,13 @@ impl Registry {
 
 /// Returns the paths of a validator. If they do not fit a report, the root stands for them.
 fn checked_paths(attach: &Attach, bytes_left: &mut usize) -> Vec<String> {
-    if !attach.has(ChangePhase::Validate) && !attach.has(ChangePhase::Prepare) {
-        return Vec::new();
-    }
-
-    let paths = Vec::from_iter(attach.subscriptions.iter().map(|it| it.text.clone()));
+    let paths = match &attach.trial {
+        Some(trial) => trial.checked.clone(),
+        None if attach.has(ChangePhase::Validate) || attach.has(ChangePhase::Prepare) => {
+            attach.subscriptions.iter().map(|it| it.text.clone()).collect()
+        }
+        None => return Vec::new(),
+    };
     let Some(left) = bytes_left.checked_sub(paths.iter().map(String::len).sum()) else {
         return vec!["/".to_owned()];
     };

@@ -2,6 +2,7 @@
 
 use super::enrolment::Enrolment;
 use super::order::CommitOrder;
+use super::roles::{RoleTeller, office};
 use crate::application::attach::ChangePhase;
 use crate::application::changes::{ChangeRequest, PieceSink, WholeAdditions, last_line};
 use crate::application::delivery::{
@@ -22,7 +23,11 @@ pub(super) struct RequestSender<'a> {
     enrolment: &'a Enrolment,
     link: &'a ApplicationLink,
     schema: &'a Arc<Schema>,
+    /// `None` unless the application is active only.
+    roles: Option<&'a RoleTeller<'a>>,
     order: CommitOrder,
+    /// The members that each of its requests has.
+    office: String,
 }
 
 /// A request with a change, whose answer is not handled yet.
@@ -54,12 +59,24 @@ impl<'a> RequestSender<'a> {
         enrolment: &'a Enrolment,
         link: &'a ApplicationLink,
         schema: &'a Arc<Schema>,
+        roles: Option<&'a RoleTeller<'a>>,
     ) -> Self {
-        Self { enrolment, link, schema, order: CommitOrder::default() }
+        Self {
+            enrolment,
+            link,
+            schema,
+            roles,
+            order: CommitOrder::default(),
+            office: String::new(),
+        }
     }
 
     /// Sends a request, unless it has nothing for the application.
     pub(super) async fn send(&mut self, request: HookRequest) -> Result<SentChange, Disconnected> {
+        if let Some(roles) = self.roles {
+            self.office = roles.tell().await?.map(office).unwrap_or_default();
+        }
+
         match request {
             HookRequest::Whole(whole) => Box::pin(self.whole(whole)).await,
             HookRequest::Commit(revision, reservation) => self.commit(revision, reservation).await,
@@ -94,6 +111,7 @@ impl<'a> RequestSender<'a> {
             &lost.unwrap_or_default(),
             &self.turn(revision).await,
             &format!("\"revision\":{},", revision.0),
+            &self.office,
         ];
         let sides = [Tree::empty(tree.seed), tree];
         self.ask(subject, members.concat(), sides, IfEmpty::SendAsFirst(additions)).await
@@ -110,6 +128,7 @@ impl<'a> RequestSender<'a> {
         let members = [
             self.turn(revision).await,
             format!("\"revision\":{},", revision.0),
+            self.office.clone(),
             question.map(|id| format!("\"question\":{id},")).unwrap_or_default(),
             if is_own { "\"own\":true," } else { "" }.to_owned(),
             if change.is_provisional { "\"provisional\":true," } else { "" }.to_owned(),
@@ -144,7 +163,7 @@ impl<'a> RequestSender<'a> {
         }
 
         let deadline_ms = self.enrolment.attach.deadline_ms;
-        let members = format!("\"deadline-ms\":{deadline_ms},{}", author(&change));
+        let members = format!("\"deadline-ms\":{deadline_ms},{}{}", self.office, author(&change));
         let sides = [change.before, change.after];
         self.ask(ChangeSubject::Vote(phase, call), members, sides, IfEmpty::Skip).await
     }
@@ -180,6 +199,14 @@ impl<'a> RequestSender<'a> {
             match printing.next().await.ok_or(Disconnected)? {
                 Printed::More(line) => self.link.send(line).await?,
                 Printed::Last(changes) => break changes,
+            }
+
+            // The news of its role must not queue up behind many parts.
+            if let Some(roles) = self.roles
+                && roles.sync().await?
+            {
+                self.link.remove_question(id);
+                return Ok(SentChange { subject, asking: None, printed: None });
             }
         };
         if changes.is_empty() && may_skip {

@@ -12,6 +12,7 @@ use crate::application::offers::Offers;
 use crate::application::types::{Withheld, check_types};
 use crate::device::delivery::enrolment::Enrolment;
 use crate::device::delivery::follower::Follower;
+use crate::device::delivery::history::RunningHistory;
 use crate::device::delivery::record::ApplicationRecord;
 use crate::device::link::ApplicationLink;
 use crate::device::output::QueuedMessage;
@@ -200,8 +201,8 @@ impl ApplicationConnection<'_> {
         let withheld = self.check_generated_code(&session, params).await?;
         let fitted = offered.map(|offered| without_later_paths(params, served, offered, &withheld));
         let params = fitted.as_deref().unwrap_or(params);
-        let mut attach = Attach::parse(&sessions.server().schema, params)?;
-        attach.withheld = withheld.changes;
+        let (mut attach, models) = Attach::with_its_models(served, params, withheld.changes)?;
+        let trial_server = attach.trial.as_ref().map(|_| sessions.server().with_schema(&models));
         let (name, account) = (attach.name.clone(), &self.client.identity.user);
         let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
         session.follows_changes = !attach.subscriptions.is_empty();
@@ -215,7 +216,7 @@ impl ApplicationConnection<'_> {
         let supervised = notification_nodes(&session, &attach.subscribers)?;
         check_level(sessions, &attach)?;
         if takes_part {
-            let schema = Arc::clone(&sessions.server().schema);
+            let schema = Arc::clone(&models);
             let analyse = move || {
                 attach.find_influences(&schema);
                 attach
@@ -223,7 +224,7 @@ impl ApplicationConnection<'_> {
             let attach = session.work(analyse).await;
             offers = Some(Offers::parse(&sessions.server().schema, params)?);
             enrolment = Some(sessions.applications().enrol(
-                served,
+                &models,
                 attach,
                 self.process.and_then(process_name),
             )?);
@@ -239,6 +240,7 @@ impl ApplicationConnection<'_> {
             link: ApplicationLink::new(&name, record, self.outbox.clone()),
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
             awaited_vote: 0.into(),
+            trial_server,
         };
         let offered = offers.map(|it| sessions.device().attach(&user.link, it)).transpose();
         if let (Err(_), Some(enrolment)) = (&offered, &mut enrolment) {
@@ -381,7 +383,8 @@ impl ApplicationConnection<'_> {
         AttachedApplication { user, enrolment, .. }: &AttachedApplication,
     ) -> Parting {
         let Some(enrolment) = enrolment else { return pending().await };
-        let history = user.session.service().running_history();
+        let schema = Arc::clone(&user.server_of_changes().schema);
+        let history = RunningHistory { schema, ..user.session.service().running_history() };
         let follower = Follower::new(enrolment, &user.link, &history, &user.session);
         follower.run().await.map_or(Parting::Closed, |()| Parting::Shutdown)
     }

@@ -53,6 +53,8 @@ pub(super) struct ApplicationUser {
     pub(super) mailbox: Option<Arc<Mailbox>>,
     /// The id of the last vote for which a request has waited.
     pub(super) awaited_vote: AtomicU64,
+    /// The offered models, if the application is on trial.
+    pub(super) trial_server: Option<Arc<Server>>,
 }
 
 /// Returns whether a request goes to the agent. Those are carried out one after the other.
@@ -102,7 +104,9 @@ pub(super) fn report_of_device(
 ) -> Vec<u8> {
     let schema = user.session.schema();
     let noted = match enrolment {
-        Some(enrolment) if method == "lost" => enrolment.note_loss(schema, params),
+        Some(enrolment) if method == "lost" => {
+            enrolment.note_loss(&user.server_of_changes().schema, params)
+        }
         Some(enrolment) => parameters(params).map(|LaterOutcome { revision, error }| {
             enrolment.record.restate(Revision(revision), error);
         }),
@@ -113,6 +117,11 @@ pub(super) fn report_of_device(
 }
 
 impl ApplicationUser {
+    /// Returns the server with the models in which the application gets its changes.
+    pub(super) fn server_of_changes(&self) -> &Arc<Server> {
+        self.trial_server.as_ref().unwrap_or(self.session.service().server())
+    }
+
     /// Carries out a request, and returns its response.
     pub(super) async fn answer(&self, request: ApplicationRequest) -> QueuedMessage {
         self.session.service().await_receipts().await;
@@ -125,7 +134,7 @@ impl ApplicationUser {
             "edit" => self.edit(params).await.map(response),
             "initialize" => self.initialize(params).await.map(response),
             "call" => self.call(&params).await.map(response),
-            "has-node" => has_node(self.session.schema(), &params).map(response),
+            "has-node" => has_node(&self.server_of_changes().schema, &params).map(response),
             "await-reply" => self.await_reply(&params).await.map(response),
             "call-home" => self.call_home(&params).map(response),
             "coverage" => self.coverage().await.map(response),
@@ -185,7 +194,12 @@ impl ApplicationUser {
     }
 
     async fn get(&self, id: &str, params: String) -> Result<QueuedMessage, RequestError> {
-        let get = self.parse(params, |it, params| Get::parse(&it.schema, params));
+        let server = match &self.trial_server {
+            Some(server) if Get::is_about_question(&params) => server,
+            Some(_) | None => self.session.service().server(),
+        };
+        let schema = Arc::clone(&server.schema);
+        let get = self.parse(params, move |_, params| Get::parse(&schema, params));
         let Get { read, consistency, question } = get.await?;
         let Answered { output, cluster, incomplete, is_stale, .. } = match question {
             None => {
@@ -193,13 +207,15 @@ impl ApplicationUser {
                     .read(read, ReadOptions { consistency, ..ReadOptions::default() })
                     .await?
             }
-            Some((id, side)) => self.session.read_question(read, &self.link, id, side).await?,
+            Some(question) => {
+                self.session.read_question(read, server, &self.link, question).await?
+            }
         };
         let revision = cluster.revision;
         let (ReadOutput::Tree(tree, late) | ReadOutput::Data(tree, late, ..)) = output else {
             return Err(invalid("the result is not data"));
         };
-        let schema = Arc::clone(self.session.schema());
+        let schema = Arc::clone(&server.schema);
         let mut missing = String::new();
         if !incomplete.is_empty() {
             missing = format!("\"incomplete\":{},", json!(incomplete));

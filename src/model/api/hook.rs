@@ -1,6 +1,7 @@
 //! The calls from the agent to participants, and their answers.
 
-use crate::base::ids::{Revision, SessionId};
+use crate::base::ids::{Lineage, Revision, SessionId, Term};
+use crate::base::time::Timestamp;
 use crate::datastore::edit::Edit;
 use crate::yang::path::InstancePath;
 use crate::yang::schema::NodeId;
@@ -57,6 +58,29 @@ pub enum Hook {
     Late { of: CallId },
     /// To an application: its refusal counts. One for a change that was already aborted does not.
     Refused,
+    /// To an active-only application (PROTOCOL AO).
+    Role(RoleOrder),
+}
+
+/// The news about the role of a member, for one of its active-only applications.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RoleOrder {
+    pub lineage: Lineage,
+    pub term: Term,
+    pub step: RoleStep,
+}
+
+/// The step that such an application takes. A *tenure* is the number of a time in which no other member was active.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RoleStep {
+    /// It gets no hooks. If it was active, it answers with `VoterEvent::Released`.
+    Standby,
+    /// It gets the whole content, and answers with `VoterEvent::Ready`. Hooks may begin before `until`.
+    Activate { tenure: u64, until: Timestamp },
+    /// Hooks may begin before this time.
+    Extend(Timestamp),
+    /// It gets the whole content once more, because another member may have changed the hardware.
+    Repeat,
 }
 
 /// A proposed or committed change of running.
@@ -93,7 +117,7 @@ pub enum HookAnswer {
 /// An event of the connection of an application that votes or is required.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum VoterEvent {
-    /// The application has processed the whole configuration.
+    /// The application has processed the whole configuration, or is active only and has attached.
     Present(Attached),
     /// The connection is closed.
     Gone,
@@ -101,6 +125,10 @@ pub enum VoterEvent {
     Applying,
     /// It has answered that change. The time for its next vote begins now.
     Applied,
+    /// An active-only application has processed the whole configuration of this tenure.
+    Ready(u64),
+    /// Its last hook has returned, after its member has become standby.
+    Released,
 }
 
 /// The registration of an application.
@@ -116,6 +144,10 @@ pub struct Attached {
     pub validates: bool,
     pub prepares: bool,
     pub rewrites: bool,
+    /// True if it gets hooks only while its member is active.
+    pub is_active_only: bool,
+    /// True if it follows a copy of running for the next models, and so cannot vote (PROTOCOL K6).
+    pub is_on_trial: bool,
 }
 
 /// An application without which some data must not change.

@@ -18,6 +18,35 @@ pub struct FenceOrder {
     pub partner: String,
     /// True if this card was the last leader. A slow fence can use it to let that card win.
     pub was_active: bool,
+    #[serde(default)]
+    pub program: PartnerProgram,
+}
+
+/// The two programs that concern the partner. They are ordered, run and reported alike.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PartnerProgram {
+    #[default]
+    Fence,
+    /// It succeeds only if the partner is removed, or stays off (PROTOCOL P10).
+    AbsenceCheck,
+}
+
+/// The part of a report that says that this card may start alone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbsenceReport {
+    /// The time that a slow partner gets for its start.
+    pub wait_ms: u64,
+    pub check: FenceReport,
+}
+
+impl PartnerProgram {
+    /// Returns its name for people.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Fence => "the fence",
+            Self::AbsenceCheck => "the absence check",
+        }
+    }
 }
 
 /// The part of a report that says that there is a fence.

@@ -10,7 +10,7 @@ pub mod hooks;
 pub mod packets;
 pub mod probation;
 
-use crate::attend::fence::{FenceOrder, FenceReport};
+use crate::attend::fence::{AbsenceReport, FenceOrder, FenceReport};
 use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -31,6 +31,7 @@ pub struct AttendReport {
     /// True if the process has only an interface, and wants the addresses of the cluster.
     #[serde(default)]
     pub takes_addresses: bool,
+    pub absence: Option<AbsenceReport>,
 }
 
 impl AttendReport {

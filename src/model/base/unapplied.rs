@@ -53,6 +53,8 @@ pub struct ApplicationReport {
     pub checks: Vec<String>,
     /// True if it is required, and is absent, starts, hangs or keeps restarting.
     pub is_out: bool,
+    /// If it is active only: the time for which the ok of a client waits for it on the active member.
+    pub active_wait_ms: Option<u64>,
 }
 
 /// The part of such a report that feature level 20 has.
@@ -91,7 +93,7 @@ impl From<BriefReport> for ApplicationReport {
     fn from(BriefReport { name, wait_ms, has_failed, fitness, unapplied }: BriefReport) -> Self {
         let is_out = matches!(fitness, Fitness::Unfit | Fitness::Stuck(_))
             && unapplied.iter().all(|it| it.cause != UnappliedCause::Failed);
-        Self { name, wait_ms, has_failed, fitness, unapplied, is_out, checks: Vec::new() }
+        Self { name, wait_ms, has_failed, fitness, unapplied, is_out, ..Self::default() }
     }
 }
 

@@ -58,6 +58,8 @@ pub const POLICY_NEEDS_MEMBER: &str = "policy-needs-member";
 
 /// The id of the alarm about an application that is needed and does not work.
 pub const APPLICATION_MISSING: &str = "application-missing";
+/// The id of the alarm for an application that follows a converted copy.
+pub const APPLICATION_ON_TRIAL: &str = "application-on-trial";
 
 /// The id of the alarm of a starting member that is not ready without an application.
 pub const APPLICATION_AWAITED: &str = "application-awaited";
@@ -95,6 +97,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "no-leader",
     "address-unheld",
     "fence-failed",
+    "lone-start",
     "no-partner",
     "no-failover",
     "fallen-back",
@@ -110,6 +113,7 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "participant-failed",
     "application-behind",
     "application-absent",
+    "application-on-trial",
     "deletions-missed",
     "member-refused",
     "link-broken",

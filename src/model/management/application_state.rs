@@ -26,6 +26,10 @@ pub struct ApplicationState {
     pub keeps_restarting: bool,
     /// True if it is asked about changes while it is present.
     pub votes: bool,
+    /// True if it is standby, and had applied everything when its member ceased to be active.
+    pub is_proven: bool,
+    /// Set while it follows a copy of running for the next models. Names the nodes that these replace.
+    pub trial: Option<String>,
     pub repairs: Repairs,
     /// Says which revision the application has not applied, until the device has it.
     pub alarm: Option<String>,
@@ -61,4 +65,6 @@ pub enum ApplicationPresence {
     Late,
     /// It is code in the process of the agent.
     Linked,
+    /// It is active only, and gets no hooks at the moment.
+    Standby,
 }

@@ -66,6 +66,9 @@ pub fn why_no_changes(cluster: &ClusterState) -> Option<String> {
         if pair.is_failing_over() {
             return Some("changes wait until this card has fenced its partner".to_owned());
         }
+        if pair.awaits_partner {
+            return Some("this card waits for its partner, and then serves alone".to_owned());
+        }
         if let Some(command) = pair.takeover_command() {
             return Some(format!(
                 "this card waits for its partner. If that is empty, or switched off for good: {command}"

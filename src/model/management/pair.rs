@@ -23,6 +23,12 @@ pub struct PairState {
     pub fence_survivor: Option<SmolStr>,
     /// True if both cards have gone on alone, so that their data may differ.
     pub is_split: bool,
+    /// True if this card is the only voter, but waits for its partner, which may have started alone.
+    pub awaits_partner: bool,
+    /// The reason why the absence check has not let this card take over.
+    pub absence_failure: Option<SmolStr>,
+    /// The partner without which this card has taken over by itself, until a partner has joined.
+    pub started_without: Option<SmolStr>,
     /// The runs of the fence on this card since the start of the agent.
     pub fences_succeeded: u64,
     pub fences_failed: u64,
@@ -95,7 +101,8 @@ impl PairState {
 
     /// Returns the command that lets this card write, if it waits alone and will not fence.
     pub fn takeover_command(&self) -> Option<String> {
-        if self.role != CardRole::Waiting || !self.lacks_partner() || self.is_failing_over() {
+        let goes_on = self.is_failing_over() || self.awaits_partner;
+        if self.role != CardRole::Waiting || !self.lacks_partner() || goes_on {
             return None;
         }
 

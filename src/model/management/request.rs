@@ -358,6 +358,8 @@ pub enum ClusterRequest {
     ForgetApplication { name: String, member: Option<String> },
     /// The last step of a flip.
     RememberSite { site: String, left_addresses: Option<String> },
+    /// Ends the alarm of a card that has started without its partner.
+    AcceptLoneStart,
 }
 
 impl ClusterRequest {
@@ -400,6 +402,7 @@ impl ClusterRequest {
             Self::FactoryReset => "factory-reset",
             Self::ReplaceCookieKey => "replace-cookie-key",
             Self::TestFence => "test-fence",
+            Self::AcceptLoneStart => "accept-lone-start",
             Self::EndLogins { .. } => "end-logins",
         }
     }

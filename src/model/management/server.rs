@@ -62,6 +62,19 @@ impl Server {
         self.schema.offered.get().map(|it| &**it)
     }
 
+    /// Returns a server for reads of a configuration with other models. It has no state.
+    pub fn with_schema(&self, schema: &Arc<Schema>) -> Arc<Self> {
+        Arc::new(Self {
+            schema: Arc::clone(schema),
+            features: self.features,
+            capabilities: Vec::new(),
+            statistics: Statistics::new(WallTime::default()),
+            https_addresses: OnceLock::new(),
+            fixed_state: Container::default(),
+            streams: Streams(Vec::new()),
+        })
+    }
+
     /// Returns the event streams.
     pub fn streams(&self) -> &Streams {
         &self.streams

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The command with which a member gives up its data for those of the other cluster.
 pub(crate) const REJOIN_COMMAND: &str = "quorate cluster rejoin --yes";
 
+/// Stands for the shared hardware among the addresses of a side.
+const HARDWARE: &str = "hardware";
+
 /// The word of a member about its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Side {
@@ -30,6 +33,15 @@ pub struct AddressClaim {
     /// True if the member leads, and is able to set them.
     pub can_hold: bool,
     pub held_since: Option<Timestamp>,
+    /// Set if the member may share its hardware with the other cluster, as it shares an address.
+    pub hardware: Option<HardwareClaim>,
+}
+
+/// The part of a member in programming the hardware (PROTOCOL AO5).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HardwareClaim {
+    pub leads: bool,
+    pub active_since: Option<Timestamp>,
 }
 
 /// The result of a meeting for one of the two members.
@@ -43,14 +55,20 @@ impl Side {
     /// Returns the side of the member with this state, which listens at `address`.
     pub fn of(state: &ClusterState, address: String, now: Timestamp) -> Self {
         let claim = &state.address_claim;
-        let held_ms = claim.held_since.map_or(0, |since| now.ms_since(since));
+        let active_since = claim.hardware.and_then(|it| it.active_since);
+        let since = claim.held_since.into_iter().chain(active_since).min();
+        let held_ms = since.map_or(0, |since| now.ms_since(since));
+
+        let contested =
+            claim.configured.split_terminator(", ").chain(claim.hardware.map(|_| HARDWARE));
+        let can_hold = claim.can_hold || claim.hardware.is_some_and(|it| it.leads);
         Self {
             address,
             lineage: state.lineage,
             has_leader: state.leader.is_some(),
             is_split: !state.foreign_members.is_empty(),
-            addresses: claim.configured.split_terminator(", ").map(str::to_owned).collect(),
-            held_ms: claim.can_hold.then_some(held_ms),
+            addresses: contested.map(str::to_owned).collect(),
+            held_ms: can_hold.then_some(held_ms),
         }
     }
 

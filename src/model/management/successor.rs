@@ -150,8 +150,8 @@ impl DeviceLacks {
     /// Returns the lacks of the applications of this node.
     pub fn of_states(states: &[ApplicationState]) -> Self {
         let lack = |it: &ApplicationState| {
-            let works =
-                matches!(it.presence, ApplicationPresence::Present | ApplicationPresence::Linked);
+            use ApplicationPresence::{Linked, Present, Standby};
+            let works = matches!(it.presence, Present | Linked | Standby);
             Lack::new(!works || it.keeps_restarting, it.alarm.is_some(), &it.unapplied)
         };
         Self(

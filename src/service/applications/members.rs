@@ -42,7 +42,10 @@ pub(super) struct Standing {
     /// True if the question names an application that the member does not know.
     pub(super) is_unknown: bool,
     /// The revision up to which no question about an outcome is needed.
-    applied_through: Revision,
+    pub(super) applied_through: Revision,
+    /// True if the answer says nothing about its active-only applications.
+    #[serde(default)]
+    pub(super) is_standby: bool,
 }
 
 /// The questions to each other member.
@@ -88,6 +91,7 @@ impl SessionService {
     /// Answers a question for this member.
     pub(super) async fn own_standing(&self, question: Question) -> Standing {
         let applications = &self.applications;
+        let was_standby = applications.has_standby();
         let laggards = match question {
             Question::Outcome(revision) => Ok(self.await_revision(revision).await),
             Question::Repetition(made) => Ok(self.repeat_after(made).await),
@@ -102,6 +106,7 @@ impl SessionService {
             is_unknown: laggards.is_err(),
             laggards: laggards.unwrap_or_default(),
             applied_through: applications.applied_through(),
+            is_standby: was_standby || applications.has_standby(),
         }
     }
 
@@ -134,12 +139,7 @@ impl SessionService {
         member: &str,
         question: &Question,
     ) -> Result<Standing, RequestError> {
-        let questions = {
-            let cluster = self.cluster();
-            let mut all = lock(&self.member_outcomes.0);
-            all.retain(|name, _| cluster.members.iter().any(|it| it.name == *name));
-            Arc::clone(all.entry(member.to_owned()).or_insert_with(MemberQuestions::new))
-        };
+        let questions = self.questions_to(member);
 
         // The open question may wait for an application that this change does not concern. And the
         // answers of a member with a fault hold only for their own revision.
@@ -163,6 +163,24 @@ impl SessionService {
         let is_shared = !matches!(question, Question::Outcome(revision) if *revision > through);
         *lock(&questions.last) = (through, is_shared);
         Ok(standing)
+    }
+
+    /// Does the same without a shared answer, which may be from a time when that member was standby.
+    pub(super) async fn ask_without_turn(
+        &self,
+        member: &str,
+        question: &Question,
+    ) -> Result<Standing, RequestError> {
+        let questions = self.questions_to(member);
+        let _place = questions.places.acquire().await;
+        self.ask_about_applications(member, question).await
+    }
+
+    fn questions_to(&self, member: &str) -> Arc<MemberQuestions> {
+        let cluster = self.cluster();
+        let mut all = lock(&self.member_outcomes.0);
+        all.retain(|name, _| cluster.members.iter().any(|it| it.name == *name));
+        Arc::clone(all.entry(member.to_owned()).or_insert_with(MemberQuestions::new))
     }
 
     /// Asks another member.

@@ -1,5 +1,6 @@
 //! Tells clients and members how far the applications are.
 
+mod active;
 pub(crate) mod members;
 pub(crate) mod outcome;
 

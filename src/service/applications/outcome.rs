@@ -1,5 +1,6 @@
 //! The applications of all members that lack the change of a client, and the commands for them.
 
+use super::active::AwaitedActiveOnly;
 use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Asker, Laggard, Receipt};
@@ -12,7 +13,7 @@ use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The applications that have not applied a change, although the ok has waited for them.
 ///
@@ -190,27 +191,48 @@ impl SessionService {
         members: AwaitedMembers,
         own: impl Future<Output = Vec<Laggard>>,
     ) -> Option<Unapplied> {
-        let mut others = JoinSet::new();
-        if let Some(question) = question.filter(|_| members == AwaitedMembers::All) {
-            for (member, asked) in self.members_to_ask(&question) {
-                others.spawn(self.clone().laggards_of(member, asked, question.clone()));
-            }
+        let Some(question) = question.filter(|_| members == AwaitedMembers::All) else {
+            return self.unapplied(own.await, Vec::new());
+        };
+
+        let began = Instant::now();
+        let mut active_only = self.awaited_active_only();
+        if !active_only.is_empty() && self.cluster().policy == Policy::Majority {
+            active_only.clear();
         }
 
-        let own = own.await;
-        self.unapplied(own, others.join_all().await)
+        let mut others = JoinSet::new();
+        for (member, asked) in self.members_to_ask(&question, &active_only) {
+            others.spawn(self.clone().laggards_of(member, asked, question.clone()));
+        }
+        let (mut own, mut others) = (own.await, others.join_all().await);
+        if active_only.is_empty() {
+            return self.unapplied(own, others);
+        }
+
+        // Only the answer of the active member counts for these.
+        for laggards in others.iter_mut().map(|(_, it)| it).chain([&mut own]) {
+            laggards.retain(|it| !active_only.contains_key(&it.application));
+        }
+        others.push(Box::pin(self.laggards_of_active(&question, &active_only, began)).await);
+        self.unapplied(own, others)
     }
 
     /// Returns the members that have an application with `wait`, or one that a repetition repairs. With
     /// the policy `majority`, an ok waits for no other member.
-    fn members_to_ask(&self, question: &Question) -> BTreeMap<String, AskedMember> {
+    fn members_to_ask(
+        &self,
+        question: &Question,
+        active_only: &AwaitedActiveOnly,
+    ) -> BTreeMap<String, AskedMember> {
         let mut members: BTreeMap<String, AskedMember> = BTreeMap::new();
         if !self.agent.view().has_member_applications {
             return members;
         }
 
         let cluster = self.cluster();
-        for (member, it) in &cluster.member_applications {
+        let all = cluster.member_applications.iter();
+        for (member, it) in all.filter(|(_, it)| !active_only.contains_key(&it.name)) {
             let wait_ms = it.wait_ms.filter(|_| cluster.policy != Policy::Majority);
             if wait_ms.is_some() || it.has_failed && matches!(question, Question::Repetition(_)) {
                 let asked = members.entry(member.clone()).or_default();

@@ -17,6 +17,7 @@ use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::management::operational::device::DeviceReport;
 use quorate_model::management::read::{Consistency, Read, ReadOutput, Reading};
 use quorate_model::management::request::{Datastore, ViewScope};
+use quorate_model::management::server::Server;
 use quorate_model::management::view::{ClusterView, View};
 use quorate_model::nacm::configuration::nacm_node;
 use quorate_model::nacm::rights::Rights;
@@ -255,15 +256,17 @@ impl ClientSession {
     pub(crate) async fn read_question(
         &self,
         read: Read,
+        server: &Arc<Server>,
         link: &ApplicationLink,
-        id: u64,
-        side: ChangeSide,
+        (id, side): (u64, ChangeSide),
     ) -> Result<Answered, RequestError> {
-        let (access, [before, after]) = Self::authorize_question(link, id)?;
+        let (_unrestricted, [before, after]) = Self::authorize_question(link, id)?;
         let running = if side == ChangeSide::Before { before } else { after };
 
         let view = Arc::new(View { running, ..View::clone(&self.service.agent.view()) });
-        self.answer(access, read, view, &WantedPages::default()).await
+        let reading =
+            Reading { read, server: Arc::clone(server), view, rights: None, device: Vec::new() };
+        self.evaluate(reading).await
     }
 
     /// Answers an authorized read from `view`.
@@ -291,7 +294,6 @@ impl ClientSession {
             view = Arc::new(shown);
         }
 
-        let cluster = Arc::clone(&view.cluster);
         let mut reading = Reading {
             read,
             server: Arc::clone(&self.service.server),
@@ -314,6 +316,12 @@ impl ClientSession {
                 .extend((!marks.is_empty()).then(|| DeviceReport { marks, ..Default::default() }));
         }
 
+        Ok(Answered { incomplete, page_end, ..self.evaluate(reading).await? })
+    }
+
+    /// Applies the filter of a read that has all its sources.
+    async fn evaluate(&self, reading: Reading) -> Result<Answered, RequestError> {
+        let cluster = Arc::clone(&reading.view.cluster);
         let is_short = reading.is_short();
         let service = self.service.clone();
         let evaluate = move |steps: &Steps<'_>| {
@@ -325,12 +333,12 @@ impl ClientSession {
         Ok(Answered {
             output,
             cluster,
-            incomplete,
+            incomplete: Vec::new(),
             is_stale: false,
             is_partial: false,
             etag: None,
             version: None,
-            page_end,
+            page_end: None,
         })
     }
 

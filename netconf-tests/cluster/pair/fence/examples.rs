@@ -1,4 +1,4 @@
-//! The two fences in `conf`, with mocks of the programs that they call.
+//! The two fences and the absence check in `conf`, with mocks of the programs that they call.
 
 use super::{await_lines, write_script};
 use crate::support::agent::root;
@@ -17,8 +17,8 @@ while test -e hold; do /bin/sleep 0.05; done
 exit ${STATUS:-0}"#;
 
 /// The lines 0 and 1 have their number as their value. Others cannot be read.
-const GPIOGET: &str =
-    r#"echo "get $*" >>calls; for line; do :; done; test $line -le 1 && echo $line"#;
+const GPIOGET: &str = r#"test "$1" = --version && exec echo "gpioget (libgpiod) v${VERSION:-1.6.3}"
+echo "get $*" >>calls; for line; do :; done; test $line -le 1 && echo $line"#;
 
 const FENCE_AGENT: &str = r#"echo "agent with $# arguments" >>calls; cat >>calls
 echo "Ignoring unknown option 'pasword=secret'" >&2; exit ${STATUS:-0}"#;
@@ -147,4 +147,17 @@ fn a_fence_agent_is_not_called_with_missing_or_unsafe_settings() {
 
     fence.write_options("plug=1\nmethod=Cycle\n", 0o600);
     fence.check("", Err("must not have method=cycle"));
+}
+
+#[test]
+fn the_absence_check_succeeds_only_for_an_empty_slot() {
+    let check = Example::new("slot-is-empty");
+    check.check("FENCE_PRESENT_LINE=0", Ok("get gpiochip0 0\n"));
+    check.check(
+        "VERSION=2.2 FENCE_PRESENT_LINE=0 FENCE_ACTIVE_LOW=0,17",
+        Ok("get --active-low --chip gpiochip0 --numeric 0\n"),
+    );
+    check.check("FENCE_PRESENT_LINE=1", Err("the other slot has a card"));
+    check.check("FENCE_PRESENT_LINE=2", Err("could not read line 2 of gpiochip0"));
+    check.check("", Err("FENCE_PRESENT_LINE is not set"));
 }

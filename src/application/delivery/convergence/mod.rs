@@ -81,6 +81,12 @@ pub(crate) struct Convergence {
     fitness: FitnessWatch,
     restarts: Restarts,
     misfit: Option<Misfit>,
+    /// True if another member answers for the hardware. Then no revision concerns the application.
+    is_standby: bool,
+    /// True if it had applied everything when it became standby.
+    is_proven: bool,
+    /// The first and the last revision that an application on trial waits for, until they are converted.
+    unconverted: Option<(Revision, Revision)>,
 }
 
 /// The moment for which the pending paths are found. It has no tree, which would stay in memory.
@@ -93,7 +99,7 @@ pub(crate) struct PendingMark {
 /// The reason why the generated code of an application gets no changes. Each text names the nodes.
 #[derive(Debug)]
 enum Misfit {
-    /// It is attached, and waits for the switch of models.
+    /// It is on trial, but the configuration cannot be converted for it.
     Withheld(String),
     /// Its last `attach` was refused.
     Refused(String),
@@ -194,11 +200,49 @@ impl Convergence {
         self.misfit = None;
     }
 
-    /// Begins a connection that gets no changes. For the device, the application stays absent.
+    /// Forgets the hardware. The next active member applies everything, and has its own alarms.
+    pub(super) fn stand_by(&mut self) {
+        let last = std::mem::take(self);
+        let was_active = last.link == Link::Following;
+        *self = Self {
+            is_standby: true,
+            is_proven: if was_active { !last.has_failed() } else { last.is_proven },
+            link: if last.is_connected() { Link::Starting } else { Link::Absent },
+            terms: last.terms,
+            instance: last.instance,
+            told_count: last.told_count,
+            fitness: last.fitness,
+            restarts: last.restarts,
+            misfit: last.misfit,
+            unconverted: last.unconverted,
+            ..Self::default()
+        };
+    }
+
+    /// Makes this member responsible for the hardware.
+    pub(super) fn take_over(&mut self, running: Option<Version>) {
+        self.is_standby = false;
+        running.into_iter().for_each(|running| self.told(None, running));
+    }
+
+    /// Notes a revision that the next converted copy will have.
+    pub(super) fn await_copy(&mut self, revision: Revision) {
+        self.unconverted = Some((self.unconverted.map_or(revision, |(first, _)| first), revision));
+    }
+
+    /// Notes that the hooks have got the converted copy of a revision.
+    pub(super) fn got_copy(&mut self, revision: Revision) {
+        let next = Revision(revision.0.saturating_add(1));
+        let open = self.unconverted.filter(|(_, last)| *last > revision);
+        self.unconverted = open.map(|(first, last)| (first.max(next), last));
+        self.misfit = None;
+    }
+
+    /// Notes that an application on trial gets no converted copy.
     pub(super) fn withhold(&mut self, reason: &str) {
         let text = format!(
-            "gets and checks no configuration until the switch of models, because its generated \
-             code is for the new ones, in which {reason}"
+            "gets and checks no configuration, because running cannot be converted to the new \
+             models. Its generated code is for these, in which {reason}"
         );
         self.misfit = Some(Misfit::Withheld(text));
     }
@@ -211,6 +255,7 @@ impl Convergence {
     pub(super) fn disconnected(&mut self, now: Timestamp) {
         self.restarts.disconnected(now);
         self.misfit = None;
+        self.is_proven = false;
         self.link = Link::Absent;
         self.voting_since = None;
         self.pending = None;
@@ -222,6 +267,9 @@ impl Convergence {
 
     /// Notes that a revision concerns the application. `before` is running up to now, if it is known.
     pub(super) fn told(&mut self, before: Option<Version>, after: Version) {
+        if self.is_standby {
+            return;
+        }
         if self.wanted.is_none() && self.terms.applies {
             self.versions.set_answered(before);
         }
@@ -236,7 +284,7 @@ impl Convergence {
 
     /// Notes that a revision does not concern the application.
     pub(super) fn passed(&mut self, revision: Revision) {
-        if revision > self.told {
+        if revision > self.told && !self.is_standby {
             self.spared.insert(revision);
         }
     }

@@ -17,6 +17,8 @@ use std::collections::BTreeSet;
 
 const MISFIT_REMEDY: &str =
     "switch to the models of its code, or run a build for the served models";
+const UNCONVERTED_REMEDY: &str =
+    "see the alarm models-blocked, or run a build for the served models";
 
 /// The part of the state that outlasts a restart of the agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +79,15 @@ impl Convergence {
         self.link != Link::Absent
     }
 
+    /// Returns whether another member answers for the hardware of this active-only application.
+    pub(crate) fn is_standby(&self) -> bool {
+        self.is_standby
+    }
+
+    fn awaits_copy(&self, revision: Revision) -> bool {
+        !self.is_standby && self.unconverted.is_some_and(|(first, _)| first <= revision)
+    }
+
     /// Notes that the stored revisions belong to another history, as after a rejoin.
     pub(in crate::application::delivery) fn lose_history(&mut self) {
         self.versions.lose();
@@ -88,12 +99,14 @@ impl Convergence {
 
     /// Returns whether the application has answered everything up to a revision that concerns it.
     pub(crate) fn has_passed(&self, revision: Revision) -> bool {
-        self.answered >= Some(self.told.min(revision))
+        self.is_standby
+            || self.answered >= Some(self.told.min(revision)) && !self.awaits_copy(revision)
     }
 
     /// Returns whether this revision, or a later one, has concerned the application.
     pub(crate) fn is_concerned_since(&self, revision: Revision) -> bool {
-        self.told >= revision && !self.spared.contains(revision)
+        let is_unconverted = self.unconverted.is_some_and(|(_, last)| last >= revision);
+        (self.told >= revision || is_unconverted) && !self.spared.contains(revision)
     }
 
     /// Returns whether the device uses a revision that concerns it, or `None` if the client must wait.
@@ -102,7 +115,8 @@ impl Convergence {
             return Some(true);
         }
         if !self.has_passed(revision) {
-            return (self.link == Link::Absent || self.hanging(now).is_some()).then_some(false);
+            let is_away = self.link == Link::Absent || self.misfit.is_some();
+            return (is_away || self.hanging(now).is_some()).then_some(false);
         }
         (!self.is_being_repaired(now)).then(|| self.has_applied(revision))
     }
@@ -129,7 +143,7 @@ impl Convergence {
 
     /// Returns whether the application is known not to use the newest revision that concerns it.
     pub(crate) fn is_out_of_step(&self, now: Timestamp) -> bool {
-        self.has_failed() || self.is_held_up(now) || self.misfit.is_some()
+        !self.is_standby && (self.has_failed() || self.is_held_up(now) || self.misfit.is_some())
     }
 
     /// Returns whether a repair could end an alarm.
@@ -141,6 +155,7 @@ impl Convergence {
     pub(crate) fn applied_through(&self, newest: Revision) -> Revision {
         match &self.wanted {
             _ if self.has_failed() => Revision(0),
+            _ if self.awaits_copy(newest) => Revision(0),
             Some(_) => self.answered.unwrap_or_default(),
             None => newest,
         }
@@ -231,7 +246,9 @@ impl Convergence {
     }
 
     fn is_away(&self, presence: ApplicationPresence) -> bool {
-        self.link != Link::Following || presence == ApplicationPresence::Late
+        let is_ready =
+            if self.is_standby { self.is_connected() } else { self.link == Link::Following };
+        !is_ready || presence == ApplicationPresence::Late || self.misfit.is_some()
     }
 
     /// Returns whether the commit of a change has been open for unusually long.
@@ -268,6 +285,7 @@ impl Convergence {
         shown.alarm_reason = self.reason().filter(|_| hanging.is_none()).map(str::to_owned);
 
         shown.revisions_behind = self.behind;
+        shown.is_proven = self.is_standby && self.is_proven;
         shown.keeps_restarting = self.restarts.are_loop(now);
         shown.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,
@@ -278,7 +296,10 @@ impl Convergence {
         // Its text names only nodes of the models, so every user may read it.
         if let Some(text) = self.misfit_text() {
             shown.alarm = Some(text.to_owned());
-            shown.alarm_reason = Some(MISFIT_REMEDY.to_owned());
+            let is_unconverted = matches!(self.misfit, Some(Misfit::Withheld(_)));
+            let remedy = if is_unconverted { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
+            shown.alarm_reason = Some(remedy.to_owned());
+            shown.trial = None;
             shown.repairs = Repairs::ByApplication;
         }
 

@@ -20,6 +20,7 @@ pub(crate) struct Terms {
     /// True if only a repair ends a failure, and no start.
     pub(super) needs_repair: bool,
     pub(super) hang_ms: u64,
+    pub(in crate::application::delivery) is_active_only: bool,
     /// The subscriptions, each as a deletion of unknown nodes.
     pub(super) roots: Vec<Deletion>,
 }
@@ -48,6 +49,7 @@ impl Terms {
             lets_failures_wait: attach.lets_failures_wait(),
             needs_repair: false,
             hang_ms: COMMIT_HANGS_MS.max(attach.deadline_ms),
+            is_active_only: attach.is_active_only,
             roots,
         }
     }
@@ -65,6 +67,7 @@ impl Terms {
             lets_failures_wait: false,
             needs_repair: can_repair,
             hang_ms: COMMIT_HANGS_MS.max(deadline_ms),
+            is_active_only: false,
             roots: roots.collect(),
         }
     }

@@ -287,6 +287,7 @@ impl World {
                     self.end_reservation(question);
                 }
                 Some(Action::Release(prepared)) => self.end_reservation(prepared.question),
+                Some(Action::Retire) => unreachable!("this application is always active"),
                 Some(Action::Tell(..) | Action::Announce | Action::Admit | Action::End) => {}
             }
         }

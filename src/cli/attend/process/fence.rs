@@ -1,4 +1,4 @@
-//! Runs the fence for the orders of the agent (PROTOCOL P3).
+//! Runs the fence or the absence check for the orders of the agent (PROTOCOL P3, P10).
 //!
 //! Nothing here waits for the program, so the reports and permits go on while it runs.
 
@@ -6,13 +6,15 @@ use super::programs::{RunningProgram, check_owner, command_for};
 use crate::limits::{ATTEND_SILENCE_MS, FENCE_STDERR_BYTES_MAX};
 use crate::runtime::clock;
 use quorate_model::attend::AttendAnswer;
-use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, FenceResult, failure_line};
+use quorate_model::attend::fence::{
+    FenceId, FenceOrder, FenceReport, FenceResult, PartnerProgram, failure_line,
+};
 use quorate_model::base::time::Timestamp;
 use rustix::fs::{Access, access};
 use std::io::{self, PipeReader, Read};
 use std::path::{Path, PathBuf};
 
-/// The program that resets the partner, and the time that it may take.
+/// A program that resets or checks the partner, and the time that it may take.
 #[derive(Debug, Clone)]
 pub(crate) struct FenceSettings {
     pub(crate) program: PathBuf,
@@ -29,6 +31,7 @@ impl FenceSettings {
 ///
 /// Invariant: each run ends with a result in `last`, so a repeated order starts nothing.
 pub(super) struct FenceRunner {
+    kind: PartnerProgram,
     settings: Option<FenceSettings>,
     run: Option<FenceRun>,
     last: Option<FenceResult>,
@@ -36,14 +39,14 @@ pub(super) struct FenceRunner {
 
 impl FenceRunner {
     /// Fails if the program is missing or not executable, or if others could change it.
-    pub(super) fn new(settings: Option<FenceSettings>) -> io::Result<Self> {
+    pub(super) fn new(kind: PartnerProgram, settings: Option<FenceSettings>) -> io::Result<Self> {
         if let Some(settings) = &settings {
             check_program(&settings.program).map_err(|error| {
-                io::Error::new(error.kind(), format!("the fence cannot be used: {error}"))
+                io::Error::new(error.kind(), format!("{} cannot be used: {error}", kind.name()))
             })?;
         }
 
-        Ok(Self { settings, run: None, last: None })
+        Ok(Self { kind, settings, run: None, last: None })
     }
 
     /// Returns whether the program runs.
@@ -61,13 +64,14 @@ impl FenceRunner {
 
     /// Follows the answer to the report that was sent at the time `sent`.
     pub(super) fn follow(&mut self, answer: &AttendAnswer, sent: Timestamp) {
-        let ordered = answer.fence.as_ref().map(|order| order.id);
+        let order = answer.fence.as_ref().filter(|order| order.program == self.kind);
+        let ordered = order.map(|order| order.id);
         if self.run.as_ref().is_some_and(|run| Some(run.id) != ordered) {
             self.end_run(Err("it was killed, because the agent no longer waits for it".to_owned()));
         }
 
         let Some(settings) = &self.settings else { return };
-        let Some(order) = &answer.fence else { return };
+        let Some(order) = order else { return };
         let has_run = self.last.as_ref().is_some_and(|last| last.id == order.id);
 
         // If this process was paused, the agent may have given up. Otherwise, it repeats the order.
@@ -119,9 +123,13 @@ impl FenceRunner {
 
     fn keep_result(&mut self, id: FenceId, outcome: Result<(), String>) {
         let outcome = outcome.map_err(|why| failure_line(&why));
-        match &outcome {
-            Ok(()) => tracing::info!("the fence has succeeded"),
-            Err(why) => tracing::error!(error = why.as_str(), "the fence has failed"),
+        match (&outcome, self.kind) {
+            (Ok(()), kind) => tracing::info!("{} has succeeded", kind.name()),
+            (Err(why), PartnerProgram::Fence) => {
+                tracing::error!(error = why.as_str(), "the fence has failed");
+            }
+            // The check is repeated, and the agent logs each new reason.
+            (Err(_), PartnerProgram::AbsenceCheck) => {}
         }
 
         self.last = Some(FenceResult { id, outcome });
@@ -153,7 +161,9 @@ impl FenceRun {
             .env("QUORATE_WAS_ACTIVE", if order.was_active { "yes" } else { "no" })
             .stderr(stderr_writer)
             .spawn()?;
-        tracing::info!(partner = order.partner.as_str(), "running the fence");
+        if order.program == PartnerProgram::Fence {
+            tracing::info!(partner = order.partner.as_str(), "running the fence");
+        }
 
         Ok(Self {
             id: order.id,

@@ -43,6 +43,10 @@ pub(super) struct Application {
     pub(super) is_quick: bool,
     /// True while it applies an earlier change, so that it has not seen its oldest call.
     is_applying: bool,
+    /// While it is standby on the leader: the time since which a vote has waited for it.
+    awaited_since: Option<Timestamp>,
+    /// True if a vote has waited for its whole deadline, so that it counts as absent.
+    is_given_up: bool,
 }
 
 /// Whether an application takes part in votes.
@@ -54,12 +58,21 @@ pub(super) enum Attendance {
     /// It has missed the deadline of its oldest call.
     Late,
     Gone,
+    /// It is active only, and has not got the whole content since its member became active.
+    Standby,
+    /// It works, but with other models than those of the votes (PROTOCOL K6).
+    OnTrial,
 }
 
 impl Application {
     /// Returns whether it can refuse changes. Otherwise it is known only because it is required.
     pub(super) fn votes(&self) -> bool {
         self.registration.validates || self.registration.prepares || self.registration.rewrites
+    }
+
+    fn end_wait(&mut self) {
+        self.awaited_since = None;
+        self.is_given_up = false;
     }
 
     /// Records a call that it must answer.
@@ -74,7 +87,11 @@ impl Application {
     fn deadline(&self) -> Option<Timestamp> {
         match self.presence {
             Attendance::Gone => Some(self.since.plus_ms(VOTER_AWAY_MS)),
-            Attendance::Late => None,
+            Attendance::Late | Attendance::OnTrial => None,
+            Attendance::Standby => {
+                let since = self.awaited_since.filter(|_| !self.is_given_up)?;
+                Some(since.plus_ms(self.registration.deadline_ms))
+            }
             Attendance::Waiting | Attendance::Voting => {
                 self.calls.front().map(|_| self.since.plus_ms(self.allowed_ms()))
             }
@@ -128,6 +145,37 @@ impl Applications {
         })
     }
 
+    /// Lets a vote on the leader wait for the applications with these numbers, if they are about to become
+    /// active. Returns whether it must (PROTOCOL AO6).
+    pub(super) fn await_standby(&mut self, now: Now, voters: &[u32]) -> bool {
+        let mut is_awaited = false;
+        for (number, it) in &mut self.attached {
+            let Attached { name, is_on_trial, .. } = &it.registration;
+            if it.presence != Attendance::Standby || it.is_given_up || *is_on_trial {
+                continue;
+            }
+
+            let mut required = voters.iter().filter_map(|voter| self.required.get(voter));
+            if voters.contains(number) || required.any(|(required, _)| required == name) {
+                it.awaited_since.get_or_insert(now.monotonic);
+                is_awaited = true;
+            }
+        }
+        is_awaited
+    }
+
+    /// Gives the applications their whole deadline again, because this member does not lead.
+    pub(super) fn end_waits(&mut self) {
+        self.attached.values_mut().for_each(Application::end_wait);
+    }
+
+    pub(super) fn end_standby(&mut self, connection: ParticipantId) {
+        if let Some(it) = self.connected_as(connection) {
+            it.presence = Attendance::Waiting;
+            it.end_wait();
+        }
+    }
+
     /// Returns the names of the required applications with these numbers that take part.
     pub(super) fn present_among(&self, numbers: &[u32]) -> BTreeSet<String> {
         let required = numbers.iter().filter_map(|number| self.required.get(number));
@@ -178,7 +226,13 @@ impl Applications {
         if self.attached.len() >= PARTICIPANTS_MAX {
             self.attached.retain(|_, it| it.presence != Attendance::Gone);
         }
-        let (presence, calls, since) = (Attendance::Waiting, VecDeque::new(), now.monotonic);
+
+        let mut presence = Attendance::Waiting;
+        if registration.is_active_only {
+            presence = Attendance::Standby;
+            self.unseen.retain(|name| *name != registration.name);
+        }
+        let (calls, since) = (VecDeque::new(), now.monotonic);
         let application = Application {
             registration,
             connection,
@@ -187,15 +241,33 @@ impl Applications {
             since,
             is_quick: false,
             is_applying: false,
+            awaited_since: None,
+            is_given_up: false,
         };
         self.attached.insert(number, application);
     }
 }
 
 impl MemberRole {
-    /// Returns whether a required application takes no part.
+    /// Returns whether a required application would not work if this member led.
     pub(super) fn lacks_application(&self) -> bool {
-        self.participants.applications.missing().next().is_some()
+        let applications = &self.participants.applications;
+        let is_ready = |name: &String| {
+            let mut named =
+                applications.attached.values().filter(|it| it.registration.name == *name);
+            named.any(|it| matches!(it.presence, Attendance::Standby | Attendance::OnTrial))
+        };
+        applications.missing().any(|(name, _)| !is_ready(name))
+    }
+
+    /// Takes an application out of the votes, because this member is no longer active.
+    pub(super) fn stand_by(&mut self, around: &mut Surroundings, connection: ParticipantId) {
+        let mut all = self.participants.applications.attached.iter_mut();
+        let Some((&number, it)) = all.find(|(_, it)| it.connection == connection) else { return };
+
+        it.presence = Attendance::Standby;
+        it.calls.clear();
+        self.withdraw_all(around, |question| question.voters.contains(&number));
     }
 
     /// Adds an application, in place of an earlier connection with its name.
@@ -206,6 +278,8 @@ impl MemberRole {
         registration: Attached,
     ) {
         self.disconnect(around, |known| known.registration.name == registration.name);
+        self.active_only.attach(connection, &registration);
+        around.view_is_stale |= registration.is_active_only;
         self.participants.applications.attach(around.now, connection, registration);
     }
 
@@ -215,6 +289,7 @@ impl MemberRole {
         around: &mut Surroundings,
         connection: ParticipantId,
     ) {
+        self.active_only_left(connection);
         self.disconnect(around, |known| known.connection == connection);
     }
 
@@ -273,7 +348,8 @@ impl MemberRole {
                 unreachable!("an admitted application is attached")
             };
             unseen.retain(|name| *name != it.registration.name);
-            it.presence = Attendance::Voting;
+            let is_on_trial = it.registration.is_on_trial;
+            it.presence = if is_on_trial { Attendance::OnTrial } else { Attendance::Voting };
             around.view_is_stale = true;
             around.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
         }
@@ -294,6 +370,8 @@ impl MemberRole {
                 let call = HookCall { participant: it.connection, call: Hook::Late { of } };
                 around.effects.hooks.push(call);
                 self.refuse_for(around, number, &reason);
+            } else if it.presence == Attendance::Standby {
+                it.is_given_up = true;
             } else {
                 attached.remove(&number);
                 around.notices.push(Notice::ParticipantsChanged);

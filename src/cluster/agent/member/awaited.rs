@@ -48,7 +48,10 @@ impl MemberRole {
                 || allows_stand_ins(around, around.state.policy)
                     && runs_elsewhere(around, reports, name)
         };
-        self.unseen_applications().iter().filter(is_excused).cloned().collect()
+        let required = self.participants.applications.required.values().map(|(name, _)| name);
+        let standby =
+            required.filter(|name| !around.node.is_leader() && self.is_active_only(around, name));
+        self.unseen_applications().iter().filter(is_excused).chain(standby).cloned().collect()
     }
 
     /// Returns the required applications because of which clients should use another member.

@@ -93,7 +93,9 @@ impl MemberRole {
         let participants = &self.participants;
         let Some(answering) = participants.answering.get(&slot) else { return false };
         if answering.progress == AskingStage::NotBegun {
-            return self.may_begin(around, answering) && self.begin_asking(around, slot);
+            return self.may_begin(around, answering)
+                && !self.awaits_activation(around, slot)
+                && self.begin_asking(around, slot);
         }
         if participants.waits_for_below(answering) {
             return false;
@@ -128,6 +130,14 @@ impl MemberRole {
             && !answering.voters.iter().any(comes)
     }
 
+    fn awaits_activation(&mut self, around: &Surroundings, slot: SlotId) -> bool {
+        let Participants { answering, applications, .. } = &mut self.participants;
+        answering.get(&slot).is_some_and(|it| {
+            it.leader == around.parameters.incarnation
+                && applications.await_standby(around.now, &it.voters)
+        })
+    }
+
     /// Returns false if the change is refused at once.
     fn begin_asking(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
         let participants = &mut self.participants;
@@ -150,7 +160,7 @@ impl MemberRole {
     /// initial configuration and startup, which have no session, need none.
     fn refuse_for_missing(&mut self, around: &mut Surroundings, slot: SlotId) -> bool {
         let participants = &self.participants;
-        let Some(Answering { question, .. }) = participants.answering.get(&slot) else {
+        let Some(Answering { question, leader, .. }) = participants.answering.get(&slot) else {
             unreachable!("only open questions are refused")
         };
         let is_first =
@@ -162,7 +172,9 @@ impl MemberRole {
         let mut starting = Vec::new();
         let missing: Vec<_> = participants.applications.missing().collect();
         for (name, data) in missing {
+            let is_standby = *leader != around.parameters.incarnation;
             if self.is_new_learner_without(around, name)
+                || is_standby && self.is_active_only(around, name)
                 || !data.is_altered(&around.schema, [&question.before, &question.after])
             {
                 continue;

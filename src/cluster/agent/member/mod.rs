@@ -1,6 +1,7 @@
 //! The work of every member: it applies the log, asks its participants, and keeps contact with the
 //! others.
 
+mod active_only;
 mod applications;
 pub(super) mod applied;
 mod awaited;
@@ -26,6 +27,7 @@ pub(super) mod writes;
 use crate::agent::evaluated::ReadEntry;
 use crate::agent::event::ReplyTo;
 use crate::agent::input::SnapshotContent;
+use crate::agent::member::active_only::ActiveOnly;
 use crate::agent::member::commit_index::CommitIndex;
 use crate::agent::member::divergence::Divergence;
 use crate::agent::member::long_entries::LongEntries;
@@ -46,6 +48,7 @@ use std::collections::VecDeque;
 /// The state of this member and of its contact to the others.
 pub(super) struct MemberRole {
     participants: Participants,
+    active_only: ActiveOnly,
     /// The `cluster-init` that founded the cluster here. It is answered when NETCONF opens.
     founder: Option<ReplyTo>,
     own_data: OwnData,
@@ -90,6 +93,7 @@ impl MemberRole {
     pub(super) fn new(participants: Participants, conversion: Option<Conversion>) -> Self {
         Self {
             participants,
+            active_only: ActiveOnly::default(),
             founder: None,
             own_data: OwnData::default(),
             divergence: None,

@@ -229,6 +229,7 @@ impl Pairing {
 
         // The reset has removed the virtual addresses of the partner.
         peers.heard_vacated(term);
+        peers.end_hooks_of(partner);
         logging::warn!(
             partner = context.state.name_of(partner),
             "the partner is fenced, going on alone"

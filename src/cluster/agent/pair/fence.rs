@@ -5,12 +5,12 @@ use crate::agent::pair::Pairing;
 use crate::limits::FENCE_RESULT_MS;
 use crate::replication::pair::FenceHealth;
 use quorate_model::attend::AttendReport;
-use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport};
+use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, PartnerProgram};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
 
-/// The fence of this card.
+/// The fence of this card, or its absence check.
 #[derive(Debug, Default)]
 pub(super) struct Fence {
     /// True while `quorate attend` is connected.
@@ -68,8 +68,35 @@ impl Fence {
         self.failure = Some("it reported success, but the partner kept running".into());
     }
 
+    /// Orders a run. The program must be free.
+    pub(super) fn order(
+        &mut self,
+        context: &Context,
+        partner: Incarnation,
+        program: PartnerProgram,
+    ) {
+        debug_assert!(self.is_free(), "a program runs only once at a time");
+
+        self.attempts = self.attempts.saturating_add(1);
+        let order = FenceOrder {
+            id: FenceId { boot: context.parameters.boot, attempt: self.attempts },
+            partner: context.state.name_of(partner).to_owned(),
+            was_active: Pairing::was_last_leader(context),
+            program,
+        };
+
+        let wait_ms = self.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
+        let deadline = context.now.monotonic.plus_ms(wait_ms);
+        self.run = Some(FenceRun { order, deadline, outcome: None });
+    }
+
+    /// Ends the run without a result.
+    pub(super) fn cancel(&mut self) {
+        self.run = None;
+    }
+
     /// Takes the result out of a report. Returns the order, if it is still open.
-    fn follow(&mut self, report: Option<&FenceReport>) -> Option<FenceOrder> {
+    pub(super) fn follow(&mut self, report: Option<&FenceReport>) -> Option<FenceOrder> {
         self.timeout_ms = report.map(|report| report.timeout_ms);
         let run = self.run.as_mut().filter(|run| run.outcome.is_none())?;
 
@@ -94,6 +121,7 @@ impl Pairing {
         report: Option<&AttendReport>,
     ) -> Option<FenceOrder> {
         self.fence.is_attended = report.is_some();
+        let check = self.lone_start.follow(report.and_then(|report| report.absence.as_ref()));
         let report = report.and_then(|report| report.fence.as_ref());
 
         // An operator who has repaired the fence starts `quorate attend` again.
@@ -102,28 +130,12 @@ impl Pairing {
             self.failover.end_pause();
         }
 
-        self.fence.follow(report)
+        self.fence.follow(report).or(check)
     }
 
     /// Orders a run. The fence must be free.
     pub(super) fn run_fence(&mut self, context: &Context, partner: Incarnation) {
-        debug_assert!(self.fence.is_free(), "only one fence runs at a time");
-
-        let attempt = self.fence.attempts.saturating_add(1);
-        let order = FenceOrder {
-            id: FenceId { boot: context.parameters.boot, attempt },
-            partner: context.state.name_of(partner).to_owned(),
-            was_active: Self::was_last_leader(context),
-        };
-
-        let fence = &mut self.fence;
-        let wait_ms = fence.timeout_ms.unwrap_or_default().saturating_add(FENCE_RESULT_MS);
-        fence.attempts = attempt;
-        fence.run = Some(FenceRun {
-            order,
-            deadline: context.now.monotonic.plus_ms(wait_ms),
-            outcome: None,
-        });
+        self.fence.order(context, partner, PartnerProgram::Fence);
     }
 
     pub(super) fn was_last_leader(context: &Context) -> bool {

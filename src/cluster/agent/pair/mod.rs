@@ -1,4 +1,4 @@
-//! Two control cards, either of which goes on without the other (PROTOCOL P1 to P9).
+//! Two control cards, either of which goes on without the other (PROTOCOL P1 to P10).
 //!
 //! With two voters, each committed entry is on both disks. So a card may become the only voter, if
 //! its partner has not done so and cannot. The partner agrees to that (`votes.rs`), or is reset
@@ -9,6 +9,7 @@ mod back_off;
 mod failover;
 mod fence;
 mod fence_test;
+mod lone_start;
 mod reports;
 mod slow_disk;
 mod status;
@@ -22,6 +23,7 @@ use crate::agent::pair::back_off::VoteBackOff;
 use crate::agent::pair::failover::Failover;
 use crate::agent::pair::fence::Fence;
 use crate::agent::pair::fence_test::FenceTest;
+use crate::agent::pair::lone_start::LoneStart;
 use crate::agent::pair::reports::ReportExchange;
 use crate::agent::pair::slow_disk::DiskSpeed;
 use crate::agent::peers::{MemberCondition, Peers};
@@ -52,6 +54,7 @@ pub(super) struct Pairing {
     reports: ReportExchange,
     fence: Fence,
     failover: Failover,
+    lone_start: LoneStart,
     test: Option<FenceTest>,
     /// The state that readers have got last.
     shown: Option<PairState>,

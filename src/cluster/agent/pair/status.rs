@@ -60,6 +60,9 @@ impl Pairing {
             fence_survivor: survivor.and_then(name),
             is_split: reports.is_split,
             expects_failover: self.expects_failover(context),
+            awaits_partner: self.awaits_partner() && context.node.is_only_voter(),
+            absence_failure: self.lone_start.check.failure.clone(),
+            started_without: context.parameters.seeds.started_without.clone(),
             fences_succeeded: self.fence.succeeded,
             fences_failed: self.fence.failed,
         }

@@ -61,6 +61,7 @@ impl AddressState {
             configured: report.configured.clone().unwrap_or_default(),
             can_hold: leads && is_able,
             held_since: self.held_since,
+            hardware: None,
         }
     }
 
@@ -206,11 +207,8 @@ impl Peers {
 }
 
 /// Returns for how many milliseconds the addresses may be set from now on (VA1, VA2, VA7, VA9).
-fn address_permit_ms(context: &mut Context, peers: &mut Peers, pair: &Pairing) -> u64 {
-    if context.phase != Phase::Ready
-        || context.switchover.is_decided()
-        || leaves_addresses_to_other_side(context, peers, pair)
-    {
+pub(super) fn address_permit_ms(context: &mut Context, peers: &mut Peers, pair: &Pairing) -> u64 {
+    if is_barred(context, peers, pair) {
         return 0;
     }
 
@@ -243,6 +241,13 @@ fn address_permit_ms(context: &mut Context, peers: &mut Peers, pair: &Pairing) -
     proven.map_or(0, |at| {
         at.min(context.now.monotonic).plus_ms(ADDRESS_PERMIT_MS).ms_since(context.now.monotonic)
     })
+}
+
+/// Returns whether this member gets no permit, even if it leads.
+pub(super) fn is_barred(context: &Context, peers: &mut Peers, pair: &Pairing) -> bool {
+    context.phase != Phase::Ready
+        || context.switchover.is_decided()
+        || leaves_addresses_to_other_side(context, peers, pair)
 }
 
 /// Returns whether the older card of a split pair (P8), or a second cluster (T11), keeps the addresses.

@@ -145,6 +145,10 @@ impl SessionRole {
                     .test_fence(&around.context, &around.peers, from.reply)
                     .map(|()| None);
             }
+            ClusterRequest::AcceptLoneStart => {
+                around.parameters.seeds.started_without = None;
+                return Ok(Some(Answer::Ok));
+            }
             ClusterRequest::TakeSnapshot => return take_snapshot(around).map(Some),
             ClusterRequest::TakeOver { lost, is_test } => {
                 let operator = (!is_test).then(|| around.origin.user(from.session.id));
@@ -233,7 +237,7 @@ impl SessionRole {
             ClusterRequest::RememberSite { .. } => (CONVERGENCE, "voting site"),
             ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
             ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
-            ClusterRequest::TestFence => (PAIRS, "pair"),
+            ClusterRequest::TestFence | ClusterRequest::AcceptLoneStart => (PAIRS, "pair"),
             ClusterRequest::EndLogins { .. } => (WEB_LOGINS, "end-logins"),
             ClusterRequest::ReplaceCookieKey => (WEB_LOGINS, "new key for cookies"),
             ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),

@@ -29,6 +29,7 @@ impl KnownDevices {
     pub(in crate::agent) fn has_others(&self) -> bool {
         self.others.values().flatten().any(|it| {
             it.wait_ms.is_some()
+                || it.active_wait_ms.is_some()
                 || it.has_failed
                 || !it.unapplied.is_empty()
                 || it.fitness != Fitness::Irrelevant

@@ -467,7 +467,8 @@ impl Cluster {
             | Hook::Decided { .. }
             | Hook::Voting
             | Hook::Late { .. }
-            | Hook::Refused => None,
+            | Hook::Refused
+            | Hook::Role(_) => None,
         });
         let now = Now { monotonic: Timestamp(self.clock_ms), wall: WallTime(self.clock_ms) };
         node.agent.hook_answered(now, asked.expect("a call"), answer);

@@ -168,7 +168,8 @@ impl World {
                 | Hook::Decided { .. }
                 | Hook::Voting
                 | Hook::Late { .. }
-                | Hook::Refused => {}
+                | Hook::Refused
+                | Hook::Role(_) => {}
             }
             self.hooks.push(hook);
         }
@@ -313,6 +314,7 @@ impl World {
             Hook::Voting => "voting".to_owned(),
             Hook::Late { .. } => "late".to_owned(),
             Hook::Refused => "refused".to_owned(),
+            Hook::Role(_) => "role".to_owned(),
         };
         self.hooks.iter().map(|hook| (hook.participant.0, name(&hook.call))).collect()
     }

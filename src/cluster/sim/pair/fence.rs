@@ -8,7 +8,7 @@ use crate::sim::oracle::{Violation, ensure};
 use crate::sim::world::{MS, World, WorldEvent, WorldPhase};
 use quorate_model::attend::fence::{FenceId, FenceOrder, FenceReport, FenceResult};
 
-const TIMEOUT_MS: u64 = 3_000;
+pub(super) const TIMEOUT_MS: u64 = 3_000;
 /// The longest run of a fence that works.
 pub(super) const FENCE_US: u64 = 100 * MS;
 
@@ -17,6 +17,7 @@ pub(super) const FENCE_US: u64 = 100 * MS;
 pub(in crate::sim) struct SimFence {
     begun: Vec<FenceId>,
     last: Option<FenceResult>,
+    pub(super) last_check: Option<FenceResult>,
 }
 
 /// A reset that a fence is about to cause.

@@ -1,10 +1,12 @@
-//! Runs of two control cards (PROTOCOL P1 to P9).
+//! Runs of two control cards (PROTOCOL P1 to P10).
 //!
 //! First, random faults happen, and fences misbehave. Then single events follow, each of which the
 //! pair must get over (`steps.rs`). Clients work on both cards, and there is a virtual address.
 
 mod checks;
+mod drivers;
 mod fence;
+mod lone_start;
 mod scripts;
 mod steps;
 
@@ -19,8 +21,11 @@ use crate::limits::GIVE_UP_VOTE_MS;
 use crate::raft::LogPosition;
 use crate::storage::simulated_disk::Unsynced;
 use checks::CardStanding;
+use drivers::SimDriver;
 use fence::{FenceReset, SimFence};
 use quorate_model::attend::fence::FenceResult;
+
+pub(super) use drivers::DRIVER;
 
 /// The silence after which the active card fences, as with the default settings.
 pub(super) const FENCE_AFTER_MS: u64 = 500;
@@ -35,6 +40,9 @@ pub(super) struct SimPair {
     pub(super) is_on: bool,
     /// True if each start from now on has the setting `pair`.
     pub(super) has_setting: bool,
+    /// True if the cards program the same hardware.
+    has_drivers: bool,
+    has_absence_check: bool,
     /// True if fences fail, hang and answer late while faults happen.
     has_bad_fences: bool,
     /// True if cards often crash while a vote moves.
@@ -57,6 +65,7 @@ pub(super) struct SimCard {
     /// The last entry that it has committed after a fence.
     pub(super) forced: Option<LogPosition>,
     pub(super) fence: SimFence,
+    driver: SimDriver,
     /// Its last process that was connected to another member.
     met_in: u64,
     standing: CardStanding,
@@ -90,6 +99,7 @@ impl World {
     /// Runs all phases.
     pub(super) fn live_pair(&mut self) -> Result<(), Violation> {
         self.make_pair();
+        self.pair.has_drivers = self.seed.is_multiple_of(4);
         self.pair.has_bad_fences = self.chance.below(4) != 0;
         self.pair.crashes_at_steps = self.chance.below(2) == 0;
         for n in self.members() {
@@ -103,7 +113,9 @@ impl World {
         for node in &mut self.nodes {
             node.models.is_upgraded = has_new_models;
         }
+        self.pair.has_absence_check = self.pair.has_drivers;
         self.suffer_faults()?;
+        self.pair.has_absence_check = false;
 
         if has_new_models {
             self.install_models()?;
@@ -120,7 +132,10 @@ impl World {
         self.probe_all()?;
         self.converge()?;
         self.wait_for_applications()?;
-        self.oracle.conclude()
+        self.await_one_driver()?;
+        self.oracle.conclude()?;
+
+        if self.pair.has_drivers { self.start_one_card() } else { Ok(()) }
     }
 
     /// Turns the two nodes into cards, before their first start.
@@ -239,7 +254,8 @@ impl World {
             return Ok(());
         };
 
-        let may_end = life.course.is_none() && life.inbox.is_empty() && life.agent.may_end();
+        let is_idle = life.course.is_none() && life.inbox.is_empty();
+        let may_end = is_idle && life.agent.may_end() && !life.agent.owes_release();
         if !may_end && self.time < deadline {
             self.look_at_stop_soon(n, deadline);
             return Ok(());

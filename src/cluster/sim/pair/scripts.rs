@@ -51,6 +51,7 @@ impl World {
 
     /// Lets both fences lie while the link is broken, so that both cards take changes (P8, S48).
     pub(in crate::sim) fn split_by_lie(&mut self, leader: usize) -> Result<(), Violation> {
+        self.pair.has_drivers = true;
         self.await_armed()?;
         let cards = [leader, self.partner_of(leader)];
         let loser = self.any_card();
@@ -116,7 +117,8 @@ impl World {
         }
 
         let holders = self.attendants.iter().filter(|card| card.gone_at > self.time).count();
-        ensure("S48", holders == 1, || format!("{holders} cards have the address"))
+        ensure("S48", holders == 1, || format!("{holders} cards have the address"))?;
+        self.await_one_driver()
     }
 
     fn shows_split(&self, n: usize) -> bool {

@@ -55,7 +55,7 @@ impl World {
         Ok(self.oracle.counts.acknowledged >= expected)
     }
 
-    fn resume_clients(&mut self) -> Result<(), Violation> {
+    pub(super) fn resume_clients(&mut self) -> Result<(), Violation> {
         self.phase = WorldPhase::Healed;
         self.wake_clients();
 
@@ -64,7 +64,7 @@ impl World {
     }
 
     /// Crashes a card, and keeps it off. Its partner must write, and have the address (V24).
-    fn crash_card(&mut self, n: usize) -> Result<(), Violation> {
+    pub(super) fn crash_card(&mut self, n: usize) -> Result<(), Violation> {
         let survivor = self.partner_of(n);
         self.nodes[n].card.is_pulled = true;
         self.doom(n);
@@ -78,6 +78,7 @@ impl World {
                 world.decides_alone(survivor) && world.attendants[survivor].gone_at > world.time
             },
         )?;
+        self.await_one_driver()?;
         self.await_write()
     }
 
@@ -208,7 +209,8 @@ impl World {
     fn install_in_turn(&mut self, first: usize) -> Result<(), Violation> {
         for n in [first, self.partner_of(first)] {
             self.await_armed()?;
-            self.pull_card(n, STOP_US)?;
+            let hook_us = self.nodes[n].card.driver.rest_of_hook_us(self.time);
+            self.pull_card(n, STOP_US + hook_us)?;
             ensure("V24", self.decides_alone(self.partner_of(n)), || {
                 format!("{n} has stopped, but its partner does not decide alone")
             })?;

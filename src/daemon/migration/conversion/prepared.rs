@@ -3,7 +3,9 @@
 use super::files::length_of;
 use super::views::ConvertedViews;
 use super::{DATA_BYTES_MAX, LOG_ROOM_BYTES, Method, ModelChange, data_to_convert};
+use crate::application::delivery::Version;
 use crate::daemon::migration::set_aside::write_parts;
+use crate::device::delivery::trial::TrialCopy;
 use crate::limits::{LOSS_PART_CHARS_MAX, LOSS_PARTS_MAX};
 use quorate_cluster::agent::member::start::Conversion;
 use quorate_cluster::replication::state::State;
@@ -129,6 +131,25 @@ impl PreparedConversion {
         });
         let change_bytes = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_add(LOG_ROOM_BYTES);
         DryRunResult { loss: self.loss(), change_bytes }
+    }
+
+    /// Returns the view of a member for its applications on trial. `state` is the input of the conversion.
+    pub(in crate::daemon) fn copy_for(
+        &self,
+        member: &str,
+        state: &State,
+        served: &Arc<Schema>,
+    ) -> TrialCopy {
+        let (data, revision) = data_to_convert(state);
+        match &self.converted {
+            Some(converted) => {
+                TrialCopy::Converted(Version { revision, tree: converted.running.view(member) })
+            }
+            None => TrialCopy::Unchanged(
+                Version { revision, tree: data.view(member) },
+                Arc::clone(served),
+            ),
+        }
     }
 
     /// Adds running to the parts that are saved to a file, if startup replaces it.

@@ -29,7 +29,7 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
         .iter()
         .flat_map(|it| {
             let away = away(state, it, is_needed(it)).filter(|_| !is_held_up(it));
-            [away, failed(state, it), missed_deletions(state, it)]
+            [away, on_trial(it, is_needed(it)), failed(state, it), missed_deletions(state, it)]
         })
         .flatten();
     own.chain(state.awaited_applications.iter().map(|name| awaited(name))).collect()
@@ -81,7 +81,8 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
             return Some(absent(state, application));
         }
         (ApplicationPresence::Absent | ApplicationPresence::Starting, false)
-        | (ApplicationPresence::Present | ApplicationPresence::Linked, _) => return None,
+        | (ApplicationPresence::Present | ApplicationPresence::Linked, _)
+        | (ApplicationPresence::Standby, _) => return None,
     };
     let consequence =
         if is_asked { " Changes of its paths are refused until it works." } else { "" };
@@ -89,6 +90,26 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
     Some(NodeAlarm {
         blocks_changes: is_asked,
         ..Major.alarm(APPLICATION_MISSING, name, cause, remedy)
+    })
+}
+
+/// Reports an application that follows the converted copy (PROTOCOL K6).
+fn on_trial(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
+    let ApplicationState { name, is_required, presence, trial, .. } = application;
+    let replaced = trial.as_ref().filter(|_| *presence != ApplicationPresence::Absent)?;
+
+    let consequence = match is_required {
+        true => "It does not vote, so changes of its paths are refused until the switch of models.",
+        false => "It does not vote, so it checks no change until the switch of models.",
+    };
+    let cause = format!(
+        "The application {name} gets a converted copy of the configuration, because its generated \
+         code is for the new models, in which {replaced}. {consequence}"
+    );
+    let remedy = "Finish the update, or go back to the earlier firmware.";
+    Some(NodeAlarm {
+        blocks_changes: *is_required && is_asked,
+        ..Minor.alarm("application-on-trial", name, cause, remedy)
     })
 }
 

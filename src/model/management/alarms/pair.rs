@@ -14,13 +14,20 @@ pub(super) fn alarms(state: &ClusterState) -> Vec<NodeAlarm> {
         return Vec::new();
     };
 
-    let checks = [fence_lied, fence_failed, no_partner, no_failover];
+    let checks = [fence_lied, fence_failed, lone_start, no_partner, no_failover];
     checks.iter().filter_map(|check| check(state, pair)).collect()
 }
 
 /// Returns the alarm of a card that takes no writes because its partner is away.
 pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
     let pair = state.pair_in_force()?;
+    if pair.awaits_partner {
+        let cause = "This card accepts no changes yet, because its partner may have started alone.";
+        let remedy =
+            "Wait: this card serves when it has met its partner, or has waited long enough.";
+        return Some(Critical.alarm("no-majority", &state.node_name, cause, remedy));
+    }
+
     let MemberState { name, refused, is_empty, .. } = member(state, pair.partner.as_ref()?)?;
     if pair.is_failing_over() {
         let cause = format!("Changes wait until this card has fenced {name}.");
@@ -47,7 +54,22 @@ pub(super) fn no_majority(state: &ClusterState) -> Option<NodeAlarm> {
         "Start {name}, or repair the link to it.\n\
          If it is switched off or empty, and you give up the changes that only it has: {command}"
     );
-    Some(Critical.alarm("no-majority", &state.node_name, cause, remedy))
+    let detail =
+        pair.absence_failure.as_ref().map(|why| format!("the absence check has failed: {why}"));
+    Some(NodeAlarm { detail, ..Critical.alarm("no-majority", &state.node_name, cause, remedy) })
+}
+
+fn lone_start(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
+    let partner = pair.started_without.as_ref()?;
+    let cause = format!(
+        "This card has started without {partner}. The last changes of {partner} may be missing."
+    );
+    let remedy = format!(
+        "Start {partner}. It rejoins by itself if nothing is missing.\n\
+         If it is gone for good, check the configuration. Then end the alarm: quorate cluster \
+         accept-lone-start"
+    );
+    Some(Major.alarm("lone-start", &state.node_name, cause, remedy))
 }
 
 fn member<'a>(state: &'a ClusterState, name: &str) -> Option<&'a MemberState> {

@@ -80,6 +80,9 @@ pub(crate) fn active_card(obstacle: Option<FailoverObstacle>) -> PairState {
         fence_failure: None,
         fence_survivor: None,
         is_split: false,
+        awaits_partner: false,
+        absence_failure: None,
+        started_without: None,
         fences_succeeded: 0,
         fences_failed: 0,
     }

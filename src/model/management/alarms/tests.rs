@@ -149,6 +149,10 @@ fn of_pairs() -> Vec<Situation> {
     let no_vote = active_card(Some(FailoverObstacle::NoVote("n2".into())));
     let no_fence = active_card(Some(FailoverObstacle::NoFence("n2".into())));
     let survived = PairState { fence_survivor: Some("n2".into()), ..active_card(None) };
+    let lone = PairState { started_without: Some("n2".into()), ..active_card(None) };
+    let patient = PairState { awaits_partner: true, ..waiting() };
+    let checked = PairState { absence_failure: Some("SECRET".into()), ..waiting() };
+    let without_leader = |pair| ClusterState { leader: None, ..with(silent("n2"), pair) };
     let split = PairState { is_split: true, ..active_card(Some(FailoverObstacle::Split)) };
 
     vec![
@@ -156,6 +160,9 @@ fn of_pairs() -> Vec<Situation> {
         ("a card that goes on alone", with(learner(silent("n2")), alone())),
         ("a card that is about to fence", with(silent("n2"), armed)),
         ("a fence that has failed", with(silent("n2"), failed)),
+        ("a card that has started alone", with(member("n2"), lone)),
+        ("an only voter that waits for its partner", without_leader(patient)),
+        ("a partner that is not absent", without_leader(checked)),
         ("a partner that catches up", with(learner(member("n2")), no_vote)),
         ("a partner without a fence", with(member("n2"), no_fence)),
         ("a partner that has survived", with(member("n2"), survived)),
@@ -188,6 +195,10 @@ fn applications() -> Vec<ApplicationState> {
         repairs,
         ..application(name, false, ApplicationPresence::Present)
     };
+    let on_trial = |name, is_required| ApplicationState {
+        trial: Some("/a:b may replace /a:c".to_owned()),
+        ..application(name, is_required, ApplicationPresence::Present)
+    };
     let missed = UnappliedPath {
         path: "/port[name='SECRET']".to_owned(),
         change: UnappliedChange::Delete,
@@ -212,6 +223,9 @@ fn applications() -> Vec<ApplicationState> {
         failed("i", Repairs::OnDemand),
         failed("j", Repairs::Never),
         ApplicationState { unapplied: vec![missed], ..present },
+        on_trial("l", true),
+        on_trial("m", false),
+        application("n", true, ApplicationPresence::Standby),
     ]
 }
 

@@ -51,6 +51,7 @@ pub trait ClusterInput: OperationInput {
             "set-role" => self.set_role()?,
             "set-read-only" => self.set_read_only()?,
             "set-host-keys" => self.set_host_keys()?,
+            "accept-lone-start" => self.without_parameters(ClusterRequest::AcceptLoneStart)?,
             "test-fence" => self.without_parameters(ClusterRequest::TestFence)?,
             "replace-cookie-key" => self.without_parameters(ClusterRequest::ReplaceCookieKey)?,
             "end-logins" => self.end_logins()?,
@@ -334,10 +335,7 @@ pub trait ClusterInput: OperationInput {
 
     fn cluster_name(&mut self, leaf: &str) -> Result<String, Self::Fault> {
         let name = self.chars(leaf, 1..=NODE_NAME_BYTES_MAX)?;
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-        let has_valid_start =
-            name.bytes().next().is_some_and(|first| first.is_ascii_alphanumeric());
-        if has_valid_start && name.bytes().all(fits) {
+        if is_cluster_name(&name) {
             return Ok(name);
         }
         let message = format!(
@@ -392,4 +390,11 @@ fn is_peer_address(address: &str) -> bool {
     };
     let digits = port.bytes().all(|byte| byte.is_ascii_digit());
     is_host && digits && port.parse::<u16>().is_ok_and(|port| port > 0)
+}
+
+/// Returns whether a cluster can have this name.
+pub fn is_cluster_name(name: &str) -> bool {
+    let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
+    let has_valid_start = name.bytes().next().is_some_and(|first| first.is_ascii_alphanumeric());
+    has_valid_start && name.len() <= NODE_NAME_BYTES_MAX && name.bytes().all(fits)
 }

@@ -59,9 +59,11 @@ pub(super) fn application(entry: &mut Grow<'_>, state: &ApplicationState) {
         ApplicationPresence::Present => "present",
         ApplicationPresence::Late => "late",
         ApplicationPresence::Linked => "linked",
+        ApplicationPresence::Standby => "standby",
     };
     entry.leaf("name", &state.name).leaf("required", state.is_required.to_string());
     entry.leaf("presence", presence).leaf("since", state.since.date_and_time());
+    entry.leaf_if("proven", state.is_proven.then_some(""));
     entry.leaf_if("process", state.process.map(|process| process.to_string()));
     entry.leaf_if("account", state.account.as_deref());
     entry.leaf("revisions-behind", state.revisions_behind.to_string());

@@ -58,7 +58,8 @@ impl Cluster {
             | Hook::Decided { .. }
             | Hook::Voting
             | Hook::Late { .. }
-            | Hook::Refused => None,
+            | Hook::Refused
+            | Hook::Role(_) => None,
         };
         hooks.into_iter().filter_map(describe).collect()
     }

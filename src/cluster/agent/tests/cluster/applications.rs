@@ -57,6 +57,8 @@ impl Cluster {
             validates: false,
             prepares: true,
             rewrites: false,
+            is_active_only: false,
+            is_on_trial: false,
         }
     }
 
@@ -136,7 +138,7 @@ impl Cluster {
                 Hook::Decided { .. } => "decided".to_owned(),
                 Hook::Voting => "voting".to_owned(),
                 Hook::Late { .. } => "late".to_owned(),
-                Hook::Refused => continue,
+                Hook::Refused | Hook::Role(_) => continue,
                 other @ (Hook::Start { .. } | Hook::Rewrite { .. } | Hook::Commit { .. }) => {
                     panic!("an application got {other:?}")
                 }

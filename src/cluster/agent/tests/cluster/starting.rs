@@ -31,6 +31,7 @@ impl Cluster {
             Hook::Voting => "voting",
             Hook::Late { .. } => "late",
             Hook::Refused => "refused",
+            Hook::Role(_) => "role",
         };
         self.nodes.get_mut(&2).unwrap().hooks.drain(..).map(name).collect()
     }

@@ -1,0 +1,142 @@
+//! A card whose partner does not come after a start (PROTOCOL P10).
+
+use crate::agent::context::{Context, Phase};
+use crate::agent::pair::fence::Fence;
+use crate::agent::pair::{Pairing, other_member};
+use crate::agent::peers::Peers;
+use crate::agent::split::state_after_log;
+use crate::limits::{ABSENCE_CHECK_PAUSE_MS, KEEPALIVE_MS, TAKEOVER_WAIT_MS};
+use crate::logging;
+use crate::rules::Rule;
+use quorate_model::attend::fence::{AbsenceReport, FenceOrder, PartnerProgram};
+use quorate_model::base::ids::{Incarnation, Revision};
+use quorate_model::base::time::Timestamp;
+use smol_str::SmolStr;
+
+/// The wait of this card for its partner, and the checks after it.
+#[derive(Debug, Default)]
+pub(super) struct LoneStart {
+    /// `None` while `quorate attend` is not connected, or has no absence check.
+    wait_ms: Option<u64>,
+    /// Until then, or until it meets its partner, this card does not stand for election.
+    rests_until: Option<Timestamp>,
+    pub(super) check: Fence,
+    check_at: Timestamp,
+}
+
+impl LoneStart {
+    /// Takes the result out of a report. Returns the order, if it is still open.
+    pub(super) fn follow(&mut self, report: Option<&AbsenceReport>) -> Option<FenceOrder> {
+        self.wait_ms = report.map(|report| report.wait_ms);
+        self.check.follow(report.map(|report| &report.check))
+    }
+}
+
+impl Pairing {
+    /// Begins the wait of a card that may have been the only voter.
+    pub(in crate::agent) fn begin_wait(&mut self, context: &Context) {
+        let wait_ms = context.parameters.seeds.partner_wait_ms;
+        self.lone_start.rests_until = wait_ms.map(|ms| context.now.monotonic.plus_ms(ms));
+    }
+
+    /// Returns whether this card must not lead yet, because its partner may have started alone.
+    pub(in crate::agent) fn awaits_partner(&self) -> bool {
+        self.lone_start.rests_until.is_some()
+    }
+
+    /// Returns whether this card has an absence check, as far as it knows.
+    pub(in crate::agent) fn may_start_alone(&self, context: &Context) -> bool {
+        self.lone_start.wait_ms.or(context.parameters.seeds.partner_wait_ms).is_some()
+    }
+
+    /// Returns when a card without other members, which has no ticks, must look again.
+    pub(in crate::agent) fn wait_due(&self, now: Timestamp) -> Option<Timestamp> {
+        self.lone_start.rests_until.map(|_| now.plus_ms(KEEPALIVE_MS))
+    }
+
+    /// Ends the wait when that is due. Returns whether it has just ended.
+    pub(in crate::agent) fn end_wait(&mut self, context: &Context, peers: &Peers) -> bool {
+        let now = context.now.monotonic;
+        let has_met = !peers.connected().is_empty() || context.facts.foreign.are_near(now);
+        self.lone_start.rests_until.take_if(|end| has_met || now >= *end).is_some()
+    }
+
+    /// Runs the absence check when it is due. Returns the name of the partner once it has succeeded.
+    pub(in crate::agent) fn poll_absence(
+        &mut self,
+        context: &mut Context,
+        peers: &Peers,
+    ) -> Option<SmolStr> {
+        let now = context.now.monotonic;
+        if other_member(context).is_some_and(|partner| has_started(context, partner)) {
+            context.parameters.seeds.started_without = None;
+        }
+
+        let Some(partner) = self.absent_partner(context, peers) else {
+            self.lone_start.check.cancel();
+            self.lone_start.check.failure = None;
+            return None;
+        };
+
+        let name = SmolStr::new(context.state.name_of(partner));
+        let LoneStart { check, check_at, .. } = &mut self.lone_start;
+        let last_failure = check.failure.clone();
+        match check.take_outcome(now) {
+            Some(Err(why)) if context.rules.hold(Rule::AbsenceIsProved) => {
+                *check_at = now.plus_ms(ABSENCE_CHECK_PAUSE_MS);
+                if last_failure.as_ref() != Some(&why) {
+                    let (partner, reason) = (name.as_str(), why.as_str());
+                    logging::warn!(
+                        partner,
+                        reason,
+                        "the partner may be there, so this card goes on waiting"
+                    );
+                }
+            }
+            Some(Ok(()) | Err(_)) => return Some(name),
+            None if check.is_free() && now >= *check_at => {
+                *check_at = now.plus_ms(ABSENCE_CHECK_PAUSE_MS);
+                if has_caught_up(context) || !context.rules.hold(Rule::LaggardWaits) {
+                    check.order(context, partner, PartnerProgram::AbsenceCheck);
+                }
+            }
+            None => {}
+        }
+        None
+    }
+
+    /// Returns the partner, if this card has waited for it in vain, and cannot go on by other means.
+    fn absent_partner(&self, context: &Context, peers: &Peers) -> Option<Incarnation> {
+        let now = context.now.monotonic;
+        let wait_ms = self.lone_start.wait_ms?.max(TAKEOVER_WAIT_MS);
+        let partner = self.partner_in_pair(context)?;
+
+        let has_sign_of_life = peers.reaches(context, partner)
+            || context.facts.refusal_of(partner, now).is_some()
+            || context.facts.foreign.are_near(now);
+        let is_stranded = context.leaderless_ms() >= wait_ms
+            && !context.node.is_only_voter()
+            && !self.may_go_alone(context);
+        let is_able = context.takes_part() && Self::is_sound(context) && !self.stops;
+        (is_stranded && is_able && !has_sign_of_life).then_some(partner)
+    }
+}
+
+fn has_started(context: &Context, member: Incarnation) -> bool {
+    context.state.member(member).is_some_and(|it| !it.has_not_started())
+}
+
+/// Returns false if this card is empty, was quarantined, or knows that it lacks changes. A card that returns
+/// gets its `NodeDown` first, and its `NodeUp` after all that it has missed.
+fn has_caught_up(context: &Context) -> bool {
+    let is_syncing = context.phase == Phase::Recovering && context.facts.last_leader.is_some();
+    if is_syncing || context.parameters.was_quarantined {
+        return false;
+    }
+
+    let last = state_after_log(context);
+    let state = last.as_ref().unwrap_or(&context.state);
+    let own = state.member(context.parameters.incarnation);
+    state.revision != Revision(0)
+        && own.is_some_and(|it| it.up && !it.has_not_started() && !it.role.stays_learner)
+}

@@ -1,0 +1,81 @@
+//! Decides whether this member is active (PROTOCOL AO1).
+
+use super::address::{address_permit_ms, is_barred};
+use crate::agent::context::Context;
+use crate::agent::pair::Pairing;
+use crate::agent::peers::Peers;
+use crate::limits::ATTEND_REPORT_MS;
+use quorate_model::base::ids::Term;
+use quorate_model::base::time::Timestamp;
+
+/// The end of a permit that no other member can contest.
+const FOREVER: Timestamp = Timestamp(u64::MAX);
+
+/// A time in which this member is active, and no other member has been.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::agent) struct Tenure {
+    pub(in crate::agent) number: u64,
+    pub(in crate::agent) since: Timestamp,
+    pub(in crate::agent) term: Term,
+    /// The end of the last permit. After it, the hooks pause.
+    pub(in crate::agent) until: Timestamp,
+}
+
+/// The present tenure of this member, if it has one.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct Tenures {
+    pub(in crate::agent) present: Option<Tenure>,
+    count: u64,
+    /// A request for a permit can send questions to the voters, so they are spaced out.
+    ask_at: Timestamp,
+}
+
+impl Peers {
+    /// Begins, extends or ends the tenure, and returns it.
+    pub(in crate::agent) fn renew_tenure(
+        &mut self,
+        context: &mut Context,
+        pair: &Pairing,
+    ) -> Option<Tenure> {
+        let (now, term) = (context.now.monotonic, context.node.term());
+        let earlier = self.tenures.present;
+
+        self.tenures.present = match (self.permit_end(context, pair), earlier) {
+            // The active card of a pair keeps its permit while its fence raises the term (VA7).
+            (Some(until), Some(tenure)) if tenure.term == term || now < tenure.until => {
+                Some(Tenure { term, until, ..tenure })
+            }
+            (Some(until), _) => {
+                self.tenures.count = self.tenures.count.saturating_add(1);
+                Some(Tenure { number: self.tenures.count, since: now, term, until })
+            }
+            (None, _) => earlier.filter(|tenure| {
+                context.leading_term() == Some(tenure.term) && !is_barred(context, self, pair)
+            }),
+        };
+
+        let number = |tenure: Option<Tenure>| tenure.map(|it| it.number);
+        context.view_is_stale |= number(earlier) != number(self.tenures.present);
+        self.tenures.present
+    }
+
+    fn permit_end(&mut self, context: &mut Context, pair: &Pairing) -> Option<Timestamp> {
+        let now = context.now.monotonic;
+        if self.alone && !context.parameters.listens {
+            return Some(FOREVER);
+        }
+
+        let awaits_seeds =
+            context.parameters.seeds.are_awaited(&context.state, &context.node.conf_state());
+        if awaits_seeds || self.tenures.present.is_none() && now < self.tenures.ask_at {
+            return None;
+        }
+        self.tenures.ask_at = now.plus_ms(ATTEND_REPORT_MS);
+
+        match address_permit_ms(context, self, pair) {
+            0 => None,
+            _ if self.alone => Some(FOREVER),
+            permit_ms => Some(now.plus_ms(permit_ms)),
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Finds out whether a hook of an active-only application may still run on another member (PROTOCOL AO3, AO4).
+
+use crate::agent::context::Context;
+use crate::agent::effects::ToPeer;
+use crate::agent::peers::Peers;
+use crate::level::DEVICE_HEALTH;
+use crate::limits::LINKS_REPORT_MS;
+use crate::replication::activity::{ActivityReport, Hooks};
+use crate::replication::message::PeerMessage;
+use quorate_model::base::ids::Incarnation;
+use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
+use quorate_model::base::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The reports of the members about their hooks.
+#[derive(Debug, Default)]
+pub(in crate::agent) struct Turns {
+    own: ActivityReport,
+    told: BTreeSet<Incarnation>,
+    told_at: Timestamp,
+    /// They are kept while their member is away, because its applications can outlast its agent.
+    others: BTreeMap<Incarnation, HeardReport>,
+    /// The applications whose hooks have come to rest on another member since the last look.
+    rested: BTreeSet<String>,
+    /// The boot of the partner that the fence has ended. Its connection may still look open.
+    fenced: Option<(Incarnation, u64)>,
+}
+
+#[derive(Debug, Default)]
+struct HeardReport {
+    report: ActivityReport,
+    at: Timestamp,
+    /// The applications whose hooks may have run, and have not been reported at rest since.
+    unsettled: BTreeSet<String>,
+}
+
+impl Turns {
+    /// Returns whether no member has reported anything.
+    pub(in crate::agent) fn is_unused(&self) -> bool {
+        self.others.is_empty()
+    }
+
+    /// Returns whether an application with this name is active only on another member.
+    pub(in crate::agent) fn is_active_only(&self, name: &str) -> bool {
+        self.others.values().any(|it| it.report.hooks.contains_key(name))
+    }
+
+    pub(in crate::agent) fn heard(
+        &mut self,
+        context: &mut Context,
+        from: Incarnation,
+        report: ActivityReport,
+    ) {
+        let heard = self.others.entry(from).or_default();
+        if report.serial < heard.report.serial {
+            return;
+        }
+
+        for (name, hooks) in &report.hooks {
+            if *hooks == Hooks::MayRun {
+                heard.unsettled.insert(name.clone());
+            } else {
+                self.rested.extend(heard.unsettled.take(name));
+            }
+        }
+
+        context.view_is_stale |= !heard.report.hooks.keys().eq(report.hooks.keys());
+        heard.report = report;
+        heard.at = context.now.monotonic;
+    }
+}
+
+impl Peers {
+    /// Notes that the fence has ended all hooks of the partner.
+    pub(in crate::agent) fn end_hooks_of(&mut self, partner: Incarnation) {
+        self.turns.fenced = self.boots.get(&partner).map(|boot| (partner, *boot));
+        if let Some(heard) = self.turns.others.get_mut(&partner) {
+            heard.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
+            self.turns.rested.append(&mut heard.unsettled);
+        }
+    }
+
+    /// Returns the applications whose hooks have ended on another member since the last call. A member
+    /// that has left during its last hook never says so, and counts as at rest after a while.
+    pub(in crate::agent) fn take_rested(&mut self, now: Timestamp) -> BTreeSet<String> {
+        let Turns { others, rested, .. } = &mut self.turns;
+        for (member, heard) in others {
+            let has_left = !self.connected.contains(member) && !heard.report.is_active;
+            if has_left && now.ms_since(heard.at) >= PARTICIPANT_DEADLINE_MS {
+                heard.report.hooks.values_mut().for_each(|hooks| *hooks = Hooks::Rest);
+                rested.append(&mut heard.unsettled);
+            }
+        }
+        std::mem::take(rested)
+    }
+
+    /// Returns whether this leader must wait before an application begins. A member that has vanished
+    /// while it was active has crashed, so nobody waits for it.
+    pub(in crate::agent) fn may_run_elsewhere(
+        &self,
+        context: &Context,
+        name: &str,
+        deadline_ms: u64,
+    ) -> bool {
+        let has_open_hook = |(member, heard): (&Incarnation, &HeardReport)| {
+            let has_just_left =
+                !heard.report.is_active && context.now.monotonic.ms_since(heard.at) < deadline_ms;
+            heard.report.hooks.get(name) == Some(&Hooks::MayRun)
+                && (self.connected.contains(member) || has_just_left)
+        };
+        let is_unheard = |member: &Incarnation| {
+            let heard = self.turns.others.get(member);
+            let is_fenced = self.turns.fenced.is_some_and(|(fenced, boot)| {
+                fenced == *member && self.boots.get(member) == Some(&boot)
+            });
+            may_have_led_last(context, *member)
+                && !is_fenced
+                && heard.is_none_or(|it| it.report.term < context.node.term())
+        };
+
+        self.turns.others.iter().any(has_open_hook) || self.connected.iter().any(is_unheard)
+    }
+
+    /// Sends the report of this member to those that may not know it.
+    pub(in crate::agent) fn report_hooks(
+        &mut self,
+        context: &mut Context,
+        hooks: BTreeMap<String, Hooks>,
+    ) {
+        let (now, term) = (context.now.monotonic, context.node.term());
+        let is_active = self.tenures.present.is_some();
+        let repeats = now.ms_since(self.turns.told_at) >= LINKS_REPORT_MS
+            && self.may_repeat(context, self.turns.told_at);
+        let able = self.with_offers(&context.state).filter(|(_, level)| *level >= DEVICE_HEALTH);
+        let receivers = BTreeSet::from_iter(able.map(|(member, _)| member));
+
+        let turns = &mut self.turns;
+        let report = ActivityReport { serial: turns.own.serial, term, is_active, hooks };
+        if report != turns.own || repeats {
+            turns.own = report;
+            turns.own.serial.advance(context.parameters.boot.counter);
+            turns.told.clear();
+            turns.told_at = now;
+        }
+
+        for to in receivers.difference(&turns.told).copied() {
+            let message = PeerMessage::Activity(turns.own.clone());
+            context.effects.sends.push(ToPeer { to, message });
+        }
+        turns.told = receivers;
+        turns.others.retain(|member, _| {
+            context.state.member(*member).is_some() || member.0 >= context.state.next_incarnation
+        });
+    }
+}
+
+/// Returns whether another member may have been the last leader before this one.
+fn may_have_led_last(context: &Context, member: Incarnation) -> bool {
+    let predecessor = context.facts.predecessor;
+    let has_missed_terms =
+        predecessor.is_none_or(|(term, _)| term.0.saturating_add(1) < context.node.term().0);
+    let may_lead =
+        context.node.conf_state().voters.contains(&member) && !context.is_witness(member);
+
+    predecessor.is_some_and(|(_, leader)| leader == member) || has_missed_terms && may_lead
+}

@@ -1,0 +1,25 @@
+//! The message with which members take turns at shared hardware (PROTOCOL AO).
+
+use super::shared::Serial;
+use quorate_model::base::ids::Term;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The word of a member about its active-only applications.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActivityReport {
+    pub(crate) serial: Serial,
+    /// The sender is not active for any earlier term.
+    pub(crate) term: Term,
+    pub(crate) is_active: bool,
+    /// Those that have attached in this boot, by their names.
+    pub(crate) hooks: BTreeMap<String, Hooks>,
+}
+
+/// The hooks of one application.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Hooks {
+    MayRun,
+    /// None runs, and none begins unless the member becomes active.
+    Rest,
+}

@@ -1,0 +1,77 @@
+//! Tells an active-only application its role (PROTOCOL AO).
+
+use super::record::ApplicationRecord;
+use crate::application::delivery::{Role, ShownRole};
+use crate::application::message::{self, ResponsePiece};
+use crate::device::link::{ApplicationLink, Disconnected};
+use crate::runtime::clock;
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+/// The longest wait for the end of a permit, so that the timer cannot overflow.
+const PERMIT_LOOK_MS: u64 = 3_600_000;
+
+/// Sends the notification `role` on one connection. An ordinary application has no role, and gets none.
+pub(super) struct RoleTeller<'a> {
+    record: &'a ApplicationRecord,
+    link: &'a ApplicationLink,
+    /// The parameters of the last notification. The lock keeps the notifications in order.
+    told: Mutex<String>,
+}
+
+impl<'a> RoleTeller<'a> {
+    pub(super) fn new(record: &'a ApplicationRecord, link: &'a ApplicationLink) -> Self {
+        Self { record, link, told: Mutex::default() }
+    }
+
+    /// Sends each change at once, also while a hook runs. A permit ends without the agent's thread, which may hang.
+    pub(super) async fn run(&self) -> Result<Infallible, Disconnected> {
+        loop {
+            let until = self.tell().await?.and_then(|shown| shown.until);
+            let rest_ms = until.map_or(u64::MAX, |until| until.ms_since(clock::now()));
+            let rest = Duration::from_millis(rest_ms.clamp(1, PERMIT_LOOK_MS));
+            timeout(rest, self.record.role.notified()).await.unwrap_or_default();
+        }
+    }
+
+    /// Sends the role if it has changed, and returns it.
+    pub(super) async fn tell(&self) -> Result<Option<ShownRole>, Disconnected> {
+        let mut told = self.told.lock().await;
+        let Some(shown) = self.record.with(|delivery, now| delivery.role(now)) else {
+            return Ok(None);
+        };
+
+        let params = format!("{{{}\"role\":\"{}\"}}", office(shown), shown.role.name());
+        if *told != params {
+            self.link.send(message::notification("role", &params)).await?;
+            *told = params;
+        }
+        Ok(Some(shown))
+    }
+
+    /// Waits until the application has handled all that it has got. Returns whether it is standby.
+    pub(super) async fn sync(&self) -> Result<bool, Disconnected> {
+        self.tell().await?;
+
+        let mut asking = self.link.ask("sync", "{}".to_owned());
+        loop {
+            match asking.next().await {
+                ResponsePiece::Part(_) => {}
+                ResponsePiece::Done(_) | ResponsePiece::Failed(_) => return Ok(self.is_standby()),
+                ResponsePiece::Gone => return Err(Disconnected),
+            }
+        }
+    }
+
+    pub(super) fn is_standby(&self) -> bool {
+        let shown = self.record.with(|delivery, now| delivery.role(now));
+        shown.is_some_and(|shown| shown.role == Role::Standby)
+    }
+}
+
+/// Returns the members with which hardware can refuse an earlier leader.
+pub(super) fn office(ShownRole { lineage, term, .. }: ShownRole) -> String {
+    format!("\"lineage\":\"{:032x}\",\"term\":{},", lineage.0, term.0)
+}

@@ -1,0 +1,76 @@
+//! Lets an ok wait for the active-only applications, on whichever member becomes active (PROTOCOL AO6).
+
+use super::members::{Question, Standing};
+use crate::device::delivery::receipts::Laggard;
+use crate::limits::{ACTIVE_AGAIN_MS, OUTCOME_REPORT_MS};
+use crate::service::SessionService;
+use quorate_model::management::view::View;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// The deadlines of the active-only applications with `wait`, by their names.
+pub(super) type AwaitedActiveOnly = BTreeMap<String, u64>;
+
+impl SessionService {
+    /// Returns those of all members. A single node has no other member to wait for.
+    pub(super) fn awaited_active_only(&self) -> AwaitedActiveOnly {
+        let view = self.agent.view();
+        if view.leads && view.leader_term.is_none() {
+            return AwaitedActiveOnly::new();
+        }
+
+        let mut all = self.applications.awaited_active_only();
+        if view.has_member_applications {
+            let others = view.cluster.member_applications.iter();
+            all.extend(others.filter_map(|(_, it)| Some((it.name.clone(), it.active_wait_ms?))));
+        }
+        all
+    }
+
+    /// Asks the leader, and the next one if the leadership moves meanwhile. Returns its name and its laggards.
+    pub(super) async fn laggards_of_active(
+        &self,
+        question: &Question,
+        awaited: &AwaitedActiveOnly,
+        began: Instant,
+    ) -> (String, Vec<Laggard>) {
+        let wait = Duration::from_millis(awaited.values().copied().max().unwrap_or_default());
+        let last_answer = began + wait + Duration::from_millis(OUTCOME_REPORT_MS);
+        loop {
+            let view = self.agent.view();
+            let leader = view.leader_term.and_then(|_| view.cluster.leader.clone());
+            let has_moved = |new: &View| (new.leader_term != view.leader_term).then_some(());
+
+            // A question that comes after the deadline still gets the time for its way.
+            let until = last_answer.max(Instant::now() + Duration::from_millis(OUTCOME_REPORT_MS));
+            if let Some(leader) = &leader {
+                let answer = tokio::select! {
+                    biased;
+                    answer = timeout_at(until, self.standing_of(leader, question)) => answer.ok().flatten(),
+                    Some(()) = self.agent.seen(until - Instant::now(), has_moved) => None,
+                };
+                if let Some(Standing { mut laggards, is_standby: false, .. }) = answer {
+                    laggards.retain(|it| awaited.contains_key(&it.application));
+                    return (leader.clone(), laggards);
+                }
+            }
+
+            if began.elapsed() >= wait {
+                let reason = || Some("no active member has answered".to_owned());
+                let silent =
+                    |name: &String| Laggard { application: name.clone(), reason: reason() };
+                let member = leader.unwrap_or_else(|| view.cluster.node_name.clone());
+                return (member, awaited.keys().map(silent).collect());
+            }
+            self.agent.seen(Duration::from_millis(ACTIVE_AGAIN_MS), has_moved).await;
+        }
+    }
+
+    async fn standing_of(&self, member: &str, question: &Question) -> Option<Standing> {
+        if self.cluster().node_name == member {
+            return Some(self.own_standing(question.clone()).await);
+        }
+        self.ask_without_turn(member, question).await.ok()
+    }
+}

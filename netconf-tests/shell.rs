@@ -5,6 +5,7 @@ mod entries;
 mod files;
 mod hints;
 mod limits;
+mod offers;
 mod own_commands;
 mod pasted_values;
 mod product;

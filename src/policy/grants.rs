@@ -9,14 +9,17 @@ use quorate_model::management::access::operation_node;
 use quorate_model::management::operational::cluster::MODULE;
 use quorate_model::nacm::configuration::Nacm;
 use quorate_model::nacm::grants::is_granted_by_name;
-use quorate_model::yang::schema::Schema;
+use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::Tree;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The operation that returns to an earlier revision.
 pub(crate) const ROLLBACK: &str = "rollback-to-revision";
 /// The operation that shows the changes of an earlier revision.
 pub(crate) const GET_CHANGES: &str = "get-changes";
+/// The operation that needs no grant, because every client can lose a reply.
+const GET_OUTCOME: &str = "get-outcome";
 
 /// The facts from which the grants of one user follow.
 pub(crate) struct Grants {
@@ -45,6 +48,21 @@ impl Grants {
             return Ok(ROLLBACK);
         }
         Ok(GET_CHANGES)
+    }
+
+    /// Returns the operations of the cluster that are not granted.
+    pub(crate) fn lacking(&self, steps: &Steps<'_>) -> Result<BTreeSet<NodeId>, Stopped> {
+        let mut lacking = BTreeSet::new();
+        let rpcs = self.schema.names.rpcs.iter();
+        for rpc in rpcs.filter(|rpc| *self.schema.module_of(**rpc).name == *MODULE) {
+            let needed = match &*self.schema.node(*rpc).name {
+                GET_OUTCOME => continue,
+                GET_CHANGES => self.operation_for_history(steps)?,
+                name => name,
+            };
+            lacking.extend((!self.include(needed, steps)?).then_some(*rpc));
+        }
+        Ok(lacking)
     }
 
     fn has_rule_naming(&self, operation: &str, steps: &Steps<'_>) -> Result<bool, Stopped> {

@@ -8,6 +8,8 @@ use quorate_model::management::error::RequestError;
 use quorate_model::management::operational::cluster::MODULE;
 use quorate_model::management::request::ClusterRequest;
 use quorate_model::management::view::View;
+use quorate_model::yang::schema::NodeId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl ClientSession {
@@ -48,6 +50,18 @@ impl ClientSession {
         let grants = self.grants(view);
         let operation = self.compute(move |_, steps| grants.operation_for_history(steps)).await;
         Box::pin(self.authorize_granted(view, operation)).await
+    }
+
+    /// Returns the operations that are not offered to this user, because the present rules refuse them.
+    pub(crate) async fn forbidden_operations(&self) -> BTreeSet<NodeId> {
+        let rights = self.current_rights().await;
+        let grants = self.grants(&self.service.agent.view());
+        self.compute(move |_, steps| {
+            let mut forbidden = grants.lacking(steps)?;
+            forbidden.extend(rights.iter().flat_map(|rights| rights.forbidden_operations()));
+            Ok(forbidden)
+        })
+        .await
     }
 
     async fn authorize_granted(

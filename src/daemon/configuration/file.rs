@@ -239,6 +239,7 @@ pub(super) struct ClusterTable {
     pub(super) contacts: Vec<HostPort>,
     pub(super) seeds: Option<Vec<HostPort>>,
     pub(super) secret_file: Option<PathBuf>,
+    pub(super) cluster_name: Option<String>,
     pub(super) pair: Option<bool>,
     pub(super) learner_timeout_s: Option<Bounded<0, DAY_S>>,
     pub(super) leads: Option<bool>,

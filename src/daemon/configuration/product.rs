@@ -4,7 +4,8 @@ use super::Settings;
 use crate::limits::LOGO_BYTES_MAX;
 use crate::service::product::{Logo, Product};
 use anyhow::{Context, anyhow, bail, ensure};
-use quorate_model::yang::schema::Schema;
+use quorate_model::yang::path_text::parse_schema_path;
+use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
 use quorate_protocols::shell::own_commands::OwnCommands;
 use serde::Deserialize;
 use std::fs::File;
@@ -20,11 +21,12 @@ pub(super) struct ProductSettings {
 
 /// The table `[product]`.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct ProductTable {
     name: Option<String>,
     version: Option<String>,
     pub(super) logo: Option<PathBuf>,
+    host_name_path: Option<String>,
 }
 
 /// One `[[commands]]` table.
@@ -76,8 +78,29 @@ impl Settings {
                 Err(problem) => problems.push(problem),
             }
         }
+        if let Some(path) = &table.host_name_path {
+            match single_leaf(schema, path)
+                .with_context(|| format!("product.host-name-path {path}"))
+            {
+                Ok(leaf) => product.host_name = Some(leaf),
+                Err(problem) => problems.push(problem),
+            }
+        }
         (product, problems)
     }
+}
+
+fn single_leaf(schema: &Schema, path: &str) -> anyhow::Result<NodeId> {
+    let nodes = parse_schema_path(schema, path).unwrap_or_default();
+    let id = *nodes.last().context("the models have no such node")?;
+    let node = schema.node(id);
+    ensure!(
+        node.config && matches!(node.kind, NodeKind::Leaf(_)),
+        "it is no leaf of the configuration"
+    );
+    ensure!(schema.ancestors(id).all(|it| schema.node(it).elements().is_none()), "it is in a list");
+    ensure!(!schema.is_shown_on_request(id), "it is a secret");
+    Ok(id)
 }
 
 fn read_logo(path: &Path) -> anyhow::Result<Logo> {

@@ -7,6 +7,7 @@ use crate::peer::seeds::ClusterSecret;
 use crate::runtime::host::has_dual_stack;
 use anyhow::Context;
 use quorate_model::base::limits::MEMBERS_MAX;
+use quorate_model::management::input::cluster::is_cluster_name;
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
@@ -17,6 +18,7 @@ pub(crate) struct SeedSettings {
     // Invariant: not empty.
     pub(crate) addresses: Vec<String>,
     secret_file: PathBuf,
+    pub(crate) cluster_name: Option<String>,
     /// 0 means never.
     pub(crate) learner_timeout_s: u64,
     /// True if the two seeds are control cards, either of which goes on without the other.
@@ -44,11 +46,15 @@ impl SeedSettings {
                 "cluster.seeds: list at most {MEMBERS_MAX} addresses, each of them once"
             ));
         }
+        if let Some(name) = &file.cluster_name {
+            check_cluster_name(name, &addresses)?;
+        }
         let learner_timeout_s =
             file.learner_timeout_s.as_ref().map_or(LEARNER_TIMEOUT_S, |s| s.get());
         Ok(secret_file.map(|secret_file| Self {
             addresses,
             secret_file,
+            cluster_name: file.cluster_name.clone(),
             learner_timeout_s,
             is_pair,
         }))
@@ -82,6 +88,17 @@ impl SeedSettings {
         );
         Ok(ClusterSecret(fingerprint(text.as_bytes())))
     }
+}
+
+fn check_cluster_name(name: &str, seeds: &[String]) -> Result<(), String> {
+    let fault = if seeds.is_empty() {
+        "it needs seeds. Without them, `quorate cluster init` names the cluster"
+    } else if !is_cluster_name(name) {
+        "it must begin with a letter or digit, be short, and contain only letters, digits, '.', '_' and '-'"
+    } else {
+        return Ok(());
+    };
+    Err(format!("cluster.cluster-name: {fault}"))
 }
 
 /// Refuses the settings with which one card could not go on without the other.

@@ -102,7 +102,7 @@ fn all_keys() -> BTreeSet<String> {
     KEYS.split_whitespace()
         .chain(["yang-library", "streams.name", "streams.description", "streams.notifications"])
         .chain(["commands.words", "commands.help", "commands.run"])
-        .chain(["product.name", "product.version", "product.logo"])
+        .chain(["product.name", "product.version", "product.logo", "product.host-name-path"])
         .chain(["mounts.module", "mounts.label", "mounts.modules", "mounts.parent-references"])
         .chain(ssh_keys(&ssh))
         .chain(application_keys(&applications))
@@ -183,7 +183,7 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8]
     ]
 }
 
-fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 17] {
+fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 18] {
     let file::ClusterTable {
         node_name: _,
         site: _,
@@ -192,6 +192,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 17] {
         contacts: _,
         seeds: _,
         secret_file: _,
+        cluster_name: _,
         pair: _,
         learner_timeout_s: _,
         leads: _,
@@ -211,6 +212,7 @@ fn cluster_keys(cluster: &file::ClusterTable) -> [&'static str; 17] {
         "cluster.contacts",
         "cluster.seeds",
         "cluster.secret-file",
+        "cluster.cluster-name",
         "cluster.pair",
         "cluster.learner-timeout-s",
         "cluster.leads",

@@ -321,7 +321,8 @@ pub(super) fn parameters(
     init: Option<&InitCommand>,
 ) -> anyhow::Result<SeedParameters> {
     let Some(seeds) = &settings.cluster.seeds else { return Ok(SeedParameters::default()) };
-    let name = init.map_or(CLUSTER_NAME, |init| init.name.as_str());
+    let default_name = seeds.cluster_name.as_deref().unwrap_or(CLUSTER_NAME);
+    let name = init.map_or(default_name, |init| init.name.as_str());
     let timing = Timing::new(settings.cluster.round_trip_ms);
     let authority = matches!(proof, Proof::Key(_)).then(|| authority::create(name)).transpose()?;
     Ok(SeedParameters {

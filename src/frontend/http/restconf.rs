@@ -10,7 +10,7 @@ use quorate_model::management::read::{Read, ReadOutput, SchemaFormat};
 use quorate_model::yang::schema::NodeId;
 use quorate_protocols::restconf::ROOT;
 use quorate_protocols::restconf::api::api_body;
-use quorate_protocols::restconf::describe::{describe, operations, search};
+use quorate_protocols::restconf::describe::{describe, operations, search, session};
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
 use quorate_protocols::restconf::query::Query;
@@ -113,12 +113,19 @@ impl Exchange<'_> {
     ) -> Result<HttpReply, HttpFault> {
         let words = query.text("search");
         let wants_operations = query.flag("operations")?;
+        let wants_session = query.flag("session")?;
         query.finish()?;
 
+        let forbidden = match wants_operations || wants_session {
+            true => Box::pin(self.session.forbidden_operations()).await,
+            false => Default::default(),
+        };
+        let host_name = self.session.service().host_name();
         let schema = Arc::clone(&self.session.service().server().schema);
         let print = move || match words {
             Some(words) => search(&schema, &words).to_string(),
-            None if wants_operations => operations(&schema, node).to_string(),
+            None if wants_operations => operations(&schema, node, &forbidden).to_string(),
+            None if wants_session => session(&schema, host_name.as_deref(), &forbidden).to_string(),
             None => describe(&schema, node).to_string(),
         };
         Ok(HttpReply::text("application/json", self.session.work(print).await))

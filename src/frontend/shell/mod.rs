@@ -29,7 +29,7 @@ use quorate_model::management::export_mark::{ExportMarks, marked_member};
 use quorate_model::management::path_edit::combined;
 use quorate_model::management::request::Request;
 use quorate_model::yang::path::InstancePath;
-use quorate_model::yang::schema::Schema;
+use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{self, ShellCommand};
 use quorate_protocols::shell::complete::{Completing, Completions};
@@ -39,6 +39,7 @@ use quorate_protocols::shell::names::{fault_of, path_text};
 use quorate_protocols::shell::own_commands::OwnCommands;
 use quorate_protocols::shell::pipes::Pipes;
 use quorate_protocols::shell::words::{joined_lines, printable, split};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The reason why a command is not carried out to its end.
@@ -256,8 +257,8 @@ impl<'a> ShellSession<'a> {
                     return self.run_lines(line).await;
                 }
                 Typed::Unusable(reason) => return Err(ShellFault::new(reason).into()),
-                Typed::Tab => self.complete(prompt, true).await?,
-                Typed::Help => self.complete(prompt, false).await?,
+                Typed::Tab => self.complete_typed(prompt, true).await?,
+                Typed::Help => self.complete_typed(prompt, false).await?,
                 Typed::Cancel => return Ok(()),
                 Typed::End if self.console.has_ended => return Err(ShellStop::Exit),
                 Typed::End => return self.exit().await,
@@ -292,12 +293,12 @@ impl<'a> ShellSession<'a> {
         if self.console.screen.is_none() {
             return String::new();
         }
-        let (user, cluster) =
-            (&self.session.client().identity.user, self.session.service().cluster());
+        let (user, host) =
+            (&self.session.client().identity.user, self.session.service().shown_name());
         let mode = if self.configuring.is_some() { '#' } else { '>' };
         let member = self.candidate.member().filter(|_| self.configuring.is_some());
         let member = member.map(|name| format!(":{name}")).unwrap_or_default();
-        printable(&format!("{user}@{}{member}{mode} ", cluster.node_name)).into_owned()
+        printable(&format!("{user}@{host}{member}{mode} ")).into_owned()
     }
 
     fn level(&self) -> Option<&InstancePath> {
@@ -353,14 +354,7 @@ impl<'a> ShellSession<'a> {
                 Box::pin(self.ask_before(&mut printed)).await?;
                 self.print(printed, pipes).await
             }
-            ShellCommand::Help => {
-                self.list_words(
-                    &Completing::new(self.schema, self.own, self.level(), "")?,
-                    false,
-                    "",
-                )
-                .await
-            }
+            ShellCommand::Help => self.complete("", "", false).await,
             ShellCommand::Configure { is_exclusive, member } => {
                 self.configure(is_exclusive, member).await
             }
@@ -394,26 +388,25 @@ impl<'a> ShellSession<'a> {
     }
 
     /// Answers a tab or a `?`.
-    async fn complete(&mut self, prompt: &str, inserts: bool) -> ShellResult {
+    async fn complete_typed(&mut self, prompt: &str, inserts: bool) -> ShellResult {
         let line = self.console.editor.before_cursor().to_owned();
-        match Completing::new(self.schema, self.own, self.level(), &line) {
-            Ok(completing) => self.list_words(&completing, inserts, prompt).await,
-            Err(fault) => {
-                self.console.leave_row(prompt);
-                self.show_fault(prompt, &line, fault);
-                Ok(())
-            }
-        }
+        self.complete(prompt, &line, inserts).await
     }
 
     /// Lists the possible words below the line with `prompt`, unless it `inserts` the only one.
-    async fn list_words(
-        &mut self,
-        completing: &Completing,
-        inserts: bool,
-        prompt: &str,
-    ) -> ShellResult {
-        let found = Box::pin(self.completions(completing)).await;
+    async fn complete(&mut self, prompt: &str, line: &str, inserts: bool) -> ShellResult {
+        let forbidden = Box::pin(self.session.forbidden_operations()).await;
+        let own = self.own.without(self.schema, &forbidden);
+        let completing = match Completing::new(self.schema, &own, self.level(), line) {
+            Ok(completing) => completing,
+            Err(fault) => {
+                self.console.leave_row(prompt);
+                self.show_fault(prompt, line, fault);
+                return Ok(());
+            }
+        };
+
+        let found = Box::pin(self.completions(&completing, &forbidden)).await;
         if let Some(word) = completing.insertion(&found).filter(|_| inserts) {
             self.console.editor.replace(completing.start, &word);
             return Ok(());
@@ -426,10 +419,14 @@ impl<'a> ShellSession<'a> {
         Ok(())
     }
 
-    async fn completions(&mut self, completing: &Completing) -> Completions {
+    async fn completions(
+        &mut self,
+        completing: &Completing,
+        forbidden: &BTreeSet<NodeId>,
+    ) -> Completions {
         let place = completing.conditional_place(self.schema);
         // Without a leader, there are still the words of the models.
-        let needs_data = completing.needs_data() || place.is_some();
+        let needs_data = completing.needs_data(self.schema) || place.is_some();
         let shown = if needs_data { self.shown_configuration().await.ok() } else { None };
 
         let mut excluded = Vec::new();
@@ -437,7 +434,12 @@ impl<'a> ShellSession<'a> {
             let edit = combined(self.schema, edits.to_vec()).ok();
             excluded = self.session.excluded_children(tree, Vec::from_iter(edit), parent).await;
         }
-        completing.completions(self.schema, shown.unwrap_or_default().root.as_ref(), &excluded)
+        completing.completions(
+            self.schema,
+            shown.unwrap_or_default().root.as_ref(),
+            &excluded,
+            forbidden,
+        )
     }
 
     async fn request(&mut self, request: Request) -> ShellResult<Accepted> {

@@ -100,7 +100,7 @@ impl ShellSession<'_> {
             (name, Some(version)) => format!("{name}: {version}"),
             (name, None) => name.clone(),
         };
-        Box::new([format!("Hostname: {}", service.cluster().node_name), software].into_iter())
+        Box::new([format!("Hostname: {}", service.shown_name()), software].into_iter())
     }
 
     /// Returns the lines for running, in the view of this member or of another one.

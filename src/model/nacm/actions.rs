@@ -63,11 +63,35 @@ impl Rights {
                 );
             }
         }
+        self.permits_action(action, |rule| rule.keys.iter().all(|key| keys.contains(key)))
+    }
+
+    /// Returns the rpcs that the user may not run, and the actions that the user may run on no instance.
+    pub fn forbidden_operations(&self) -> BTreeSet<NodeId> {
+        let rpcs = self.schema.names.rpcs.iter().filter(|rpc| !self.may_execute(**rpc));
+        let actions = self.actions.targets.iter().flat_map(|it| &self.schema.node(*it).actions);
+        rpcs.chain(actions.filter(|action| !self.may_invoke_somewhere(**action))).copied().collect()
+    }
+
+    fn may_invoke_somewhere(&self, action: NodeId) -> bool {
+        let (place, above) = (RulePlace::top(self), || self.schema.ancestors(action));
+        let has_entry_rules = above().any(|list| place.has_entry_rules(list));
+        if !has_entry_rules && above().any(|node| place.hides(node)) {
+            return false;
+        }
+
+        // A denial for some entries leaves the others.
+        self.permits_action(action, |rule| rule.permits || rule.keys.is_empty())
+    }
+
+    /// Decides by the first rule for an action that `applies` to the instance.
+    fn permits_action(&self, action: NodeId, applies: impl Fn(&ActionRule) -> bool) -> bool {
+        let schema = &*self.schema;
         let way = || schema.ancestors(action).chain([action]);
         let first = self.actions.rules.iter().find(|rule| {
             rule.module.is_none_or(|module| module == schema.node(action).module)
                 && rule.target.is_none_or(|target| way().any(|node| node == target))
-                && rule.keys.iter().all(|key| keys.contains(key))
+                && applies(rule)
         });
         let needs_rule = way().any(|node| schema.node(node).nacm == NacmExtension::DefaultDenyAll);
         self.always.or(first.map(|rule| rule.permits)).unwrap_or(self.exec_default && !needs_rule)

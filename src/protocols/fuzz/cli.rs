@@ -96,7 +96,8 @@ impl Shell<'_> {
     fn complete(&self, line: &str) {
         let (schema, level) = (&self.device.schema, self.level.as_ref());
         let Ok(completing) = Completing::new(schema, &self.own, level, line) else { return };
-        let completions = completing.completions(schema, self.candidate.root.as_ref(), &[]);
+        let completions =
+            completing.completions(schema, self.candidate.root.as_ref(), &[], &Default::default());
 
         completing.insertion(&completions).iter().for_each(|word| assert_harmless(word));
         completions.lines(80).iter().for_each(|line| assert_harmless(line));

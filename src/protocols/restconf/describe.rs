@@ -8,6 +8,7 @@ use quorate_model::yang::schema::{
 };
 use quorate_model::yang::types::words::type_text;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The number of nodes that a search returns.
 const MATCHES_MAX: usize = 50;
@@ -58,15 +59,25 @@ pub fn describe(schema: &Schema, node: Option<NodeId>) -> Value {
 }
 
 /// Returns the actions of a node, or the rpcs for `None`, each with the whole tree of its input.
-pub fn operations(schema: &Schema, node: Option<NodeId>) -> Value {
+/// Obsolete and `forbidden` ones are left out.
+pub fn operations(schema: &Schema, node: Option<NodeId>, forbidden: &BTreeSet<NodeId>) -> Value {
     let all = node.map_or(&*schema.names.rpcs, |node| &schema.node(node).actions);
     let offered = all.iter().filter(|id| node.is_some() || is_offered(schema, **id));
+    let offered = offered.filter(|id| !schema.node(**id).is_obsolete && !forbidden.contains(id));
     offered.map(|id| with_descendants(schema, *id)).collect()
+}
+
+/// Returns what the page needs to know about one user on this device.
+pub fn session(schema: &Schema, host_name: Option<&str>, forbidden: &BTreeSet<NodeId>) -> Value {
+    let rpcs = forbidden.iter().filter(|id| schema.node(**id).parent.is_none());
+    let name = |id: &NodeId| format!("{}:{}", schema.module_of(*id).name, schema.node(*id).name);
+    json!({ "hostName": host_name, "forbidden": rpcs.map(name).collect::<Value>() })
 }
 
 /// The recursion is as deep as the schema.
 fn with_descendants(schema: &Schema, id: NodeId) -> Value {
-    let children = schema.node(id).children.iter().map(|child| with_descendants(schema, *child));
+    let current = schema.node(id).children.iter().filter(|child| !schema.node(**child).is_obsolete);
+    let children = current.map(|child| with_descendants(schema, *child));
     json!({ "node": node_facts(schema, id), "children": children.collect::<Value>() })
 }
 
@@ -84,6 +95,9 @@ pub fn search(schema: &Schema, text: &str) -> Value {
     let mut unvisited = schema.top.clone();
     while let Some(id) = unvisited.pop() {
         let node = schema.node(id);
+        if node.is_obsolete {
+            continue;
+        }
         unvisited.extend(&node.children);
 
         let name = node.name.to_lowercase();
@@ -120,6 +134,7 @@ fn node_facts(schema: &Schema, id: NodeId) -> Value {
         "cases": node.cases.iter().map(|case| case_facts(schema, *case)).collect::<Value>(),
         "defaults": node.defaults(),
         "units": node.units,
+        "obsolete": node.is_obsolete,
         "hasWhen": has_when(schema, id),
         "hasActions": !node.actions.is_empty(),
         "type": node.type_id().map(|type_id| type_facts(schema, id, type_id)),

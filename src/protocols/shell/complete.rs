@@ -3,7 +3,7 @@
 use super::ShellFault;
 use super::command;
 use super::line::{fitting_bytes, width};
-use super::names::{Reach, children, full_name, name};
+use super::names::{Reach, children, full_name, leads_to_operation, name};
 use super::own_commands::{Expanded, OwnCommands};
 use super::parser::{NextWord, WordParser, last_node};
 use super::reports::summary;
@@ -17,6 +17,7 @@ use quorate_model::yang::schema::{NodeId, OrderedBy, Schema, Type, TypeId};
 use quorate_model::yang::tree::{ContainerRef, Key, Text};
 use quorate_model::yang::types::short_values::short_value;
 use quorate_model::yang::types::words::type_text;
+use std::collections::BTreeSet;
 
 /// The place in a line at which the user asks.
 #[derive(Debug)]
@@ -71,8 +72,15 @@ impl Completing {
     }
 
     /// Returns whether existing entries can be among the words.
-    pub fn needs_data(&self) -> bool {
-        self.expected.iter().any(|expected| matches!(expected, NextWord::Value { .. }))
+    pub fn needs_data(&self, schema: &Schema) -> bool {
+        self.expected.iter().any(|expected| match expected {
+            NextWord::Value { .. } => true,
+            NextWord::Children(parent, _) => {
+                let mut all = schema.children(*parent).iter().map(|id| schema.node(*id));
+                all.any(|node| node.is_obsolete && node.config)
+            }
+            NextWord::Keyword(..) | NextWord::Own(..) | NextWord::Free(..) => false,
+        })
     }
 
     /// Returns the parent of the configuration nodes that can follow, if any of them has a `when`, with the
@@ -85,17 +93,20 @@ impl Completing {
     }
 
     /// Returns the words that begin with the typed text. `root` has the data that the user may read. Of the
-    /// `excluded` children of `conditional_place`, only those with data are offered.
+    /// `excluded` children of `conditional_place`, and of obsolete nodes, only those with data are offered.
     pub fn completions(
         &self,
         schema: &Schema,
         root: ContainerRef<'_>,
         excluded: &[NodeId],
+        forbidden: &BTreeSet<NodeId>,
     ) -> Completions {
         let content =
             self.place.as_ref().and_then(|(parent, _)| content_at(schema, root, &parent.0));
-        let is_offered =
-            |id: &NodeId| !excluded.contains(id) || content.is_some_and(|it| it.get(*id).is_some());
+        let is_offered = |id: &NodeId| {
+            !excluded.contains(id) && !schema.node(*id).is_obsolete
+                || content.is_some_and(|it| it.get(*id).is_some())
+        };
 
         let mut search =
             WordSearch { schema, root, typed: &self.typed, found: Completions::default() };
@@ -109,6 +120,9 @@ impl Completing {
                 NextWord::Children(parent, reach) => children(schema, *parent, *reach)
                     .into_iter()
                     .filter(is_offered)
+                    .filter(|id| {
+                        *reach != Reach::Operations || leads_to_operation(schema, *id, forbidden)
+                    })
                     .for_each(|id| search.node(id)),
                 NextWord::Value { node, path } => search.value(*node, path),
             }

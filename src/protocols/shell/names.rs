@@ -8,6 +8,7 @@ use quorate_model::yang::schema::{CONFIGURED_SUBSCRIPTIONS, NodeId, NodeKind, Sc
 use quorate_model::yang::schema::{SUBSCRIPTIONS, YANG_PUSH};
 use quorate_model::yang::types::short_values::short_value;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// The modules whose operations have commands of their own, except for `kill-session`.
 const PROTOCOL_MODULES: [&str; 4] =
@@ -66,6 +67,20 @@ pub(super) fn children(schema: &Schema, parent: Option<NodeId>, reach: Reach) ->
 fn has_actions(schema: &Schema, id: NodeId) -> bool {
     let node = schema.node(id);
     !node.actions.is_empty() || node.children.iter().any(|child| has_actions(schema, *child))
+}
+
+/// Returns whether a node is an operation that help offers, or is on the way to one. The recursion is as deep
+/// as the schema.
+pub(super) fn leads_to_operation(
+    schema: &Schema,
+    id: NodeId,
+    forbidden: &BTreeSet<NodeId>,
+) -> bool {
+    let node = schema.node(id);
+    if is_operation(schema, id) {
+        return !node.is_obsolete && !forbidden.contains(&id);
+    }
+    node.actions.iter().chain(&node.children).any(|it| leads_to_operation(schema, *it, forbidden))
 }
 
 fn is_offered(schema: &Schema, operation: NodeId) -> bool {

@@ -2,12 +2,13 @@
 //! that before the grammar sees it. So types, completion and access rules need nothing of their own.
 
 use super::ShellFault;
-use super::command;
+use super::command::{self, OutputSource, ShellCommand};
 use super::names::{children, name};
-use super::parser::{NextWord, WordParser, WordResult, matching};
+use super::parser::{NextWord, WordParser, WordResult, last_node, matching};
 use super::words::{Word, split};
 use quorate_model::yang::path::InstancePath;
-use quorate_model::yang::schema::Schema;
+use quorate_model::yang::schema::{NodeId, Schema};
+use std::collections::BTreeSet;
 
 /// The commands of a product.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -89,6 +90,20 @@ impl OwnCommands {
             let fault = command::read(&mut WordParser::new(schema, &run), None).err()?;
             Some(format!("command {words:?} cannot run: {}", fault.messages.concat()))
         })
+    }
+
+    /// Returns the commands that run none of these operations.
+    pub fn without(&self, schema: &Schema, forbidden: &BTreeSet<NodeId>) -> Self {
+        let is_forbidden = |command: &&OwnCommand| {
+            let run = command.replaced(&[]);
+            match command::read(&mut WordParser::new(schema, &run), None) {
+                Ok(ShellCommand::Print(OutputSource::Request(path, _), _)) => {
+                    last_node(&path).is_some_and(|operation| forbidden.contains(&operation))
+                }
+                Ok(_) | Err(_) => false,
+            }
+        };
+        Self(self.0.iter().filter(|command| !is_forbidden(command)).cloned().collect())
     }
 
     /// Replaces a command of the product, also after `run` and `on MEMBER`.

@@ -5,7 +5,7 @@ import { alarmsCard, allAlarms, deviceAlarms } from "./alarms.js";
 import { invoke } from "./api.js";
 import { div, fill, html } from "./dom.js";
 import { askForSupportArchive } from "./files.js";
-import { cluster, failure } from "./live.js";
+import { cluster, failure, mayRun } from "./live.js";
 import { ask } from "./overlays.js";
 import { sessionsCard } from "./sessions.js";
 import { roleOf, topology } from "./topology.js";
@@ -63,6 +63,7 @@ function leadButton(state, { name, voting, active, witness }) {
   const move = () => invoke("quorate-cluster", "transfer-leadership", { to: name });
   const confirm = () => ask(`Make ${name} ${role}?`, ["Clients are not interrupted."], `Make ${role}`, move);
   const isFit = Boolean(voting && active && !witness && state.leader && name !== state.leader);
+  if (!mayRun("quorate-cluster:transfer-leadership")) return false;
   return isFit && button(`Make ${role}`, confirm, { class: "quiet", "aria-label": `Make ${role}: ${name}` });
 }
 
@@ -117,7 +118,7 @@ function unappliedCard(all) {
       div("code", it.path),
       it.change,
       it.reason ?? it.cause,
-      it.cause === "failed" && button("Retry…", () => askToRetry(it)),
+      it.cause === "failed" && mayRun("quorate-cluster:retry-application") && button("Retry…", () => askToRetry(it)),
     ]);
   const rest = all.length - rows.length;
   const columns = ["Member", "Application", "Path", "Change", "Reason", "Actions"];
@@ -134,7 +135,7 @@ function overview(state) {
       `Cluster ${state["cluster-name"] ?? ""}`,
       failure.value ? `As ${state["member-name"]} last saw it` : `Live, as ${state["member-name"]} sees it`,
       health(state, allAlarms()),
-      button("Support archive…", askForSupportArchive),
+      mayRun("quorate-cluster:get-support-archive") && button("Support archive…", askForSupportArchive),
     ),
     figures(state),
     div(

@@ -11,7 +11,7 @@ import { draft } from "./draft.js";
 import { eventsView } from "./events-view.js";
 import { historyView } from "./history-view.js";
 import { icon } from "./icons.js";
-import { cluster } from "./live.js";
+import { cluster, device, mayRun } from "./live.js";
 import { connectionNotice, memberChooser, memberNotice } from "./members.js";
 import { operationsView } from "./operations-view.js";
 import { ask, closeDialogs } from "./overlays.js";
@@ -56,7 +56,13 @@ function counts(signal) {
 /** @type {(links: HTMLElement[], signal: AbortSignal) => HTMLElement} */
 function topBar(links, signal) {
   const place = div("place");
-  cluster.watch(signal, (state) => fill(place, user.value, state && (state.member?.[1] ? " @" : ` @ ${state["member-name"]}`)));
+  const password = button("Password", askForNewPassword);
+  function show() {
+    const name = device.value.hostName ?? (cluster.value?.member?.[1] ? "" : cluster.value?.["member-name"]);
+    fill(place, user.value, name !== undefined && ` @ ${name}`.trimEnd());
+    password.hidden = !mayRun("quorate-netconf:change-password");
+  }
+  for (const cell of [cluster, device]) cell.watch(signal, show);
   return html(
     "header",
     {},
@@ -67,7 +73,7 @@ function topBar(links, signal) {
       place,
       memberChooser(signal),
       button(icon("theme"), switchTheme, { "aria-label": "Switch between light and dark" }),
-      button("Password", askForNewPassword),
+      password,
       button("Sign out", leave),
     ),
   );
@@ -80,19 +86,24 @@ export function frame(signal) {
   const main = html("main", { tabindex: -1 });
   let lifetime = new AbortController();
 
+  function showTitle() {
+    document.title = `${VIEWS.find(({ name }) => name === main.dataset.view)?.title} · ${device.value.hostName ?? product.name}`;
+  }
+
   function route() {
     const view = VIEWS.find(({ name }) => location.hash.startsWith(`#${name}`)) ?? VIEWS[0];
     if (main.dataset.view === view.name) return;
     lifetime.abort();
     lifetime = new AbortController();
     main.dataset.view = view.name;
-    document.title = `${view.title} · ${product.name}`;
+    showTitle();
     for (const link of links) link.ariaCurrent = link.hash === `#${view.name}` ? "page" : null;
     fill(main, view.render(AbortSignal.any([signal, lifetime.signal])));
     main.focus({ preventScroll: true });
     scrollTo(0, 0);
   }
 
+  device.watch(signal, showTitle);
   addEventListener("hashchange", closeDialogs, { signal });
   addEventListener("hashchange", route, { signal });
   member.watch(signal, () => {

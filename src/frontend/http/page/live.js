@@ -1,6 +1,6 @@
 // Keeps the state of the cluster current. Events cause a read at once; lag has no events, so the page also polls.
 
-import { member as editedMember, read } from "./api.js";
+import { member as editedMember, read, request } from "./api.js";
 import { Cell } from "./cell.js";
 
 /**
@@ -31,6 +31,14 @@ export const cluster = new Cell(/** @type {ClusterState | null} */ (null));
 /** The reason why the last read failed, or an empty text. */
 export const failure = new Cell("");
 
+/** The configured host name, and the rpcs that the user may not run. Both can change with each revision. */
+export const device = new Cell({ hostName: /** @type {string | null} */ (null), forbidden: /** @type {string[]} */ ([]) });
+
+/** @type {(operation: string) => boolean} */
+export const mayRun = (operation) => !device.value.forbidden.includes(operation);
+
+const loadDevice = async () => device.set((await request("/restconf/describe", { session: true })).body);
+
 /** Returns the names of the members that can be asked now. A node that is alone is one, too. */
 export function activeMembers() {
   const state = cluster.value;
@@ -53,6 +61,7 @@ async function addProgress(state) {
 async function refresh() {
   try {
     const { value } = await read(STATE, {}, { signal: AbortSignal.timeout(5 * POLL_MS) });
+    if (!value?.revision || value.revision !== cluster.value?.revision) await loadDevice();
     if (!value?.["member-name"]) throw new Error("You may not read the state of the cluster.");
     if (value["node-local"]?.local) editedMember.set(editedMember.value ?? value["member-name"]);
     await addProgress(value);

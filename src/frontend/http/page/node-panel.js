@@ -12,10 +12,10 @@ import { followingWhen } from "./excluded.js";
 import { configurationForm, stateValues } from "./form.js";
 import { icon } from "./icons.js";
 import { ListTable } from "./list-table.js";
-import { actionsCard } from "./operations-view.js";
+import { actionCards } from "./operations-view.js";
 import { inform } from "./overlays.js";
 import { isOperational, keysOf, linkTo, listOf, nameOf, parentOf, prefixesOf } from "./path.js";
-import { childrenWithData, markData } from "./presence.js";
+import { childrenWithData, markData, withoutObsolete } from "./presence.js";
 import { describe, hasEntries, isField, isWrapper, qualified } from "./schema.js";
 import { valueText } from "./values.js";
 import { badge, button, card, deferred, emptyState, heading, notice } from "./widgets.js";
@@ -93,7 +93,8 @@ async function isInline(path, child) {
 
 /** @type {(path: string, stateTitle?: string) => Promise<{cards: HTMLElement[], tiles: HTMLElement[]}>} */
 async function contents(path, stateTitle = "State") {
-  const { node, children } = await describe(path);
+  const { node, children: all } = await describe(path);
+  const children = await withoutObsolete(path, all);
   const leafs = children.filter((child) => isField(child) && !node?.keys.includes(child.step));
   const settings = leafs.filter((leaf) => leaf.config && !isOperational());
   const state = leafs.filter((leaf) => !settings.includes(leaf));
@@ -101,7 +102,7 @@ async function contents(path, stateTitle = "State") {
   const cards = [];
   if (settings.length > 0) cards.push(card("Settings", await configurationForm(path, settings)));
   if (state.length > 0) cards.push(stateCard(stateTitle, path, state));
-  if (node?.hasActions) cards.push(await actionsCard(path));
+  if (node?.hasActions) cards.push(...(await actionCards(path)));
 
   const branches = children.filter((child) => !isField(child)).sort((a, b) => Number(b.config) - Number(a.config));
   const parts = branches.map(async (child) => {

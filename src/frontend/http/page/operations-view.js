@@ -27,9 +27,9 @@ function operationRow(tree, instance) {
 }
 
 /** @param {string} path */
-export async function actionsCard(path) {
+export async function actionCards(path) {
   const rows = (await operationsOf(path)).map((tree) => operationRow(tree, path));
-  return card("Actions", rows);
+  return rows.length > 0 ? [card("Actions", rows)] : [];
 }
 
 /** @type {(all: OperationTree[], text: string) => HTMLElement[]} */

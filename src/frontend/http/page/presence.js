@@ -42,6 +42,15 @@ export function childrenWithData(path) {
   return steps;
 }
 
+/**
+ * Keeps an obsolete child only while it has data, so that these can be seen and deleted.
+ * @type {(path: string, children: import("./schema.js").SchemaNode[]) => Promise<import("./schema.js").SchemaNode[]>}
+ */
+export async function withoutObsolete(path, children) {
+  const steps = children.some((child) => child.obsolete) ? await childrenWithData(path) : [];
+  return children.filter((child) => !child.obsolete || steps.includes(child.step));
+}
+
 /** @type {(element: HTMLElement, hasData: boolean) => void} */
 export function markData(element, hasData) {
   element.classList.toggle("has-data", hasData);

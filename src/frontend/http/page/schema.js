@@ -27,6 +27,7 @@ import { parentOf, stepsOf, withoutKeys } from "./path.js";
  * @property {string[]} keys
  * @property {string[]} defaults
  * @property {string | null} units
+ * @property {boolean} obsolete
  * @property {boolean} hasWhen
  * @property {boolean} hasActions
  * @property {{choice: string, case: string}[]} cases

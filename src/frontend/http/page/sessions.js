@@ -2,7 +2,7 @@
 
 import { invoke, read } from "./api.js";
 import { div, fill, html } from "./dom.js";
-import { activeMembers, cluster } from "./live.js";
+import { activeMembers, cluster, mayRun } from "./live.js";
 import { ask } from "./overlays.js";
 import { poll } from "./polling.js";
 import { button, card, localTime, table } from "./widgets.js";
@@ -19,7 +19,8 @@ function askToEnd({ "session-id": id, username, transport }, done) {
   const content = [
     "Its locks are released, and its changes without a commit are lost.",
     ...(isOfWeb ? [" A web page or client that is still logged in opens a new session at once."] : []),
-    html("label", { class: "choice" }, everywhere, `Also end all other logins of ${username}, with those on this page`),
+    mayRun("quorate-cluster:end-logins") &&
+      html("label", { class: "choice" }, everywhere, `Also end all other logins of ${username}, with those on this page`),
   ];
   ask(`End session ${id} of ${username}?`, content, "End session", async () => {
     await invoke("ietf-netconf", "kill-session", { "session-id": id });
@@ -43,7 +44,8 @@ export function sessionsCard(signal) {
       session.transport?.replace(/.*:/, ""),
       session["source-host"],
       localTime(session["login-time"]),
-      button("End", () => askToEnd(session, refresh), { class: "quiet", "aria-label": `End session ${session["session-id"]}` }),
+      mayRun("ietf-netconf:kill-session") &&
+        button("End", () => askToEnd(session, refresh), { class: "quiet", "aria-label": `End session ${session["session-id"]}` }),
     ]);
   }
   async function refresh() {

@@ -9,7 +9,7 @@ import { icon } from "./icons.js";
 import { cluster } from "./live.js";
 import { currentPath, isOperational, isWithin, linkTo, nameOf, parentOf, withKeysOf, withoutKeys } from "./path.js";
 import { MASK } from "./pem.js";
-import { childrenWithData, markData } from "./presence.js";
+import { childrenWithData, markData, withoutObsolete } from "./presence.js";
 import { describe, isField, isWrapper, nodeAt, search } from "./schema.js";
 import { isSecret } from "./secrets.js";
 import { button, deferred } from "./widgets.js";
@@ -57,7 +57,8 @@ function branch(path, node, label, signal) {
 /** @type {(path: string, signal: AbortSignal) => HTMLElement} */
 function level(path, signal) {
   return deferred(async () => {
-    const nodes = (await describe(path)).children.filter((node) => !isField(node) && !isWrapper(node));
+    const children = await withoutObsolete(withKeysOf(path, currentPath()), (await describe(path)).children);
+    const nodes = children.filter((node) => !isField(node) && !isWrapper(node));
     nodes.sort((a, b) => (isOperational() ? 0 : Number(b.config) - Number(a.config)) || a.name.localeCompare(b.name));
     /** @param {SchemaNode} node */
     const label = (node) =>

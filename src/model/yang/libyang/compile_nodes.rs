@@ -169,6 +169,7 @@ impl<'c> SchemaConverter<'_, 'c> {
             nacm: self.protection(view, above).unwrap_or(NacmExtension::None),
             is_node_local: view.extension("quorate-extensions", "node-local").is_some(),
             is_initially_local: self.expansion.initially_local.contains(&view.address()),
+            is_obsolete: self.expansion.obsolete.contains(&view.address()),
             units: view.units(),
             is_hashed_value: view.extension(OPENCONFIG_EXTENSIONS, HASHED_VALUE).is_some(),
             is_atomic: view.extension(OPENCONFIG_EXTENSIONS, TELEMETRY_ATOMIC).is_some(),

@@ -1,5 +1,5 @@
 //! Finds what libyang drops when it compiles: the extensions of RFC 8341 on statements that are not
-//! schema nodes, those of ConfD, and the nodes that a feature or a deviation removes.
+//! schema nodes, those of ConfD, `status`, and the nodes that a feature or a deviation removes.
 //!
 //! The statements of the modules are followed beside the compiled tree. libyang has accepted them,
 //! so groupings are not circular, and the recursion is as deep as its own.
@@ -17,6 +17,7 @@ pub(super) struct Expansion {
     pub(super) protected: BTreeMap<usize, NacmExtension>,
     /// The nodes that have the extension `initially-local`, also from a deviation.
     pub(super) initially_local: BTreeSet<usize>,
+    pub(super) obsolete: BTreeSet<usize>,
     /// The paths of `tailf:annotate` that lead to no node.
     pub(super) unapplied: Vec<smol_str::SmolStr>,
     /// The texts of `tailf:info`.
@@ -58,6 +59,7 @@ struct CompiledPlace<'a> {
 struct PassedOn {
     nacm: Option<NacmExtension>,
     is_initially_local: bool,
+    is_obsolete: bool,
     conditions: Vec<String>,
 }
 
@@ -184,7 +186,10 @@ impl<'a> Expander<'a> {
         }
         if let Some(inner) = inner {
             self.protect(&inner, &passed);
-            self.body(scope, &inner, &PassedOn::default());
+
+            // Users never see a choice or case, so its nodes take its status.
+            let is_obsolete = passed.is_obsolete && matches!(&**keyword, "choice" | "case");
+            self.body(scope, &inner, &PassedOn { is_obsolete, ..PassedOn::default() });
         } else if matches!(&**keyword, "choice" | "case") {
             let removed = CompiledPlace { parent: place.parent, ..CompiledPlace::default() };
             self.body(scope, &removed, &passed);
@@ -280,6 +285,9 @@ impl<'a> Expander<'a> {
     fn protect(&mut self, place: &CompiledPlace<'_>, passed: &PassedOn) {
         let marked = place.node.filter(|_| passed.is_initially_local);
         self.found.initially_local.extend(marked.map(NodeView::address));
+        self.found
+            .obsolete
+            .extend(place.node.filter(|_| passed.is_obsolete).map(NodeView::address));
 
         if let Some((node, nacm)) = place.node.zip(passed.nacm) {
             let known = self.found.protected.entry(node.address()).or_insert(nacm);
@@ -312,6 +320,7 @@ impl<'a> Expander<'a> {
                 {
                     passed.is_initially_local = true;
                 }
+                "status" if module.is_none() => passed.is_obsolete |= child.argument == "obsolete",
                 "if-feature" => passed.conditions.extend(self.condition(scope, &child.argument)),
                 _ => {}
             }

@@ -27,6 +27,7 @@ fn is_kept(keyword: &str) -> bool {
         || matches!(keyword, "module" | "submodule" | "import" | "prefix" | "revision-date")
         || matches!(keyword, "grouping" | "uses" | "refine" | "augment" | "input" | "output")
         || matches!(keyword, "deviation" | "deviate" | "if-feature")
+        || keyword == "status"
         || keyword.contains(":default-deny-")
         || keyword.ends_with(":initially-local")
         || keyword.split_once(':').is_some_and(|(_, name)| super::confd::HONOURED.contains(&name))

@@ -10,8 +10,9 @@
 //! - In `key "prefix:name"`, the prefix of the module itself is removed.
 //! - The extensions of RFC 8341 are removed from `grouping` and `uses`, because libyang crashes on
 //!   them at the top level. `expansion.rs` reads them from the original text.
-//! - `status` is removed. It has no effect here, and libyang refuses a child that is less obsolete than
-//!   its parent. So are `input` and `output` without nodes.
+//! - `status` is removed, because libyang refuses a child that is less obsolete than its parent.
+//!   `expansion.rs` reads it, too.
+//! - `input` and `output` without nodes are removed.
 //! - Some patterns are replaced (`patterns.rs`).
 //! - `include` statements of submodules are removed. Instead, the module includes all submodules,
 //!   also those that only another submodule includes (YANG version 1). libyang searches for

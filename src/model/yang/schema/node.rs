@@ -46,6 +46,8 @@ pub struct NodeFacts {
     pub(crate) is_node_local: bool,
     /// True if the node itself has the extension `initially-local` of the module quorate-layout.
     pub(crate) is_initially_local: bool,
+    /// True for `status obsolete`. Such a node works, but is not offered to people.
+    pub is_obsolete: bool,
     /// The statement `units` of a leaf or leaf-list, or that of its type.
     pub units: Option<Box<str>>,
     /// True if the node itself has the extension `openconfig-hashed-value`.

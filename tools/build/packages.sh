@@ -20,6 +20,7 @@ declare -A known_packages=(
     ['openssl']='openssl|openssl|hash openssl'
     ['patch']='patch|patch|hash patch'
     ['pkg-config']='pkgconf-pkg-config|pkgconf|hash pkg-config'
+    ['procps']='procps-ng|procps-ng|hash pkill'
     ['protobuf-compiler']='protobuf-compiler|protobuf|hash protoc'
     ['python3']='python3|python|hash python3'
     ['python3-venv']='python3|python|python3 -c "import ensurepip, venv"'
@@ -149,7 +150,7 @@ all_test_packages() {
 
     # In network namespaces, the tests disconnect members, and quorate-linux gets a lease.
     if unshare --net --mount true 2>/dev/null; then
-        optional_packages+=(iputils-ping nftables dnsmasq-base udhcpc)
+        optional_packages+=(iputils-ping procps nftables dnsmasq-base udhcpc)
     fi
     test_packages
 

@@ -215,6 +215,13 @@ def unreachable_route():
             card = active_card()
             eventually("the alarm", lambda it=card: "participant-failed" in alarms(it))
             assert "192.0.2.128/26" in lab("on", card, "applications", check=False).stdout
+            lab("on", partner(card), "health", "--safe-to-stop")
+
+            def is_hidden(standby=partner(card)):
+                command = "show operational routing | display set"
+                return "192.0.2.128" not in lab("on", standby, "cli", command).stdout
+
+            eventually("the standby card to omit the route", is_hidden)
             switch_over()
         commit_route("192.0.2.128/26", operation="remove")
         check_line_card()
@@ -254,7 +261,7 @@ def try_firmware(firmware):
 
     assert lab("on", new, "health").stdout == "ok\n"
     assert lab("on", new, "health", "--writes", check=False).returncode
-    assert "driver" in commit_route("192.0.2.192/26", check=False).stderr
+    assert "finish the update" in commit_route("192.0.2.192/26", check=False).stderr
     check_line_card("application-on-trial", "models-differ")
     return new
 

@@ -16,6 +16,7 @@ REQUIRED = '[[applications.required]]\nname = "rack"\npaths = ["/rack:shelf"]\n'
 LONG_MS, SHORT_MS = 30_000, 1_000
 # The time in which a member that did not wait would begin.
 GRACE_S = 1
+ALARM_DELAY_S = 2
 
 
 class Rack:
@@ -145,6 +146,18 @@ def test_the_new_member_waits_for_the_running_hook(project, cluster, tmp_path, p
     assert "applied" not in reply.result()
     assert rack.steps("begin", "end") == applying(old, 1) + applying(new, 1, 2)
     assert not any(map(alarms, cluster.members))
+
+
+def test_a_slow_activation_is_no_fault(project, cluster, tmp_path):
+    rack = Rack(project, cluster, tmp_path, LONG_MS)
+    new = rack.others[0]
+    edit(new, 1)
+    rack.brake(new).touch()
+    rack.move_to(new)
+    eventually(lambda: presence(new) == "starting")
+
+    time.sleep(ALARM_DELAY_S + GRACE_S)
+    assert not alarms(new)
 
 
 def test_a_hung_hook_is_followed_by_the_whole_content(project, cluster, tmp_path, pool):

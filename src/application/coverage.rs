@@ -52,7 +52,9 @@ impl Gaps {
 
         for (id, node) in (0..).map(NodeId).zip(&schema.nodes) {
             let is_operation = matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. });
-            if is_operation && is_of_device(schema, id) && !served.contains(&id) {
+            let is_obsolete =
+                || schema.ancestors(id).chain([id]).any(|it| schema.node(it).is_obsolete);
+            if is_operation && is_of_device(schema, id) && !served.contains(&id) && !is_obsolete() {
                 gaps.operations.push(schema.path_names(id));
             }
         }
@@ -80,7 +82,8 @@ fn uncovered(
     let mut paths = Vec::new();
     let mut open: Vec<NodeId> = schema.top.iter().rev().copied().collect();
     while let Some(id) = open.pop() {
-        if covered.contains(&id) || schema.node(id).is_key() || !is_of_device(schema, id) {
+        let node = schema.node(id);
+        if covered.contains(&id) || node.is_key() || node.is_obsolete || !is_of_device(schema, id) {
             continue;
         }
         if partly.contains(&id) {

@@ -81,7 +81,7 @@ impl Delivery {
             Event::Converted(revision) => device.got_copy(revision),
             Event::NotConverted(reason) => {
                 device.withhold(&reason);
-                self.sequence.iter_mut().for_each(|sequence| sequence.announce());
+                self.follower().into_iter().for_each(Sequence::announce);
             }
 
             Event::Expected(terms) => {
@@ -212,6 +212,9 @@ impl Delivery {
             }
             RoleStep::Activate { .. } => {
                 sequence.lose_everything();
+                if self.convergence.lacks_copy() {
+                    sequence.announce();
+                }
                 self.follow_role();
                 if let Some(content) = self.running.clone() {
                     self.replace_content(content, None, true);

@@ -342,6 +342,10 @@ pub(super) fn is_passing(error: &RequestError) -> bool {
         || error.info.iter().any(nobody_decided)
 }
 
+/// The reason why a required application that follows a converted copy refuses a change (PROTOCOL K6).
+pub(super) const ON_TRIAL: &str = "this application is required for these data, but cannot check them \
+    before the switch to its new models: finish the update first";
+
 /// The error text for the readers of a quarantined member.
 pub(super) const QUARANTINED: &str = "this member is quarantined";
 

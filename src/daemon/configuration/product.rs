@@ -92,7 +92,9 @@ impl Settings {
 
 fn single_leaf(schema: &Schema, path: &str) -> anyhow::Result<NodeId> {
     let nodes = parse_schema_path(schema, path).unwrap_or_default();
-    let id = *nodes.last().context("the models have no such node")?;
+    let id = *nodes.last().context(
+        "the models have no such node. A path begins with its module, as in /ietf-system:system",
+    )?;
     let node = schema.node(id);
     ensure!(
         node.config && matches!(node.kind, NodeKind::Leaf(_)),

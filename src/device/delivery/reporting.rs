@@ -4,7 +4,9 @@ use super::registry::Registry;
 use crate::application::attach::{Attach, ChangePhase};
 use crate::limits::{REPORTED_PATHS_BYTES_MAX, REPORTED_PATHS_MAX};
 use crate::runtime::lock;
-use quorate_model::base::unapplied::{ApplicationReport, Fitness, UnappliedChange, UnappliedPath};
+use quorate_model::base::unapplied::{
+    ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
+};
 use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
 use quorate_model::management::path_edit::key_path;
 use quorate_model::yang::origin::DeviceMark;
@@ -58,16 +60,26 @@ impl Registry {
     }
 
     /// Returns the marks of the nodes that an application could not create (RFC 8342, 5.3). A node that
-    /// the device reports exists in any case.
+    /// the device reports exists in any case. `leader_report` finds the report of the leader's instance.
     pub(crate) fn uncreated<'a>(
         &self,
         schema: &Schema,
         reported: impl Iterator<Item = &'a DeviceReport>,
+        leader_report: impl Fn(&str) -> Option<ApplicationReport>,
     ) -> DeviceMarks {
-        let mut paths = Vec::new();
+        let (mut paths, mut standby) = (Vec::new(), Vec::new());
         for record in lock(&self.state).records() {
             record.device(|it, _| paths.extend(it.uncreated().map(str::to_owned)));
+            standby.extend(record.device(|it, _| it.is_standby()).then(|| record.name.clone()));
         }
+
+        // The hardware of a standby application is that of the active one.
+        let elsewhere =
+            standby.iter().filter_map(|name| leader_report(name)).flat_map(|it| it.unapplied);
+        let is_uncreated = |it: &UnappliedPath| {
+            it.cause == UnappliedCause::Failed && it.change == UnappliedChange::Create
+        };
+        paths.extend(elsewhere.filter(is_uncreated).map(|it| it.path));
         if paths.is_empty() {
             return DeviceMarks::new();
         }

@@ -28,6 +28,8 @@ pub struct ApplicationState {
     pub votes: bool,
     /// True if it is standby, and had applied everything when its member ceased to be active.
     pub is_proven: bool,
+    /// True if it is active only, and is applying something in good time. That is usual after each move.
+    pub is_taking_over: bool,
     /// Set while it follows a copy of running for the next models. Names the nodes that these replace.
     pub trial: Option<String>,
     pub repairs: Repairs,

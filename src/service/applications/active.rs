@@ -4,6 +4,7 @@ use super::members::{Question, Standing};
 use crate::device::delivery::receipts::Laggard;
 use crate::limits::{ACTIVE_AGAIN_MS, OUTCOME_REPORT_MS};
 use crate::service::SessionService;
+use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
 use quorate_model::management::view::View;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,6 +27,20 @@ impl SessionService {
             all.extend(others.filter_map(|(_, it)| Some((it.name.clone(), it.active_wait_ms?))));
         }
         all
+    }
+
+    /// Returns the marks of the nodes that the hardware lacks, whichever member programs it.
+    pub(in crate::service) fn uncreated<'a>(
+        &self,
+        reported: impl Iterator<Item = &'a DeviceReport>,
+    ) -> DeviceMarks {
+        self.applications.uncreated(&self.server.schema, reported, |name| {
+            let cluster = self.cluster();
+            let mut all = cluster.member_applications.iter();
+            let found =
+                all.find(|(member, it)| Some(member) == cluster.leader.as_ref() && it.name == name);
+            found.map(|(_, report)| report.clone())
+        })
     }
 
     /// Asks the leader, and the next one if the leadership moves meanwhile. Returns its name and its laggards.

@@ -83,7 +83,7 @@ pub(crate) struct Convergence {
     misfit: Option<Misfit>,
     /// True if another member answers for the hardware. Then no revision concerns the application.
     is_standby: bool,
-    /// True if it had applied everything when it became standby.
+    /// True if it had applied everything when it became standby, and no change has concerned it since.
     is_proven: bool,
     /// The first and the last revision that an application on trial waits for, until they are converted.
     unconverted: Option<(Revision, Revision)>,
@@ -268,6 +268,7 @@ impl Convergence {
     /// Notes that a revision concerns the application. `before` is running up to now, if it is known.
     pub(super) fn told(&mut self, before: Option<Version>, after: Version) {
         if self.is_standby {
+            self.is_proven = false;
             return;
         }
         if self.wanted.is_none() && self.terms.applies {

@@ -84,6 +84,11 @@ impl Convergence {
         self.is_standby
     }
 
+    /// Returns whether it is on trial, and the configuration cannot be converted.
+    pub(in crate::application::delivery) fn lacks_copy(&self) -> bool {
+        matches!(self.misfit, Some(Misfit::Withheld(_)))
+    }
+
     fn awaits_copy(&self, revision: Revision) -> bool {
         !self.is_standby && self.unconverted.is_some_and(|(first, _)| first <= revision)
     }
@@ -286,6 +291,8 @@ impl Convergence {
 
         shown.revisions_behind = self.behind;
         shown.is_proven = self.is_standby && self.is_proven;
+        shown.is_taking_over =
+            self.terms.is_active_only && !self.open.is_empty() && hanging.is_none();
         shown.keeps_restarting = self.restarts.are_loop(now);
         shown.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,
@@ -296,8 +303,7 @@ impl Convergence {
         // Its text names only nodes of the models, so every user may read it.
         if let Some(text) = self.misfit_text() {
             shown.alarm = Some(text.to_owned());
-            let is_unconverted = matches!(self.misfit, Some(Misfit::Withheld(_)));
-            let remedy = if is_unconverted { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
+            let remedy = if self.lacks_copy() { UNCONVERTED_REMEDY } else { MISFIT_REMEDY };
             shown.alarm_reason = Some(remedy.to_owned());
             shown.trial = None;
             shown.repairs = Repairs::ByApplication;

@@ -164,6 +164,11 @@ impl Applications {
         is_awaited
     }
 
+    pub(super) fn is_on_trial(&self, name: &str) -> bool {
+        let mut all = self.attached.values();
+        all.any(|it| it.registration.name == name && it.presence == Attendance::OnTrial)
+    }
+
     /// Gives the applications their whole deadline again, because this member does not lead.
     pub(super) fn end_waits(&mut self) {
         self.attached.values_mut().for_each(Application::end_wait);

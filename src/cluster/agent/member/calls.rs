@@ -4,7 +4,7 @@
 //! A stacked change follows the one below it call by call. It does not wait for the answers to that
 //! one, because an answer takes a round through the agent's thread, which also waits for the disk.
 
-use crate::agent::fault::AWAY;
+use crate::agent::fault::{AWAY, ON_TRIAL};
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::{Attendance, is_in_log};
 use crate::agent::member::participants::{
@@ -180,7 +180,9 @@ impl MemberRole {
                 continue;
             }
             if !self.may_abstain(around, name, data, question) {
-                let verdict = Verdict::No { participant: name.clone(), reason: AWAY.to_owned() };
+                let reason =
+                    if participants.applications.is_on_trial(name) { ON_TRIAL } else { AWAY };
+                let verdict = Verdict::No { participant: name.clone(), reason: reason.to_owned() };
                 self.end_question(around, slot, verdict);
                 return true;
             }

@@ -21,9 +21,10 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
     let is_needed =
         |it: &ApplicationState| is_asked && !state.excused_applications.contains(&it.name);
 
-    // Without a leader, no application can begin to vote.
+    // Without a leader, no application can begin to vote. Nor is a switchover a fault.
     let is_held_up = |application: &ApplicationState| {
-        state.leader.is_none() && application.presence == ApplicationPresence::Starting
+        (state.leader.is_none() || application.is_taking_over)
+            && application.presence == ApplicationPresence::Starting
     };
     let own = applications
         .iter()

@@ -43,7 +43,7 @@ impl World {
         self.cut_power(Unsynced::Lost)?;
 
         self.run_until(self.time + WAIT_MS * MS * 9 / 10)?;
-        self.check_no_takeover("has not waited for its partner")?;
+        self.check_no_takeover(&[n], "has not waited for its partner")?;
         self.await_that("V30", "the card takes over", DECISION_US, |world| {
             world.nodes[n].next_start.is_some()
         })?;
@@ -63,7 +63,7 @@ impl World {
         self.cut(&[(leader, partner), (partner, leader)], DECISION_US, true);
 
         self.run_until(self.time + DECISION_US)?;
-        self.check_no_takeover("has a partner that runs")?;
+        self.check_no_takeover(&[leader, partner], "has a partner that runs")?;
         self.await_armed()
     }
 
@@ -89,7 +89,7 @@ impl World {
         self.cut_power(Unsynced::Kept)?;
 
         self.run_until(self.time + DECISION_US)?;
-        self.check_no_takeover("was catching up")?;
+        self.check_no_takeover(&[laggard], "was catching up")?;
         self.insert_card(leader)?;
         self.await_armed()
     }
@@ -102,8 +102,9 @@ impl World {
         Ok(())
     }
 
-    fn check_no_takeover(&self, why: &str) -> Result<(), Violation> {
-        let taker = self.members().into_iter().find(|n| self.nodes[*n].next_start.is_some());
+    /// The caller names the cards, because one that takes over is no longer among the members.
+    fn check_no_takeover(&self, cards: &[usize], why: &str) -> Result<(), Violation> {
+        let taker = cards.iter().find(|n| self.nodes[**n].next_start.is_some());
         ensure("S55", taker.is_none(), || format!("{taker:?} takes over by itself, but {why}"))
     }
 }

@@ -217,9 +217,9 @@ def unreachable_route():
             assert "192.0.2.128/26" in lab("on", card, "applications", check=False).stdout
             lab("on", partner(card), "health", "--safe-to-stop")
 
-            def is_hidden(standby=partner(card)):
+            def is_hidden(active=card):
                 command = "show operational routing | display set"
-                return "192.0.2.128" not in lab("on", standby, "cli", command).stdout
+                return "192.0.2.128" not in lab("on", partner(active), "cli", command).stdout
 
             eventually("the standby card to omit the route", is_hidden)
             switch_over()

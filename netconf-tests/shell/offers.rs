@@ -83,7 +83,7 @@ fn forbidden_operations_are_not_offered() {
     let terminal = Terminal::open(&logins.ssh(&agent, "sam", "-t"), 120, 80);
     check_help(&terminal, "?", "show", &["ignite"], &[]);
 
-    let rules = "for *; deny exec module-name=kiosk rpc-name=burn; permit *; groups{group{name=all user-name=boss}}";
+    let rules = "for *; deny exec module-name=kiosk rpc-name=burn; permit *";
     agent.session().edit("running", &nacm(rules)).ok();
     let rule = "nacm rule-list tills";
     let denials = format!(
@@ -104,7 +104,7 @@ fn forbidden_operations_are_not_offered() {
     );
     check_help(&terminal, "request kiosk till 2 ?", "count", &[], &["open"]);
 
-    let client = Client::at(&agent);
+    let client = Client::at(&agent).user("ann");
     assert!(names(&client.get("/restconf/describe?operations").json()).contains(&"sweep"));
     let forbidden = client.get("/restconf/describe?session").json()["forbidden"].take();
     assert!(forbidden.as_array().unwrap().contains(&json!("kiosk:burn")), "{forbidden}");

@@ -6,6 +6,7 @@ pub(crate) mod embed;
 pub(crate) mod engine;
 mod evaluations;
 mod kept_files;
+mod late_sockets;
 pub(crate) mod linked;
 pub(crate) mod logging;
 pub(crate) mod migration;

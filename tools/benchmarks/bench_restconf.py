@@ -21,7 +21,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from bench_members import COMMAND_TIMEOUT_S, Agent, ssh_command
+from bench_members import COMMAND_TIMEOUT_S, Agent, Node, ssh_command
 from bench_netconf import ROUNDS, ROUTES, Session, edit
 from bench_rows import TASK_TIMEOUT_S, Failed, Rows, free_port
 
@@ -124,7 +124,7 @@ class RestconfBench(Rows):
 class RestconfClient:
     """h2load, with a password in each request."""
 
-    def __init__(self, agent: Agent) -> None:
+    def __init__(self, agent: Agent | Node) -> None:
         """Adds the password to the last user in the settings of the agent, and switches HTTPS on."""
         password = secrets.token_hex()
         self.directory, self.address = agent.directory, f"127.0.0.1:{free_port()}"

@@ -178,7 +178,7 @@ pub(super) fn under_load(cluster: &mut Cluster, trouble: impl FnOnce(&mut Cluste
     ledgers
 }
 
-struct StopAtEnd<'a>(&'a AtomicBool);
+pub(super) struct StopAtEnd<'a>(pub(super) &'a AtomicBool);
 
 impl Drop for StopAtEnd<'_> {
     fn drop(&mut self) {

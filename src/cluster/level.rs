@@ -53,8 +53,8 @@ pub const PAIRS: FeatureLevel = FeatureLevel(19);
 /// From this level on, members tell each other what their applications have not applied, and the
 /// cluster remembers the site of a flip.
 pub const CONVERGENCE: FeatureLevel = FeatureLevel(20);
-/// From this level on, members tell each other which data their applications check, and a vote names
-/// all applications that have taken part.
+/// From this level on, members tell each other which data their applications check, a vote names
+/// all applications that have taken part, and leaders send `Stored`.
 pub const DEVICE_HEALTH: FeatureLevel = FeatureLevel(21);
 /// The newest level that this program supports.
 pub const NEWEST: FeatureLevel = DEVICE_HEALTH;

@@ -284,6 +284,14 @@ pub(crate) enum Rule {
     AbsenceIsProved,
     /// A card that was catching up never does (P10).
     LaggardWaits,
+    /// A leader sends `Stored` (ST). Without it, writes are only slower, and runs are as at level 20.
+    StoredIsSent,
+    /// A read index covers all that a follower can have committed by itself (ST).
+    ReadCoversStored,
+    /// The time of F21 begins when a leader has stated the commit (ST).
+    LeaderStatesFirst,
+    /// An empty Append is left out only if the whole log is acknowledged (ST).
+    CommitAsksForAck,
     /// A member holds a long entry only once, however often it arrives (F12).
     CopiesAreDropped,
     /// The messages that wait for a long entry stay within the memory budget (F12).
@@ -463,6 +471,10 @@ impl Rule {
         (Rule::LateHookIsRepaired, "late-hook-is-repaired"),
         (Rule::AbsenceIsProved, "absence-is-proved"),
         (Rule::LaggardWaits, "laggard-waits"),
+        (Rule::StoredIsSent, "stored-is-sent"),
+        (Rule::ReadCoversStored, "read-covers-stored"),
+        (Rule::LeaderStatesFirst, "leader-states-first"),
+        (Rule::CommitAsksForAck, "commit-asks-for-ack"),
         (Rule::CopiesAreDropped, "copies-are-dropped"),
         (Rule::QueuesFollowBudget, "queues-follow-budget"),
     ];

@@ -88,6 +88,7 @@ fn corpus() -> Vec<Vec<u8>> {
         PeerMessage::Hello { boot, last: position, you_acked: position },
         PeerMessage::Applied { index: LogIndex(5) },
         PeerMessage::Received(position),
+        PeerMessage::Stored(position),
         PeerMessage::Abort { txid, term: Term(4), errors: vec![1, 2, 3] },
         PeerMessage::AckDone { txid, missing: vec![Incarnation(1), Incarnation(3)] },
         PeerMessage::AwaitAck { txid, index: LogIndex(5), within_ms: 1000 },

@@ -107,6 +107,7 @@ impl Context {
         let seed = state.running.shared.seed;
 
         let mut node = RaftNode::new(&raft, log)?;
+        node.set_rules(rules);
         let models = Arc::clone(&schema);
         node.check_entries_with(Box::new(move |bytes| {
             Entry::decode(bytes).map_err(|error| error.to_string())?.check(&models)

@@ -14,6 +14,7 @@ pub(crate) struct Inspection<'a> {
     pub(crate) applied: LogPosition,
     /// The replicated state after `applied`.
     pub(crate) state: &'a State,
+    pub(crate) last: LogPosition,
     pub(crate) term: Term,
     /// The term in which this node is the leader, if it is.
     pub(crate) leads: Option<Term>,
@@ -82,6 +83,7 @@ impl Agent {
         Inspection {
             applied: LogPosition { index: self.around.applied, term: self.around.applied_term },
             state: &self.around.state,
+            last: self.around.node.last_position(),
             term: self.around.node.term(),
             leads: self.around.node.is_leader().then(|| self.around.node.term()),
             seats: self.around.node.conf_state(),

@@ -55,6 +55,7 @@ impl Agent {
         self.around.peers.note_work(&mut self.around.context, from, &message);
         let own = self.member.condition(&self.around);
         self.around.peers.wake_up(&mut self.around.context, own, from);
+        self.around.peers.note_clients(from, &message);
         self.dispatch_peer(from, message);
         self.around.peers.watch_rival(&self.around.context, &self.around.pair);
         self.pass_on();
@@ -91,6 +92,10 @@ impl Agent {
                     self.leader.look_after_acks(around);
                 }
             }
+            PeerMessage::Stored(durable) if around.node.leader() == Some(from) => {
+                around.node.heard_stored(durable)
+            }
+            PeerMessage::Stored(_) => {}
             PeerMessage::Request(request) => self.leader.take_request(around, from, *request, None),
             PeerMessage::RequestFor(member, request) => {
                 self.leader.take_request(around, from, *request, Some(member))

@@ -12,6 +12,7 @@ mod preference;
 mod receipts;
 mod refusals;
 pub(in crate::agent) mod settings;
+mod stored;
 mod successors;
 pub(in crate::agent) mod tenure;
 mod trials;
@@ -121,6 +122,10 @@ struct Contact {
     applied: LogIndex,
     /// The last entry for which it has given a receipt.
     received: LogIndex,
+    /// True if its last word about new entries was a receipt.
+    gives_receipts: bool,
+    /// The last entry that it was told to be on the disk of this leader.
+    stored: LogIndex,
     confirmed: Option<(LogIndex, u64)>,
     /// True if the member should not lead, for example because its disk or thread is too slow.
     overloaded: bool,
@@ -291,7 +296,11 @@ impl Peers {
             MessageKind::Append | MessageKind::Commit => Lane::Bulk,
         };
         let message = PeerMessage::Consensus { frame, lane, large };
-        if kind == MessageKind::Commit && self.has_receipt_of(to) {
+        let is_known = kind == MessageKind::Commit && self.commits_by_itself(context, to);
+        if is_known && !self.may_lack_ack(context, to) {
+            return;
+        }
+        if is_known || kind == MessageKind::Commit && self.has_receipt_of(to) {
             return self.defer_commit(context, to, message);
         }
         if kind == MessageKind::Append {
@@ -391,6 +400,7 @@ impl Peers {
         }
         self.is_idle = Self::may_sleep(context, pair, own);
         self.keep_alive(context, own);
+        self.announce_stored(context);
         self.send_deferred_commits(context);
         self.give_receipt(context, own);
         let lease = self.lease(context, own);

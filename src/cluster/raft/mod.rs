@@ -18,6 +18,7 @@ mod ready;
 mod start;
 mod status;
 mod store;
+mod stored;
 mod transfer;
 mod witnesses;
 

@@ -8,6 +8,7 @@ use crate::raft::message::{self, ReceiverState};
 use crate::raft::ready::{Outstanding, ReadyNumber};
 use crate::raft::start::{RaftConfig, RaftStartError, check_recovered, crate_config};
 use crate::raft::store::RaftStorage;
+use crate::raft::stored::Announcements;
 use crate::raft::witnesses::Witnesses;
 use crate::raft::{
     ConfState, EntryPayload, LogPosition, MembershipChange, MembershipError, RecoveredLog,
@@ -66,6 +67,7 @@ pub(crate) struct RaftNode {
     timeouts: ElectionTimeouts,
     pub(super) witnesses: Witnesses,
     pub(super) large: LargeEntries,
+    pub(super) announcements: Announcements,
     /// The `Ready`s that were returned, but whose writes are not durable yet, in order.
     pub(super) outstanding: VecDeque<Outstanding>,
     /// The last `Ready` whose write is durable.
@@ -116,6 +118,7 @@ impl RaftNode {
             timeouts: ElectionTimeouts::new(config.election_ticks, config.seed),
             witnesses: Witnesses::default(),
             large: LargeEntries::default(),
+            announcements: Announcements::default(),
             outstanding: VecDeque::new(),
             persisted: ReadyNumber(0),
             promise: ReadyNumber(0),
@@ -297,6 +300,7 @@ impl RaftNode {
             return Ok(());
         }
         self.answer_heartbeat_without_log(&message);
+        self.note_arrival(&message, stated);
         let answers_begin = self.raw.raft.msgs.len();
         let outcome = self.raw.step(message);
         self.add_committed_to_votes(answers_begin);
@@ -416,6 +420,7 @@ impl RaftNode {
         if !can_answer {
             return Err(ReadIndexError::NoLeader);
         }
+        self.note_question(&context);
         self.raw.read_index(context);
         Ok(())
     }

@@ -95,6 +95,7 @@ pub(super) struct Outstanding {
 impl RaftNode {
     /// Returns the next work to do. Call it until it returns `None`.
     pub(crate) fn ready(&mut self) -> Option<Ready> {
+        self.hold_read_indexes();
         if !self.raw.has_ready() {
             return None;
         }
@@ -163,6 +164,7 @@ impl RaftNode {
         self.persisted = number;
         self.raw.on_persist_ready(number.0);
         self.complete_without_sync();
+        self.commit_stored();
         self.report_applied();
     }
 

@@ -1,6 +1,9 @@
 //! The messages between members (PROTOCOL, MESSAGES). The connection identifies the sender.
 
+mod encoding;
+
 pub use super::room::Room;
+pub use encoding::MessageError;
 
 use crate::level::FeatureLevel;
 use crate::raft::{EntryPayload, LogPosition};
@@ -148,6 +151,9 @@ pub enum PeerMessage {
     Received(LogPosition),
     /// To all members whose programs support the feature level `DEVICE_HEALTH` (PROTOCOL AO3).
     Activity(ActivityReport),
+    /// From the leader to a voter: this entry of its term is on its disk (PROTOCOL ST). From the feature level
+    /// `DEVICE_HEALTH` on.
+    Stored(LogPosition),
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -296,27 +302,6 @@ impl RequestBody {
             | Self::Shared(_)
             | Self::Control(_) => 0,
         }
-    }
-}
-
-/// The bytes that a message may still have. Nothing is written.
-struct BytesLeft(usize);
-
-impl postcard::ser_flavors::Flavor for BytesLeft {
-    type Output = ();
-
-    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
-        let left = self.0.checked_sub(data.len());
-        self.0 = left.ok_or(postcard::Error::SerializeBufferFull)?;
-        Ok(())
-    }
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.try_extend(&[byte])
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
     }
 }
 
@@ -505,50 +490,10 @@ impl From<&str> for DetailedRefusal {
     }
 }
 
-/// The reason why bytes are not a valid message.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a message from a member cannot be read: {0}")]
-pub struct MessageError(String);
-
-/// Bytes that are allocated for a message, in addition to a Raft frame. Most messages are not
-/// longer.
-const OTHER_BYTES_USUAL: usize = 128;
-
 impl PeerMessage {
-    /// Encodes the message without its long entries, which are sent separately.
-    pub fn encode(&self) -> Result<Vec<u8>, MessageError> {
-        let frame_bytes = if let Self::Consensus { frame, .. } = self { frame.len() } else { 0 };
-        let bytes = Vec::with_capacity(OTHER_BYTES_USUAL.saturating_add(frame_bytes));
-        postcard::to_extend(self, bytes).map_err(|error| MessageError(error.to_string()))
-    }
-
     /// Returns whether it is one of the reports that members repeat.
     pub fn is_report(&self) -> bool {
         matches!(self, Self::Shared(shared) if shared.is_report())
-    }
-
-    /// Returns whether this is a request whose encoded form is longer than `bytes`.
-    pub fn is_long_request(&self, bytes: usize) -> bool {
-        matches!(self, Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..))
-            && postcard::serialize_with_flavor(self, BytesLeft(bytes)).is_err()
-    }
-
-    /// Decodes a message. `beside` contains its long entries, which are sent separately from
-    /// `bytes`.
-    pub fn decode(bytes: &[u8], beside: Vec<EntryPayload>) -> Result<Self, MessageError> {
-        let mut message =
-            postcard::from_bytes(bytes).map_err(|error| MessageError(error.to_string()))?;
-        if let Self::Consensus { large, .. } = &mut message {
-            *large = beside;
-        } else if !beside.is_empty() {
-            return Err(MessageError("this kind of message has no long entries".to_owned()));
-        }
-        Ok(message)
-    }
-
-    /// Returns the long entries of the message, which are sent separately.
-    pub fn beside(&self) -> &[EntryPayload] {
-        if let Self::Consensus { large, .. } = self { large } else { &[] }
     }
 
     /// Returns the connection on which the message is sent.
@@ -560,6 +505,7 @@ impl PeerMessage {
             | Self::KeepaliveOk(_)
             | Self::Applied { .. }
             | Self::Received(_)
+            | Self::Stored(_)
             | Self::Working
             | Self::Diverged { .. }
             | Self::Rebuild { .. }

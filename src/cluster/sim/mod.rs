@@ -51,6 +51,7 @@ mod sharing;
 mod small_members;
 mod stand_ins;
 mod status;
+mod stored;
 mod successors;
 mod trace;
 mod upgrade;

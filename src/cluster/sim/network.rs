@@ -26,6 +26,8 @@ struct Direction {
     held: Vec<Packet>,
     /// The arrival time of the last packet in each lane.
     arrives: BTreeMap<Lane, u64>,
+    /// The time until which the messages of Raft are lost, while all others pass.
+    loses_raft_until: u64,
 }
 
 /// The connection between two nodes.
@@ -174,6 +176,11 @@ impl World {
         if let PeerMessage::PrepareFor(_, _, scope) = message {
             self.oracle.history.asked_in_views.insert((scope.txid, self.nodes[to].incarnation));
         }
+        let is_raft = matches!(message, PeerMessage::Consensus { .. });
+        if is_raft && self.time < self.network.direction(from, to).loses_raft_until {
+            return;
+        }
+
         let bytes = message.encode().expect("a message can be encoded");
         // Raft messages have their own checks, and the first messages of a connection belong to it.
         let may_stray = !matches!(
@@ -489,6 +496,11 @@ impl World {
         self.say(format_args!("{from}->{to} bulk is delayed until {} ms", until / MS));
         let last = self.network.direction(from, to).arrives.entry(Lane::Bulk).or_default();
         *last = until.max(*last);
+    }
+
+    /// Loses the messages of Raft in one direction until the time `until`, as a full queue would.
+    pub(super) fn lose_raft_messages(&mut self, from: usize, to: usize, until: u64) {
+        self.network.direction(from, to).loses_raft_until = until;
     }
 
     /// Blocks one direction between two nodes until `free`.

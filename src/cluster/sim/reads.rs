@@ -10,6 +10,22 @@ use crate::limits::READ_WAIT_MS;
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
 
+/// The reads that ask for a read index even with a lease.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum LinearizableReads {
+    Some,
+    All,
+}
+
+impl LinearizableReads {
+    fn covers(self, time_us: u64) -> bool {
+        match self {
+            Self::Some => time_us.is_multiple_of(4),
+            Self::All => true,
+        }
+    }
+}
+
 impl World {
     /// Starts a read: it takes the view while the lease is valid, and checks the lease again before
     /// it answers.
@@ -28,7 +44,10 @@ impl World {
         let Some(session) = session else { return Ok(()) };
         let now = self.nodes[node].clock.now(self.time);
         let may_read = own.may_read(now) || !self.rules.hold(Rule::LeaseBeforeView);
-        let Some(shown) = own.shown.clone().filter(|_| may_read) else {
+        let is_linearizable =
+            self.linearizable_reads.covers(self.time) && self.rules.hold(Rule::StoredIsSent);
+        let Some(shown) = own.shown.clone().filter(|_| may_read && !is_linearizable) else {
+            let required = required.max(self.newest_shown(node));
             self.next_reply += 1;
             let reply = ReplyTo(self.next_reply);
             self.proofs.insert(reply, (c, session, required));
@@ -49,6 +68,15 @@ impl World {
         let takes = self.chance.below(if slow { 500 * MS } else { 3 * MS });
         self.for_life(node, takes, |_, _| WorldEvent::Show { client: c, shown, required });
         Ok(())
+    }
+
+    /// Returns the highest revision that a member shows, which a read with an index must show, too.
+    fn newest_shown(&self, reader: usize) -> Revision {
+        let members =
+            (0..self.nodes.len()).filter(|n| self.is_split_off(*n) == self.is_split_off(reader));
+        let shown = members.filter_map(|n| self.nodes[n].life.as_ref()?.shown.as_ref());
+        let newest = shown.map(|shown| shown.revision).max();
+        newest.filter(|_| self.rules.hold(Rule::StoredIsSent)).unwrap_or_default()
     }
 
     /// Handles an answer to a request for a read index. Returns false if `reply` belongs to another

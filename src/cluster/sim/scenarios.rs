@@ -21,16 +21,16 @@ use quorate_model::datastore::layout::DataClass;
 use quorate_model::management::request::{ClusterRequest, ViewScope};
 
 /// The place that the clients write.
-const SPOT: Spot = Spot::Leaf(0);
+pub(super) const SPOT: Spot = Spot::Leaf(0);
 /// The client for which a script waits.
 const FOREGROUND_CLIENT: usize = 0;
 /// The client whose request stays open while a script continues.
 const BACKGROUND_CLIENT: usize = 1;
 /// The length of a delay or pause. It is enough for an election and a change, but too short for a
 /// silent connection to be closed.
-const DELAY_US: u64 = 1_200 * MS;
+pub(super) const DELAY_US: u64 = 1_200 * MS;
 /// The time in which a member gets a lease, or the answer of the leader to a new client's request.
-const EXCHANGE_US: u64 = 2 * KEEPALIVE_MS * MS;
+pub(super) const EXCHANGE_US: u64 = 2 * KEEPALIVE_MS * MS;
 
 /// A script that leads to a situation in which a certain rule is needed.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +53,9 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::ToOneTerm, nodes: 3, script: World::delay_request },
     Scenario { rule: Rule::LastLeaderBelieved, nodes: 3, script: World::delay_abort },
     Scenario { rule: Rule::DigestHasNames, nodes: 3, script: World::move_local_data },
+    Scenario { rule: Rule::ReadCoversStored, nodes: 3, script: World::read_behind_follower },
+    Scenario { rule: Rule::LeaderStatesFirst, nodes: 3, script: World::commit_without_leader },
+    Scenario { rule: Rule::CommitAsksForAck, nodes: 3, script: World::lose_acknowledgements },
     Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
     Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
     Scenario { rule: Rule::HookReturnsFirst, nodes: 2, script: World::move_during_hook },
@@ -257,13 +260,13 @@ impl World {
     }
 
     /// Sends an edit to a node, but does not wait for the reply.
-    fn edit_in_background(&mut self, n: usize) -> Result<(), Violation> {
+    pub(super) fn edit_in_background(&mut self, n: usize) -> Result<(), Violation> {
         self.send_client(BACKGROUND_CLIENT, n, vec![Action::Edit(SPOT)]);
         self.run_until(self.time + EXCHANGE_US)
     }
 
     /// Sends a request to a node, and waits for its reply only (V2).
-    fn complete(&mut self, n: usize, action: Action) -> Result<(), Violation> {
+    pub(super) fn complete(&mut self, n: usize, action: Action) -> Result<(), Violation> {
         let end = self.time + QUIET_US;
         self.send_client(FOREGROUND_CLIENT, n, vec![action]);
         while !self.clients[FOREGROUND_CLIENT].is_idle() {
@@ -276,7 +279,7 @@ impl World {
         self.run_until(self.time + 20 * MS)
     }
 
-    fn node_after(&self, n: usize) -> usize {
+    pub(super) fn node_after(&self, n: usize) -> usize {
         (n + 1) % self.nodes.len()
     }
 }

@@ -49,7 +49,7 @@ fn a_repeated_named_edit_takes_effect_once() {
 
 #[test]
 fn two_learners_become_voters_by_a_joint_change() {
-    let sum = check(3, 50..51);
+    let sum = check(3, 58..59);
     assert!(sum.joint > 0, "{sum}");
 }
 
@@ -158,6 +158,9 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("to-one-term", "S12"),
         ("last-leader-believed", "S12"),
         ("digest-has-names", "S25"),
+        ("read-covers-stored", "S8"),
+        ("leader-states-first", "S8"),
+        ("commit-asks-for-ack", "V3"),
         ("armed-by-paired", "S46"),
         ("split-keeps-logs", "S48"),
         ("hook-returns-first", "S54"),

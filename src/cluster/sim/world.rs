@@ -11,6 +11,7 @@ use super::network::{Network, Packet, Stray, Weather};
 use super::node::{Clock, Node, NodeInput, Shown};
 use super::oracle::{Oracle, Violation};
 use super::pair::{PairEvent, SimCard, SimPair};
+use super::reads::LinearizableReads;
 use super::roles::has_roles;
 use super::separation::LinkValue;
 use super::trace::{Sink, Trace};
@@ -191,6 +192,7 @@ pub(super) struct World {
     pub(super) attendants: Vec<SimAttendant>,
     pub(super) last_holder: Option<usize>,
     pub(super) pair: SimPair,
+    pub(super) linearizable_reads: LinearizableReads,
 }
 
 fn weather(seed: u64, chance: &mut SplitMix64, is_hostile: bool) -> Weather {
@@ -288,6 +290,7 @@ impl World {
             attendants: Vec::new(),
             last_holder: None,
             pair: SimPair::default(),
+            linearizable_reads: LinearizableReads::Some,
             chance,
         }
     }

@@ -112,7 +112,7 @@ impl Pairing {
             PeerMessage::Consensus { frame, .. } => {
                 self.accepts_leader(context) || !is_frame_of_leader(frame)
             }
-            PeerMessage::SwitchModels(_) => self.accepts_leader(context),
+            PeerMessage::SwitchModels(_) | PeerMessage::Stored(_) => self.accepts_leader(context),
             PeerMessage::Offer { .. } | PeerMessage::TriedOffer { .. } => !self.is_split(),
             _ => true,
         }

@@ -8,13 +8,14 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::candidate::TrialEnd;
 use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::surroundings::Surroundings;
-use crate::limits::ACK_TIMEOUT_MS;
+use crate::limits::{ACK_REPORT_MS, ACK_TIMEOUT_MS, NO_LEADER_WAIT_MS};
 use crate::logging;
 use crate::replication::message::PeerMessage;
 use crate::replication::state::LockTarget;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::policy::Policy;
+use quorate_model::base::time::Timestamp;
 use quorate_model::management::error::RequestError;
 
 impl SessionRole {
@@ -50,9 +51,29 @@ impl SessionRole {
         {
             return self.succeed(around, txid);
         }
-        let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);
+
+        let is_stated = around.node.is_stated(index) || !around.rules.hold(Rule::LeaderStatesFirst);
+        let until = around.now.monotonic.plus_ms(if is_stated {
+            ACK_TIMEOUT_MS
+        } else {
+            NO_LEADER_WAIT_MS
+        });
+        pending.stated_at = is_stated.then_some(Timestamp::default());
         pending.stage = PendingStage::Applied(index, until);
         await_ack(around, Ack { txid, index, until });
+    }
+
+    /// Starts the time of F21 for the requests that this node has committed before any leader (PROTOCOL ST).
+    pub(super) fn note_stated_commits(&mut self, around: &Surroundings) {
+        let now = around.now.monotonic;
+        for pending in self.pending.values_mut().filter(|it| it.stated_at.is_none()) {
+            if let PendingStage::Applied(index, until) = &mut pending.stage
+                && around.node.is_stated(*index)
+            {
+                pending.stated_at = Some(now);
+                *until = now.plus_ms(ACK_TIMEOUT_MS);
+            }
+        }
     }
 
     /// Answers the requests that were applied at `index` or later with `outcome-unknown`. This
@@ -106,10 +127,21 @@ impl SessionRole {
             return;
         }
 
-        if missing != Some(&[]) {
-            degraded(around, txid, missing);
+        if missing == Some(&[]) {
+            return self.succeed(around, txid);
         }
-        self.succeed(around, txid);
+
+        // A leader that has not committed the change still shows the data from before it.
+        let has_waited = |since: Timestamp| {
+            since == Timestamp::default()
+                || around.now.monotonic.ms_since(since) >= ACK_TIMEOUT_MS - ACK_REPORT_MS
+        };
+        if pending.stated_at.is_some_and(has_waited) {
+            degraded(around, txid, missing);
+            self.succeed(around, txid);
+        } else if missing.is_none() {
+            self.fail(around, txid, vec![fault::outcome_unknown(txid)]);
+        }
     }
 
     /// Finishes the requests that a snapshot shows to be committed. `previous` is the revision before it.

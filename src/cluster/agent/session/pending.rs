@@ -42,6 +42,8 @@ pub(in crate::agent) struct Pending {
     pub(super) stage: PendingStage,
     /// True if the leader has reported that the other members show the change, before it was applied here.
     pub(super) is_acknowledged: bool,
+    /// The time since which this node knows that a leader has committed it, and not only this node (PROTOCOL ST).
+    pub(super) stated_at: Option<Timestamp>,
 }
 
 /// The state of a pending request.
@@ -120,6 +122,7 @@ impl SessionRole {
             since: around.now.monotonic,
             stage: PendingStage::Open,
             is_acknowledged: false,
+            stated_at: None,
         };
         self.pending.insert(txid, pending);
         self.note_oldest_pending(around);

@@ -154,6 +154,8 @@ impl SessionRole {
     /// Sends requests again that may be lost. Answers requests that have waited too long for a
     /// leader or for space on the disk.
     pub(in crate::agent) fn look_after_pending(&mut self, around: &mut Surroundings) {
+        self.note_stated_commits(around);
+
         let now = around.now.monotonic;
         let full_since = around.node.lacks_room().then_some(Timestamp::default());
         let full_since = full_since.or(around.peers.stuck_since);

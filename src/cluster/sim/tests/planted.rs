@@ -3,6 +3,9 @@
 use super::attended;
 use crate::sim::{Model, Options, simulate};
 
+/// The seeds below are for runs without `Stored`, whose rules have scenarios.
+const AS_AT_LEVEL_20: &str = "stored-is-sent";
+
 /// Disables rules, and checks that the run with `nodes` nodes then violates one of the properties
 /// in `by`.
 #[track_caller]
@@ -15,6 +18,7 @@ fn notices(rules: &str, nodes: usize, seed: u64, by: &[&str]) {
 #[track_caller]
 fn notices_in(sound: Options, rules: &str, seed: u64, by: &[&str]) {
     let model = Model::new();
+    let sound = sound.planted(AS_AT_LEVEL_20).expect("the rule exists");
     let planted = sound.planted(rules).expect("the rules exist");
     let found = simulate(seed, planted, &model, None).violation;
 
@@ -28,7 +32,7 @@ fn notices_in(sound: Options, rules: &str, seed: u64, by: &[&str]) {
     assert!(
         found.as_ref().is_some_and(|found| by.contains(&found.property)),
         "seed {seed} gives {found:?} instead of {by:?}. To find another seed, run \
-         tools/simulate {kind} --seeds 2000 --planted {rules}"
+         tools/simulate {kind} --seeds 2000 --planted {AS_AT_LEVEL_20}+{rules}"
     );
 
     let found = simulate(seed, sound, &model, None).violation;
@@ -41,7 +45,8 @@ fn notices_in(sound: Options, rules: &str, seed: u64, by: &[&str]) {
 fn holds_behind(first: &str, rule: &str, seed: u64, by: &str) {
     notices(&format!("{first}+{rule}"), 3, seed, &[by]);
 
-    let options = Options::new(3).planted(first).expect("the rules exist");
+    let options =
+        Options::new(3).planted(&format!("{AS_AT_LEVEL_20}+{first}")).expect("the rules exist");
     let found = simulate(seed, options, &Model::new(), None).violation;
     assert!(found.is_none_or(|found| found.property != by), "{first}, seed {seed}");
 }
@@ -296,7 +301,7 @@ fn the_planted_bug_of_events_is_detected() {
 fn planted_bugs_of_queues_are_detected() {
     let model = Model::new();
     for rule in ["queues-follow-budget", "copies-are-dropped"] {
-        let planted = Options::new(3).planted(rule).unwrap();
+        let planted = Options::new(3).planted(&format!("{AS_AT_LEVEL_20}+{rule}")).unwrap();
         let mut with_small_members = (22..).step_by(47).take(200);
         let seed = with_small_members
             .find(|seed| simulate(*seed, planted, &model, None).violation.is_some());

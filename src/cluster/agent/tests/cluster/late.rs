@@ -35,6 +35,8 @@ fn a_late_acknowledgement_names_the_members_that_are_missing() {
     // Without a leader, it is unknown which members have applied the change.
     let edit = cluster.set(Datastore::Running, "b", Some("3"));
     let reply = cluster.begin(origins[1], edit);
+    // A heartbeat states the commit.
+    cluster.wait(ACK_TIMEOUT_MS / 2);
     cluster.nodes.remove(&leader);
     cluster.wait(ACK_TIMEOUT_MS + ACK_REPORT_MS);
     assert_eq!(cluster.answer(other, reply), Some(Answer::Ok));

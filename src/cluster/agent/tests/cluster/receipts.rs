@@ -11,7 +11,15 @@ fn start(newest_level: FeatureLevel) -> (Cluster, At, u64) {
     let at = cluster.open(cluster.leader());
     let follower = cluster.follower();
     cluster.defers_commits = true;
+    tell_of_receipts(&mut cluster, at);
     (cluster, at, follower)
+}
+
+/// Lets the leader learn who gives receipts. Until the first one, it sends `Stored`.
+fn tell_of_receipts(cluster: &mut Cluster, at: At) {
+    let edit = cluster.set(Datastore::Running, "a", Some("0"));
+    cluster.begin(at, edit);
+    cluster.wait(10);
 }
 
 /// Commits a value. Returns whether the ok came before the follower had it. Then that must not read.
@@ -40,6 +48,7 @@ fn only_a_member_without_sessions_gives_receipts() {
     assert!(!is_ahead_of(&mut cluster, at, follower, "2"));
 
     cluster.send(follower, SessionEvent::Ended(session));
+    tell_of_receipts(&mut cluster, at);
     assert!(is_ahead_of(&mut cluster, at, follower, "3"));
 }
 
@@ -52,6 +61,7 @@ fn a_read_without_a_session_stops_the_receipts_for_a_while() {
     cluster.wait(READER_STAYS_MS - 100);
     assert!(!is_ahead_of(&mut cluster, at, follower, "1"));
     cluster.wait(100);
+    tell_of_receipts(&mut cluster, at);
     assert!(is_ahead_of(&mut cluster, at, follower, "2"));
 }
 
@@ -103,7 +113,9 @@ fn a_change_of_logins_gets_no_receipt() {
     let (mut cluster, at, follower) = start(level::NEWEST);
     let change = WebLoginChange::EndAllOf("ann".to_owned());
     let reply = cluster.send(at.0, SessionEvent::Logins(change));
+    assert_eq!(cluster.answer(at.0, reply), None);
 
+    cluster.wait(10);
     assert_eq!(cluster.answer(at.0, reply), Some(Answer::Ok));
     assert!(cluster.nodes[&follower].agent.around.state.web_logins.epochs.contains_key("ann"));
 }

@@ -76,6 +76,9 @@ fn an_acknowledged_change_counts_before_it_is_applied() {
     let (mut cluster, fork) = after_takeover();
     let at = cluster.open(cluster.leader());
     let follower = cluster.follower();
+    // The first receipt tells the leader that the follower needs no `Stored`.
+    cluster.ok(at, cluster.set(Datastore::Running, "a", Some("0")));
+    cluster.ok(at, cluster.set(Datastore::Running, "a", Some("1")));
     cluster.defers_commits = true;
     cluster.ok(at, cluster.set(Datastore::Running, "a", Some("2")));
 

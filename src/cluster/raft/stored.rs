@@ -1,0 +1,151 @@
+//! Lets a follower commit without the word of its leader (PROTOCOL ST).
+//!
+//! Of two or three voters, the leader and any other one are a majority. So an entry of the present term is
+//! committed as soon as both have it on their disks. The follower can learn that half a round trip before
+//! the leader does, so the leader's commit index is no longer the highest.
+
+use crate::raft::ready::ReadState;
+use crate::raft::{LogPosition, RaftNode};
+use crate::rules::{Rule, Rules};
+use quorate_model::base::ids::{LogIndex, Term};
+use raft::eraftpb::{Message, MessageType};
+
+/// The most voters of which any two are a majority.
+const VOTERS_MAX: usize = 3;
+
+/// The durable entries that a leader has announced, and the reads that wait for their commit.
+#[derive(Default)]
+pub(super) struct Announcements {
+    /// The last one that this node has sent or got. It counts only in its term.
+    last: LogPosition,
+    /// The highest commit index that any leader has stated, this node included.
+    stated: u64,
+    /// The context of each question for a read index, with the last announcement before it. They are kept
+    /// until that is committed.
+    questions: Vec<(Vec<u8>, u64)>,
+    own_answers: Vec<ReadState>,
+    answers: Vec<Message>,
+    rules: Rules,
+}
+
+impl RaftNode {
+    /// Lets the simulator plant bugs.
+    pub(crate) fn set_rules(&mut self, rules: Rules) {
+        self.announcements.rules = rules;
+    }
+
+    /// Returns the last durable entry of this leader, if it is new, and any other voter can commit it.
+    pub(crate) fn unannounced(&self) -> Option<LogPosition> {
+        let log = &self.raw.raft.raft_log;
+        let durable = LogPosition { index: LogIndex(log.persisted), term: self.term() };
+        if !self.is_leader() || durable.index.0 <= log.committed.max(self.announced()) {
+            return None;
+        }
+
+        let members = self.raw.store().conf_state();
+        let is_settled = !members.is_joint() && !self.has_pending_membership();
+        let has_own_term = log.term(log.persisted) == Ok(self.term().0);
+        (is_settled && has_own_term && members.voters.len() <= VOTERS_MAX).then_some(durable)
+    }
+
+    /// Notes that another voter may commit up to here from now on.
+    pub(crate) fn announce(&mut self, durable: LogPosition) {
+        self.announcements.last = durable;
+    }
+
+    /// Handles the announcement of the leader.
+    pub(crate) fn heard_stored(&mut self, durable: LogPosition) {
+        if durable.term == self.term() && !self.is_leader() && durable.index.0 > self.announced() {
+            self.announcements.last = durable;
+            self.commit_stored();
+        }
+    }
+
+    /// Returns whether a leader has committed this entry, and not only a follower.
+    pub(crate) fn is_stated(&self, index: LogIndex) -> bool {
+        index.0 <= self.announcements.stated || self.has_committed_as_leader(index)
+    }
+
+    /// Commits what is on the disks of this follower and of its leader.
+    pub(super) fn commit_stored(&mut self) {
+        let (Term(term), announced) = (self.term(), self.announced());
+        let is_leader = self.is_leader();
+        let log = &mut self.raw.raft.raft_log;
+
+        // An entry with the term of the leader comes from it, and so do all before it.
+        let index = announced.min(log.persisted);
+        if !is_leader && index > log.committed && log.term(index) == Ok(term) {
+            log.commit_to(index);
+        }
+    }
+
+    /// Looks at a message before the crate does. `stated` is its commit index, if it comes from the leader.
+    pub(super) fn note_arrival(&mut self, message: &Message, stated: Option<u64>) {
+        if message.get_msg_type() == MessageType::MsgReadIndex {
+            message.entries.iter().for_each(|context| self.note_question(&context.data));
+        }
+        if let Some(commit) = stated {
+            self.note_stated(commit.max(message.get_snapshot().get_metadata().index));
+        }
+    }
+
+    fn note_stated(&mut self, commit: u64) {
+        self.announcements.stated = self.announcements.stated.max(commit);
+    }
+
+    /// Notes a question for a read index that has reached this node.
+    pub(super) fn note_question(&mut self, context: &[u8]) {
+        let announced = self.announced();
+        let is_ahead = self.is_leader() && announced > self.committed().0;
+        if is_ahead && self.announcements.rules.hold(Rule::ReadCoversStored) {
+            self.announcements.questions.push((context.to_vec(), announced));
+        }
+    }
+
+    /// Keeps the answers to questions for a read index until they cover all that a follower can have shown.
+    /// Just a higher index would be wrong, because the receiver commits up to it.
+    pub(super) fn hold_read_indexes(&mut self) {
+        let committed = self.committed();
+        if self.has_committed_as_leader(committed) {
+            self.note_stated(committed.0);
+        }
+
+        let is_valid = self.is_leader() && self.announced() > 0;
+        let covered = committed.0.min(self.announced());
+        let Announcements { questions, own_answers, answers, rules, .. } = &mut self.announcements;
+        if !is_valid || !rules.hold(Rule::ReadCoversStored) {
+            // The next leader gets the questions again.
+            questions.clear();
+            own_answers.clear();
+            answers.clear();
+            return;
+        }
+
+        questions.retain(|(_, announced)| *announced > committed.0);
+        let is_due = |context: &[u8]| questions.iter().all(|(open, _)| open != context);
+        let raft = &mut self.raw.raft;
+
+        let new = raft.read_states.drain(..);
+        own_answers
+            .extend(new.map(|it| ReadState { index: LogIndex(it.index), context: it.request_ctx }));
+        for ReadState { index, context } in own_answers.extract_if(.., |it| is_due(&it.context)) {
+            raft.read_states
+                .push(raft::ReadState { index: index.0.max(covered), request_ctx: context });
+        }
+
+        let is_answer = |it: &mut Message| it.get_msg_type() == MessageType::MsgReadIndexResp;
+        answers.extend(raft.msgs.extract_if(.., is_answer));
+        for answer in answers.extract_if(.., |it| it.entries.iter().all(|it| is_due(&it.data))) {
+            raft.msgs.push(Message { index: answer.index.max(covered), ..answer });
+        }
+    }
+
+    fn announced(&self) -> u64 {
+        let LogPosition { index, term } = self.announcements.last;
+        if term == self.term() { index.0 } else { 0 }
+    }
+
+    fn has_committed_as_leader(&self, index: LogIndex) -> bool {
+        self.is_leader() && index <= self.committed() && self.raw.raft.commit_to_current_term()
+    }
+}

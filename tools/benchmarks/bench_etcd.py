@@ -6,9 +6,9 @@ import itertools
 import os
 import pathlib
 import shutil
-import socket
 import statistics
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -18,6 +18,7 @@ from bench_bars import bars
 from bench_cluster import ClusterBench
 from bench_goals import await_idle_machine
 from bench_members import ROOT, EtcdMembers, Node, Nodes, Process
+from bench_netconf import ROUTES, Session
 from bench_peers import program
 from bench_rows import Failed
 
@@ -28,8 +29,9 @@ KILLS = 5
 STEADY_S = 20
 FLUSH_MS = 10
 ROUND_TRIP_MS = 20
-# The lowest shares of etcd's writes.
-FAST_GOALS = {1: 1.2, 8: 1.2, 32: 1.0, 128: 1.0}
+READ_PAUSE_S = 0.02
+# The lowest shares of etcd's writes, for the program of tools/optimize.
+FAST_GOALS = {1: 1.3, 8: 1.3, 32: 1.3, 128: 1.0}
 FLUSH_GOAL = 1.3
 DISTANCE_GOAL = 0.9
 
@@ -95,15 +97,28 @@ def followers(system: Any) -> list[Any]:
 
 
 @contextlib.contextmanager
-def sessions_at(members: list[Node]) -> Iterator[None]:
-    """Keeps an idle session open at each member."""
-    with contextlib.ExitStack() as stack:
-        for member in members:
-            session = stack.enter_context(socket.socket(socket.AF_UNIX))
-            session.connect(str(member.socket))
-            # The hello of the agent shows that the session is open.
-            session.recv(1)
-        yield
+def readers_at(members: list[Node]) -> Iterator[list[float]]:
+    """Lets a client at each member read one entry again and again. Yields the times in milliseconds."""
+    times: list[float] = []
+    stop = threading.Event()
+    entry = f'<routes xmlns="{ROUTES}"><route><id>{0:07}</id></route></routes>'
+    request = f"<get-config><source><running/></source><filter>{entry}</filter></get-config>"
+
+    def read(session: Session) -> None:
+        with session.connection:
+            while not stop.wait(READ_PAUSE_S):
+                began = time.perf_counter()
+                session.request(request, "<next-hop>")
+                times.append(1e3 * (time.perf_counter() - began))
+
+    with ThreadPoolExecutor() as threads:
+        readers = [threads.submit(read, Session.local(member)) for member in members]
+        try:
+            yield times
+        finally:
+            stop.set()
+        for reader in readers:
+            reader.result()
 
 
 class EtcdBench(ClusterBench):
@@ -221,9 +236,22 @@ class EtcdBench(ClusterBench):
         self.compare(systems, name, "follower", 8, None)
         self.reads(systems, name)
 
-        systems.pop("earlier", None)
-        with sessions_at(followers(systems["Quorate"])):
-            self.compare(systems, f"{name}, sessions everywhere", "leader", 8, None)
+        self.beside_readers(systems, f"{name}, readers everywhere")
+
+    def beside_readers(self, systems: dict[str, Any], name: str) -> None:
+        """The members of etcd have no readers."""
+        with contextlib.ExitStack() as stack:
+            reads = {
+                label: stack.enter_context(readers_at(system.members))
+                for label, system in systems.items()
+                if isinstance(system, Nodes)
+            }
+            for place in ("leader", "follower"):
+                self.compare(systems, name, place, 8, DISTANCE_GOAL)
+
+        for label, times in reads.items():
+            note = f"p99 {statistics.quantiles(times, n=100)[-1]:.2f} ms"
+            self.row(ENTRIES, f"{name}, a read, {label}", statistics.median(times), "ms", note=note)
 
     def fast_disk(self) -> None:
         systems = self.start()

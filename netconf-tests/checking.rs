@@ -58,6 +58,6 @@ fn a_budget_that_is_too_small_for_running_gives_a_warning() {
     agent.session().edit("running", &format!("<a>{}</a>", "x".repeat(6 << 20))).ok();
 
     check(&agent, "memory-mib = 128").ok();
-    let small = check(&agent, "memory-mib = 64");
+    let small = check(&agent, "memory-mib = 56");
     assert!(small.status == 0 && small.errors.contains("raise memory-mib"), "{small:?}");
 }

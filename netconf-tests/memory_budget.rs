@@ -12,7 +12,7 @@ use crate::support::needs;
 use crate::support::reply::Reply;
 use crate::support::session::Session;
 
-const SMALL: &str = "memory-mib = 96\n";
+const SMALL: &str = "memory-mib = 84\n";
 const EMPTY_RUNNING: &str =
     "<copy-config><target><running/></target><source><config/></source></copy-config>";
 const PUSHES: usize = 24;
@@ -243,7 +243,7 @@ fn a_node_with_too_little_memory_joins_only_a_member_that_has_no_more() {
     assert_eq!(cluster.nodes[0].status()["member"].as_array().unwrap().len(), 1);
 
     // The part of the program in a budget can differ by one step between two starts.
-    cluster.file = "memory-mib = 100\n".to_owned();
+    cluster.file = "memory-mib = 88\n".to_owned();
     lower_budget(&mut cluster.nodes[0].agent);
     cluster.join(0);
 }

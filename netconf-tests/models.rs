@@ -7,6 +7,7 @@ mod compiled;
 mod confd;
 mod migration;
 mod mounts;
+mod previous;
 mod sets;
 mod statements;
 mod stored_values;

@@ -253,6 +253,21 @@ pub(crate) const MEMORY_MIB_MIN: u64 = 32;
 pub(crate) const MEMORY_OF_PROGRAM: u64 = 16 << 20;
 /// Bytes that the program needs beyond those which it has when its models are compiled.
 pub(crate) const MEMORY_AFTER_MODELS: u64 = 8 << 20;
+/// Bytes of a control group that stay free for the pages of the program file, but at most a quarter of it.
+/// With fewer, the kernel reads a plain release build again and again.
+pub(crate) const MEMORY_OF_PAGES: u64 = 16 << 20;
+/// Waits for a page after which a child near the memory limit counts as starving. A start from the disk has a few hundred.
+pub(crate) const STARVED_PAGE_FAULTS: u64 = 2_000;
+/// Bytes that a read may copy without being counted. They belong to the memory of its session.
+pub(crate) const READ_COPY_FREE_BYTES: usize = 64 << 10;
+/// Bytes of memory for one change in a reply, with its path and its values.
+pub(crate) const MEMORY_OF_CHANGE: usize = 400;
+/// Seconds for which a read waits until other reads have given their copies back.
+pub(crate) const READ_COPY_WAIT_S: u64 = 10;
+/// Bytes that a compilation of models takes in any case, for each byte of their texts, and for each node.
+pub(crate) const COMPILATION_BYTES_OF_PROCESS: u64 = 8 << 20;
+pub(crate) const COMPILATION_BYTES_OF_TEXT_BYTE: u64 = 7;
+pub(crate) const COMPILATION_BYTES_OF_NODE: u64 = 900;
 /// Bytes by which the work on a request may let the process grow even if memory is short.
 pub(crate) const FREE_GROWTH_BYTES: u64 = 1 << 20;
 /// The time for which one snapshot waits for memory, in all. Then it goes on, because the log grows.

@@ -4,13 +4,14 @@ use super::run::ModelArguments;
 use crate::daemon::configuration::value::LogLevel;
 use crate::daemon::configuration::{DEFAULT_FILE, Overrides, Settings};
 use crate::daemon::logging;
-use crate::daemon::startup::compiled;
+use crate::daemon::startup::image::ImageModels;
 use crate::daemon::startup::review::{FindingKind, review};
 use crate::runtime::progress_line::ProgressLine;
+use anyhow::Context;
 use clap::{Args, Subcommand};
 use quorate_protocols::shell::words::printable;
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const AFTER_HELP: &str = "\
@@ -57,8 +58,12 @@ is built from the same source, and has the same modules, also the standard ones,
 for them. Its processor and the place of the directories may differ.
 Otherwise it compiles the models, and logs why.
 
-Example:
-  quorate models compile --root image";
+After an update, a device needs the models of its previous firmware, too, until it has switched. With
+--previous, the image has these in a further file, and the device need not compile them.
+
+Examples:
+  quorate models compile --root image
+  quorate models compile --root image --previous image-1.0";
 
 /// Compile the models for a firmware image, so that not even the first start compiles them.
 #[derive(Debug, Args)]
@@ -70,24 +75,46 @@ pub(super) struct ModelCompileArguments {
     /// The directory that will be / on the device. The settings and the modules are looked for below it.
     #[arg(long, value_name = "DIR")]
     root: Option<PathBuf>,
+
+    /// The same directory of a firmware from which devices are updated to this one. Its own settings apply.
+    /// Can be repeated.
+    #[arg(long, value_name = "DIR")]
+    previous: Vec<PathBuf>,
 }
 
 impl ModelCompileArguments {
     fn run(self) -> anyhow::Result<ExitCode> {
         let mut overrides = self.models.overrides(Overrides::default());
-        if let Some(root) = self.root.as_ref().filter(|_| overrides.file.is_none()) {
-            // The settings of the build machine must not apply.
-            let file = root.join(DEFAULT_FILE.trim_start_matches('/'));
-            overrides.file = Some(if file.exists() { file } else { "/dev/null".into() });
-        }
+        let for_any_image = Overrides { file: None, ..overrides.clone() };
+        overrides.file = overrides.file.or_else(|| self.root.as_deref().map(settings_below));
 
         let settings = Settings::load(overrides)?;
         logging::start(settings.log)?.set_level(LogLevel::Warn)?;
 
-        let path = compiled::prepare(settings, self.root.as_deref())?;
-        writeln!(io::stdout(), "Wrote {}.", path.display())?;
+        let models = ImageModels::compile(settings, self.root.as_deref())?;
+        writeln!(io::stdout(), "Wrote {}.", models.write()?.display())?;
+
+        for root in &self.previous {
+            let name = root.display();
+            let overrides = Overrides { file: Some(settings_below(root)), ..for_any_image.clone() };
+            let previous = Settings::load(overrides)
+                .map_err(anyhow::Error::from)
+                .and_then(|settings| ImageModels::compile(settings, Some(root)))
+                .with_context(|| format!("cannot compile the previous models in {name}"))?;
+
+            match models.write_previous(&previous)? {
+                Some(path) => writeln!(io::stdout(), "Wrote {} for {name}.", path.display())?,
+                None => writeln!(io::stdout(), "{name} has the same models, and needs no file.")?,
+            }
+        }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Returns the file with the settings of an image. Those of the build machine must not apply.
+fn settings_below(root: &Path) -> PathBuf {
+    let file = root.join(DEFAULT_FILE.trim_start_matches('/'));
+    if file.exists() { file } else { "/dev/null".into() }
 }
 
 impl ModelsCommand {

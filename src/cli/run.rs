@@ -8,6 +8,7 @@ use crate::daemon::configuration::value::{
 };
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::embed::Agent;
+use crate::daemon::startup::check::StartCheck;
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, Args, Command, FromArgMatches};
@@ -300,7 +301,11 @@ impl Agent {
 }
 
 fn check(settings: &Settings) -> anyhow::Result<ExitCode> {
-    let problems = daemon::startup::check::problems(settings)?;
+    let StartCheck { problems, update } = daemon::startup::check::check(settings)?;
+    if let Some(update) = update {
+        writeln!(io::stdout(), "{update}")?;
+    }
+
     problems.iter().for_each(super::report);
     if !problems.is_empty() {
         return Ok(ExitCode::FAILURE);

@@ -8,6 +8,7 @@
 //! To change a format, raise `NEWEST`, add the new kind of entry, message or field at the end, and
 //! write it only if `State::level` is at least the new level.
 
+use quorate_model::base::memory::MemoryShares;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -54,7 +55,7 @@ pub const PAIRS: FeatureLevel = FeatureLevel(19);
 /// cluster remembers the site of a flip.
 pub const CONVERGENCE: FeatureLevel = FeatureLevel(20);
 /// From this level on, members tell each other which data their applications check, a vote names
-/// all applications that have taken part, and leaders send `Stored`.
+/// all applications that have taken part, leaders send `Stored`, and running has a larger share of memory.
 pub const DEVICE_HEALTH: FeatureLevel = FeatureLevel(21);
 /// The newest level that this program supports.
 pub const NEWEST: FeatureLevel = DEVICE_HEALTH;
@@ -62,6 +63,11 @@ pub const NEWEST: FeatureLevel = DEVICE_HEALTH;
 impl FeatureLevel {
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
+    }
+
+    /// Returns the bytes that running may take at this level (PROTOCOL M10).
+    pub fn memory_for_running(self, shares: MemoryShares) -> usize {
+        if self >= DEVICE_HEALTH { shares.configuration() } else { shares.earlier_configuration() }
     }
 
     /// Returns why a program that supports levels up to `newest` cannot work with data of this

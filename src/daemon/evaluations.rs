@@ -110,13 +110,17 @@ fn run_within_memory(evaluation: &Evaluation, is_stopped: &AtomicBool) -> Result
         return if evaluation.ends_without_steps() { memory::watched(run) } else { run() };
     }
 
-    memory::watched(|| {
+    let run_or_refuse = || {
         let outcome = run();
         match growth::take(outcome.as_ref().map_or(0, |it| evaluation.bytes_to_commit(it))) {
             Ok(()) => outcome,
             Err(NoMemory) => Ok(evaluation.refusal()),
         }
-    })
+    };
+    if evaluation.restores() {
+        return memory::watched_for_stored_data(run_or_refuse);
+    }
+    memory::watched(run_or_refuse)
 }
 
 /// Stops all evaluations, because the engine has stopped.

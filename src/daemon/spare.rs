@@ -74,8 +74,7 @@ mod tests {
         let disk = SimulatedDisk::new();
         let models = || disk.list().unwrap().iter().any(|file| file.starts_with("models-"));
         disk.limit(Some(100));
-        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-        former::save_and_load(&shared, &schema(), None).unwrap();
+        former::save_texts(&disk, &schema()).unwrap();
         assert!(!models());
         disk.limit(None);
         let spare = SpareSegments::start(Arc::new(disk.clone()), schema()).unwrap();

@@ -208,7 +208,7 @@ impl ReplicatedState {
 
         let mut all = lock(&self.known);
         let kept = all.iter().filter_map(|copy| copy.decoded.get()?.as_ref());
-        if kept.map(|copy| copy.memory_bytes).sum::<usize>() > memory::shares().configuration() {
+        if kept.map(|copy| copy.memory_bytes).sum::<usize>() > memory::shares().replicated_state() {
             all.retain(|other| !Arc::ptr_eq(other, known));
         }
         Ok(decoded.as_ref().map(|copy| copy.root.clone()))

@@ -2,7 +2,7 @@
 
 use super::{allocator, clock};
 use crate::limits::{
-    FREE_GROWTH_BYTES, FRUGAL_BUDGET_MAX, GIVE_BACK_PAUSE_MS, MEMORY_AFTER_MODELS,
+    FREE_GROWTH_BYTES, FRUGAL_BUDGET_MAX, GIVE_BACK_PAUSE_MS, MEMORY_AFTER_MODELS, MEMORY_OF_PAGES,
     MEMORY_OF_PROGRAM, MEMORY_USABLE_MIN, SNAPSHOT_PAUSES_MS_MAX, TIGHT_STALL_MS,
 };
 use portable_atomic::{AtomicU64, Ordering};
@@ -32,15 +32,40 @@ thread_local! {
 
 struct ProcessBudget {
     bytes: u64,
-    /// The size that the process must not reach. It is above the budget if nothing limits the process.
-    ceiling: u64,
-    /// Memory is short if fewer bytes than these are left below the ceiling.
+    /// The part of it for the program and its models.
+    fixed: u64,
+    /// Memory is short beyond this size.
+    short_from: AtomicU64,
+    /// The same, if the pages of the program needed no room.
+    full_from: u64,
+    /// Memory is tight from this many bytes before it is short.
     margin: u64,
     shares: MemoryShares,
     /// The earliest time at which the allocator is asked for unused memory again.
     give_back_at: AtomicU64,
     /// `None` without `/proc`.
     statm: Option<File>,
+}
+
+impl ProcessBudget {
+    fn size(&self) -> u64 {
+        self.statm.as_ref().and_then(anonymous_bytes).unwrap_or_default()
+    }
+
+    fn short_from(&self) -> u64 {
+        self.short_from.load(Ordering::Relaxed)
+    }
+
+    /// Returns the size from which unused memory goes back to the kernel.
+    fn trims_from(&self) -> u64 {
+        (self.short_from() + self.margin) / 8 * 5
+    }
+
+    /// Gives up room for the pages, as far as models of this size would leave none for requests.
+    fn keep_room_beside(&self, model_bytes: u64) {
+        let least = (model_bytes + MEMORY_AFTER_MODELS).min(self.full_from);
+        self.short_from.fetch_max(least, Ordering::Relaxed);
+    }
 }
 
 /// The models leave too little of the setting `memory-mib`.
@@ -65,8 +90,9 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     let fixed = MEMORY_OF_PROGRAM.max((used + MEMORY_AFTER_MODELS).next_multiple_of(4 << 20));
 
     let least = fixed + MEMORY_USABLE_MIN;
-    let (bytes, ceiling) = match (setting_mib.map(|mib| mib << 20), machine_limits()) {
-        (Some(setting), (Some(limit), _)) if limit < setting => {
+    let (group, machine) = machine_limits();
+    let (bytes, ceiling) = match (setting_mib.map(|mib| mib << 20), group) {
+        (Some(setting), Some(limit)) if limit < setting => {
             tracing::warn!(
                 memory_mib = setting >> 20,
                 limit_mib = limit >> 20,
@@ -75,8 +101,8 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
             );
             (setting, setting)
         }
-        (Some(limit), _) | (None, (Some(limit), _)) => (limit, limit),
-        (None, (None, machine)) => (machine.midpoint(used), machine),
+        (Some(limit), _) | (None, Some(limit)) => (limit, limit),
+        (None, None) => (machine.midpoint(used), machine),
     };
 
     // A process with 32 bits cannot use more, whatever the machine has.
@@ -91,14 +117,49 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
         None => MemoryShares::of_machine(bytes - fixed, ceiling - fixed),
     };
     let margin = ceiling / if setting_mib.is_some() { 8 } else { 16 };
-    let give_back_at = AtomicU64::new(0);
-    BUDGET.get_or_init(|| ProcessBudget { bytes, ceiling, margin, shares, give_back_at, statm });
+    let full_from = ceiling - margin;
+    let beside_pages = group.map_or(u64::MAX, |limit| limit - MEMORY_OF_PAGES.min(limit / 4));
+    let budget = BUDGET.get_or_init(|| ProcessBudget {
+        bytes,
+        fixed,
+        short_from: AtomicU64::new(full_from.min(beside_pages)),
+        full_from,
+        margin: margin.min(beside_pages / 6),
+        shares,
+        give_back_at: AtomicU64::new(0),
+        statm,
+    });
+    budget.keep_room_beside(fixed);
 
     let needed_mib = least >> 20;
     if setting_mib.is_some_and(|set| set < needed_mib) {
         return Err(BudgetTooSmall { needed_mib });
     }
     Ok(())
+}
+
+/// Notes that a second set of models takes so many bytes. The shares stay as they are.
+pub(crate) fn add_models(bytes: u64) {
+    if let Some(budget) = BUDGET.get() {
+        budget.keep_room_beside(budget.fixed + bytes);
+    }
+}
+
+/// Returns the memory of this process without the pages of files. It is 0 before the budget is set.
+pub(crate) fn size() -> u64 {
+    BUDGET.get().map_or(0, ProcessBudget::size)
+}
+
+/// Returns the memory at which the kernel kills a process here.
+pub(crate) fn hard_limit() -> u64 {
+    let (group, machine) = machine_limits();
+    group.unwrap_or(machine)
+}
+
+/// Returns the MiB for `memory-mib` and for a control group with which a process can have this size.
+pub(crate) fn mib_to_hold(size: u64) -> u64 {
+    let bytes = (size / 7 * 8).max(size + MEMORY_OF_PAGES);
+    bytes.next_multiple_of(8 << 20) >> 20
 }
 
 /// Returns whether the budget is so small that memory counts more than time.
@@ -118,19 +179,35 @@ pub(crate) fn shares() -> MemoryShares {
 
 /// Returns whether so much memory is in use that slow clients must give theirs back.
 pub(crate) fn is_tight() -> bool {
-    has_less_left_than(2)
+    is_short_after(1)
 }
 
 /// Returns whether so much memory is in use that no large work may begin.
 pub(crate) fn is_short() -> bool {
-    has_less_left_than(1)
+    is_short_after(0)
+}
+
+/// Returns whether even work that matters more than requests must end. Half of the room for the
+/// program's pages is gone then.
+pub(crate) fn is_exhausted() -> bool {
+    let Some(budget) = BUDGET.get() else { return false };
+    let size_max = budget.full_from.min(budget.short_from() + MEMORY_OF_PAGES / 2);
+
+    budget.size() > size_max && {
+        allocator::give_back();
+        budget.size() > size_max
+    }
 }
 
 /// Returns the bytes by which the process can grow until memory is short.
 pub(crate) fn room() -> u64 {
     let Some(budget) = BUDGET.get() else { return u64::MAX };
-    let size = budget.statm.as_ref().and_then(anonymous_bytes).unwrap_or_default();
-    (budget.ceiling - budget.margin).saturating_sub(size)
+    budget.short_from().saturating_sub(budget.size())
+}
+
+/// Returns whether so many more bytes leave half of the memory free.
+pub(crate) fn has_plenty_for(bytes: u64) -> bool {
+    BUDGET.get().is_none_or(|budget| budget.size().saturating_add(bytes) <= budget.short_from() / 2)
 }
 
 /// Returns whether so many more bytes fit. If necessary, it returns unused memory to the kernel first.
@@ -152,29 +229,30 @@ pub(crate) fn trim() {
 /// large block, which cannot reuse the free small ones. So it must not allocate.
 pub(super) fn trim_for_large_block() {
     let Some(budget) = BUDGET.get() else { return };
-    if budget.statm.as_ref().and_then(anonymous_bytes) > Some(budget.ceiling / 8 * 5) {
+    if budget.size() > budget.trims_from() {
         allocator::give_back();
     }
 }
 
 /// Lets the thread of a snapshot wait for large requests to end. It holds the whole difference of each
-/// earlier revision in turn, which may not fit beside them.
-pub(crate) fn yield_to_requests() {
+/// earlier revision in turn, which may not fit beside them. The largest one has so many bytes.
+pub(crate) fn yield_to_requests(bytes: usize) {
     if is_frugal() {
         PATIENCE_MS.set(SNAPSHOT_PAUSES_MS_MAX);
-        await_room(u64::try_from(shares().configuration()).unwrap_or(u64::MAX));
+        await_room(u64::try_from(bytes).unwrap_or(u64::MAX));
     }
 }
 
 /// Waits until so many more bytes do not make memory short. Only a thread that yields does this.
+///
+/// A waiting snapshot keeps its revision, which further changes turn into a copy of running. So it
+/// does not wait for little.
 pub(super) fn await_room(bytes: u64) {
     const PAUSE_MS: u64 = 20;
 
-    let Some(budget) = BUDGET.get() else { return };
-    let size_max = (budget.ceiling - budget.margin).saturating_sub(bytes);
-    while PATIENCE_MS.get() >= PAUSE_MS
-        && budget.statm.as_ref().and_then(anonymous_bytes).is_some_and(|size| size > size_max)
-    {
+    let Some(budget) = BUDGET.get().filter(|_| bytes > FREE_GROWTH_BYTES) else { return };
+    let size_max = budget.short_from().saturating_sub(bytes);
+    while PATIENCE_MS.get() >= PAUSE_MS && budget.size() > size_max {
         PATIENCE_MS.set(PATIENCE_MS.get() - PAUSE_MS);
         #[expect(clippy::disallowed_methods, reason = "nothing announces that memory is free")]
         std::thread::sleep(Duration::from_millis(PAUSE_MS));
@@ -184,15 +262,25 @@ pub(super) fn await_room(bytes: u64) {
 
 /// Does the work for a request, which is refused if it lets the process grow until memory is short.
 pub(crate) fn watched<T>(work: impl FnOnce() -> T) -> T {
+    watched_up_to(ProcessBudget::short_from, work)
+}
+
+/// Does the same for a start, a switch or an undo. Stored data may take the room of the program's pages, because
+/// getting them back slowly is better than not at all.
+pub(crate) fn watched_for_stored_data<T>(work: impl FnOnce() -> T) -> T {
+    watched_up_to(|budget| budget.full_from, work)
+}
+
+fn watched_up_to<T>(size_max: fn(&ProcessBudget) -> u64, work: impl FnOnce() -> T) -> T {
     let size_at_start = OnceCell::new();
     let has_room = move |more: usize| {
         let Some(budget) = BUDGET.get() else { return true };
         let more = u64::try_from(more).unwrap_or(u64::MAX);
         let fits = || {
-            let size = budget.statm.as_ref().and_then(anonymous_bytes).unwrap_or_default();
+            let size = budget.size();
             // A full agent must still be able to read and to delete.
             let small = size_at_start.get_or_init(|| size) + FREE_GROWTH_BYTES;
-            size.saturating_add(more) <= small.max(budget.ceiling - budget.margin)
+            size.saturating_add(more) <= small.max(size_max(budget))
         };
 
         fits() || {
@@ -222,13 +310,11 @@ pub(crate) async fn unless_stalled<T>(
     }
 }
 
-fn has_less_left_than(margins: u64) -> bool {
+/// Returns whether memory would be short after this many further margins.
+fn is_short_after(margins: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
-    let exceeds = |bytes| {
-        let used = budget.statm.as_ref().and_then(anonymous_bytes);
-        used.is_some_and(|used| used > bytes)
-    };
-    if !exceeds(budget.ceiling / 8 * 5) {
+    let size_max = budget.short_from().saturating_sub(margins * budget.margin);
+    if budget.size() <= budget.trims_from().min(size_max) {
         return false;
     }
 
@@ -237,11 +323,11 @@ fn has_less_left_than(margins: u64) -> bool {
     if budget.give_back_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
         allocator::give_back();
     }
-    exceeds(budget.ceiling - margins * budget.margin)
+    budget.size() > size_max
 }
 
 /// Returns the resident memory without the pages of files, which the kernel can take back.
-fn anonymous_bytes(statm: &File) -> Option<u64> {
+pub(super) fn anonymous_bytes(statm: &File) -> Option<u64> {
     let mut buffer = [0; 128];
     let length = statm.read_at(&mut buffer, 0).ok()?;
     let text = str::from_utf8(buffer.get(..length)?).ok()?;

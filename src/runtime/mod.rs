@@ -25,8 +25,10 @@ pub(crate) mod progress;
 pub(crate) mod progress_line;
 pub(crate) mod random;
 pub(crate) mod rare_line;
+pub(crate) mod read_copies;
 pub(crate) mod recent_log;
 pub(crate) mod shutdown;
+pub(crate) mod starvation;
 pub(crate) mod storage_keys;
 pub(crate) mod tasks;
 

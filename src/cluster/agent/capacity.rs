@@ -47,8 +47,15 @@ impl Headroom {
 
 /// Returns the least memory that a member has for running, and that member.
 pub(super) fn smallest_capacity(around: &Surroundings, state: &State) -> (usize, Incarnation) {
-    let own = (around.parameters.memory.configuration(), around.parameters.incarnation);
-    other_capacities(around, state).fold(own, Ord::min)
+    let own = state.level.memory_for_running(around.parameters.memory);
+    other_capacities(around, state).fold((own, around.parameters.incarnation), Ord::min)
+}
+
+/// Returns the least memory that a member has for replicated state.
+pub(super) fn smallest_state_capacity(around: &Surroundings) -> usize {
+    let members = around.state.members.iter().map(|member| member.incarnation);
+    let stated = members.filter_map(|member| around.peers.settings.state_capacity_of(member));
+    stated.fold(around.parameters.memory.replicated_state(), Ord::min)
 }
 
 /// Returns roughly how much memory a member needs to receive a request.

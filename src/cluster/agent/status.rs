@@ -198,7 +198,7 @@ impl Agent {
             own_data: self.member.own_data_state(&self.around),
             before_unconfirmed: self.member.before_unconfirmed(&self.around),
             slowness: self.member.slowness(),
-            running_bytes_max: parameters.memory.configuration(),
+            running_bytes_max: self.around.memory_for_running(),
             devices: self.around.peers.devices.clone(),
             attend_trouble: self.around.peers.attend_trouble(&self.around.context),
             held_addresses: self.around.peers.held_addresses(),
@@ -214,12 +214,17 @@ impl Agent {
 }
 
 impl Context {
+    /// Returns the bytes that this member has for running.
+    pub(super) fn memory_for_running(&self) -> usize {
+        self.state.level.memory_for_running(self.parameters.memory)
+    }
+
     /// Replaces an estimate that says that running does not fit by its real size.
     pub(super) fn measure_running(&mut self) {
         self.facts.headroom.count_when_due(&self.state, self.parameters.memory);
 
         let is_measured = self.facts.measured_bytes == self.state.memory_bound;
-        if !is_measured && self.state.memory_bound > self.parameters.memory.configuration() {
+        if !is_measured && self.state.memory_bound > self.memory_for_running() {
             self.state.memory_bound = self.state.measure_memory();
             self.facts.measured_bytes = self.state.memory_bound;
             // They still have the estimate.

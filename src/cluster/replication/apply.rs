@@ -107,7 +107,12 @@ pub fn apply(
     {
         follow_rollback(&mut next, pending, knowledge.schema);
     }
-    next.kept.shelve(next.former.as_deref().unwrap_or(knowledge.schema));
+    let models = next.former.as_deref().unwrap_or(knowledge.schema);
+    next.kept.shelve(models);
+    // A confirmed commit would keep the same tree in memory.
+    if next.revision != state.revision && next.confirmed.is_none() {
+        next.kept.shelve_newest(&next.running, models);
+    }
     if let Some(line) = next.history.back().filter(|line| line.number > state.last_line()) {
         let earlier = rules.hold(Rule::EventTimesRise).then_some(state.event_time);
         next.event_time = earlier.unwrap_or_default().followed_by(line.at);

@@ -7,11 +7,12 @@
 
 use super::apply::{Applied, Effect, Knowledge};
 use super::entry::NewData;
+use super::revisions::RevisionsBuilder;
 use super::state::{Committed, State};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::{Seed, Tree, TreeDecoder, encode_tree};
+use quorate_model::yang::tree::{Seed, Tree, TreeDecoder, encode_tree, have_same_kinds};
 use smol_str::SmolStr;
 use std::sync::Arc;
 
@@ -114,10 +115,15 @@ fn renumber(state: &mut State, from: &Schema, to: &Schema) -> Result<(), String>
         pending.base = all_renumbered(&pending.base, from, to)?;
     }
 
-    // The differences have names, so they hold for both modules.
+    // The differences have names, so they hold for both modules. But if a list has another order
+    // now, only applying them shows whether they do.
+    let add = match have_same_kinds(from, to) {
+        true => RevisionsBuilder::add_if_room,
+        false => RevisionsBuilder::add,
+    };
     let mut kept = state.kept.rebuild(running.clone());
     for (facts, way_back) in state.kept.ways_back(&state.running, from) {
-        if kept.add((facts.revision, facts.cost), way_back, to).is_err() {
+        if add(&mut kept, (facts.revision, facts.cost), way_back, to).is_err() {
             break;
         }
     }

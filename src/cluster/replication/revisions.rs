@@ -10,22 +10,26 @@ use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::running::{LocalDifference, Running};
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::{apply_encoded, encode_difference};
+use quorate_model::yang::tree::{
+    Tree, apply_encoded, apply_encoded_within, check_encoded, encode_difference,
+};
 use std::sync::Arc;
 
 /// Bytes of memory that all earlier revisions would take as trees. The newest one is kept even if
 /// it takes more, so that the deletion of a large configuration can be undone.
 const KEPT_MEMORY_MAX: usize = 64 << 20;
-/// The usual memory of a tree for one byte of its encoding.
-const MEMORY_PER_STORED_BYTE: u64 = 3;
+/// The memory of a revision for one byte of its difference. A changed leaf costs its whole entry.
+const MEMORY_PER_STORED_BYTE: u64 = 8;
+/// A change can be in memory as indented text, as an edit, as a tree and as a log entry.
+const FORMS_OF_A_CHANGE: u64 = 4;
 /// A tree of this size always fits.
 const SMALL_TREE_BYTES: u64 = if cfg!(test) { 0 } else { 1 << 20 };
 
 /// The earlier revisions: at most `HISTORY_MAX`, with at most `KEPT_BYTES_MAX` bytes of changes and
 /// `KEPT_MEMORY_MAX` bytes of memory together.
 ///
-/// Invariant: `shelved` directly precedes `recent`, and is empty if that is. Both have the oldest
-/// revision first.
+/// Invariant: `shelved` directly precedes `recent`, and that directly precedes running. Both have
+/// the oldest revision first.
 #[derive(Debug, Clone, Default)]
 pub struct EarlierRevisions {
     recent: Window<PastRevision>,
@@ -89,7 +93,7 @@ pub struct Recall {
 
 /// Collects earlier revisions, beginning with the newest.
 pub struct RevisionsBuilder {
-    /// The revision that was added last.
+    /// The revision that was added last. After an unread one, it has only the node-local data.
     newer: Running,
     recent: Vec<PastRevision>,
     recent_memory: usize,
@@ -131,18 +135,24 @@ impl EarlierRevisions {
 
     /// Returns the facts of the revision before running.
     pub(crate) fn newest(&self) -> Option<RevisionFacts> {
-        self.recent.back().map(|past| past.facts)
+        let shelved = || self.shelved.back().map(|shelved| shelved.facts);
+        self.recent.back().map(|past| past.facts).or_else(shelved)
     }
 
-    /// Returns the revision before running.
+    /// Returns the revision before running, if it is in memory.
     pub(crate) fn previous(&self) -> Option<&Running> {
         self.recent.back().map(|past| &past.running)
     }
 
-    /// Returns about how much memory a `RevisionsBuilder` takes for these revisions.
+    /// Returns about how much memory a `RevisionsBuilder` must have for these revisions.
     pub(crate) fn rebuilding_bytes(&self) -> usize {
-        let largest = self.shelved.iter().map(|shelved| shelved.facts.memory).max();
-        self.sums.recent_memory + largest.unwrap_or_default()
+        let memory_max = self.shelving.as_ref().map_or(usize::MAX, |it| it.memory_max);
+        self.sums.recent_memory.min(memory_max)
+    }
+
+    /// Returns the most bytes that a revision in memory does not share with the next one.
+    pub fn largest_bytes(&self) -> usize {
+        self.recent.iter().map(|past| past.facts.memory).max().unwrap_or_default()
     }
 
     /// Returns a revision, if it is in memory.
@@ -151,16 +161,16 @@ impl EarlierRevisions {
         (past.facts.revision == revision).then_some(&past.running)
     }
 
-    /// Returns the way to a revision, if it is kept.
-    pub(crate) fn recall(&self, revision: Revision) -> Option<Recall> {
-        if let Some(running) = self.in_memory(revision) {
-            return Some(Recall::of(running.clone()));
+    /// Returns the way to a revision before `running`, if it is kept.
+    pub(crate) fn recall(&self, revision: Revision, running: &Running) -> Option<Recall> {
+        if let Some(past) = self.in_memory(revision) {
+            return Some(Recall::of(past.clone()));
         }
 
         let place = self.shelved.iter().position(|shelved| shelved.facts.revision == revision)?;
         let between = self.shelved.iter().rev().take(self.shelved.len() - place);
         Some(Recall {
-            newer: self.recent.front()?.running.clone(),
+            newer: self.recent.front().map_or(running, |oldest| &oldest.running).clone(),
             ways_back: between.map(|shelved| shelved.way_back.clone()).collect(),
         })
     }
@@ -242,23 +252,44 @@ impl EarlierRevisions {
         while self.sums.recent_memory > shelving.memory_max
             && let Some((oldest, newer)) = self.recent.front().zip(self.recent.get(1))
         {
-            let facts = oldest.facts;
-            let replaced = oldest.running.digests_beside(&newer.running, schema).into();
-            let way_back = WayBack::between(&newer.running, &oldest.running, schema);
-            match way_back.moved_to(&shelving) {
-                Some(way_back) => {
+            match ShelvedRevision::of(oldest, &newer.running, schema, &shelving) {
+                Some(shelved) => {
                     self.pop_recent();
-                    self.push_shelved(ShelvedRevision { facts, way_back, replaced });
+                    self.push_shelved(shelved);
                 }
                 None => self.keep_newest(self.recent.len() - 1),
             }
         }
 
         let local_bytes_max = (shelving.memory_max / 2).max(self.loaded_local_bytes);
-        while self.sums.shelved_bytes > shelving.bytes_max
-            || self.sums.local_bytes > local_bytes_max
-        {
+        let is_over = |sums: RevisionSums| {
+            sums.shelved_bytes > shelving.bytes_max || sums.local_bytes > local_bytes_max
+        };
+        while is_over(self.sums) && self.len() > 1 {
             self.forget_oldest();
+        }
+    }
+
+    /// Moves the newest revision to the shelf, too, if another change of its size would not fit beside it.
+    /// Such a change can come from the log, where nobody can refuse it. Call `shelve` first.
+    pub(crate) fn shelve_newest(&mut self, running: &Running, schema: &Schema) {
+        let Some((shelving, newest)) = self.shelving.as_ref().zip(self.recent.back()) else {
+            return;
+        };
+        if newest.facts.memory <= shelving.memory_max {
+            return;
+        }
+
+        // After a deletion, both revisions together are one copy, and an undo needs no further one.
+        let added = running.bytes_beside(&newest.running, usize::MAX);
+        let needed = u64::try_from(added).unwrap_or(u64::MAX).saturating_mul(FORMS_OF_A_CHANGE);
+        if added <= shelving.memory_max || (shelving.has_room_for)(needed) {
+            return;
+        }
+
+        if let Some(shelved) = ShelvedRevision::of(newest, running, schema, shelving) {
+            self.pop_recent();
+            self.push_shelved(shelved);
         }
     }
 
@@ -321,6 +352,15 @@ impl EarlierRevisions {
     }
 }
 
+impl ShelvedRevision {
+    /// Puts the revision before `newer` on the shelf, if that has room.
+    fn of(past: &PastRevision, newer: &Running, schema: &Schema, on: &Shelving) -> Option<Self> {
+        let replaced = past.running.digests_beside(newer, schema).into();
+        let way_back = WayBack::between(newer, &past.running, schema).moved_to(on)?;
+        Some(Self { facts: past.facts, way_back, replaced })
+    }
+}
+
 impl WayBack {
     /// Takes the encoded difference of the shared data, and that of the node-local data.
     pub fn new(shared: Vec<u8>, local: Arc<LocalDifference>) -> Self {
@@ -353,6 +393,24 @@ impl WayBack {
             .map_err(|error| error.to_string())?;
         newer.with_difference(shared, &self.local, schema)
     }
+
+    /// Does the same for a request, which must end before its result exhausts the memory.
+    fn apply_within(
+        &self,
+        newer: &Running,
+        schema: &Schema,
+        steps: &Steps<'_>,
+    ) -> Result<Result<Running, String>, Stopped> {
+        steps.take_count(self.local.bytes())?;
+        let bytes = match self.shared.read() {
+            Ok(bytes) => bytes,
+            Err(why) => return Ok(Err(why)),
+        };
+
+        let shared = apply_encoded_within(&bytes, schema, &newer.shared, steps)?;
+        let shared = shared.map_err(|error| error.to_string());
+        Ok(shared.and_then(|shared| newer.with_difference(shared, &self.local, schema)))
+    }
 }
 
 /// Compares the places, because the bytes may be on a disk.
@@ -373,6 +431,16 @@ impl Recall {
         self.ways_back.is_empty().then_some(&self.newer)
     }
 
+    /// Returns the same way from a later revision on, whose own way has led to `running`. The result then
+    /// shares its memory with that one.
+    pub fn shortened_by(&self, later: &Self, running: &Running) -> Self {
+        let is_common = |way_back| Some(way_back) == later.ways_back.last();
+        let Some(place) = self.ways_back.iter().position(is_common) else { return self.clone() };
+
+        let ways_back = self.ways_back.iter().skip(place + 1).cloned().collect();
+        Self { newer: running.clone(), ways_back }
+    }
+
     /// Returns the revision, or the reason why the shelf cannot be read.
     ///
     /// # Errors
@@ -384,8 +452,7 @@ impl Recall {
     ) -> Result<Result<Running, String>, Stopped> {
         let mut running = self.newer.clone();
         for way_back in &self.ways_back {
-            steps.take(way_back.bytes())?;
-            running = match way_back.apply(&running, schema) {
+            running = match way_back.apply_within(&running, schema, steps)? {
                 Ok(older) => older,
                 Err(why) => return Ok(Err(format!("an earlier revision cannot be read: {why}"))),
             };
@@ -438,9 +505,9 @@ impl RevisionsBuilder {
         Ok(())
     }
 
-    /// Does the same for a revision in a snapshot. If its tree would exhaust the memory, its difference
-    /// goes to the shelf unread.
-    pub(crate) fn add_stored(
+    /// Does the same, unless the memory would not suffice. Then the difference goes to the shelf
+    /// without being applied. Many small revisions also end up as a further copy of running.
+    pub(crate) fn add_if_room(
         &mut self,
         (revision, cost): (Revision, u64),
         way_back: WayBack,
@@ -448,12 +515,16 @@ impl RevisionsBuilder {
     ) -> Result<(), String> {
         let estimate = way_back.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
         let is_short = |shelving: &&Shelving| {
-            self.has_unread || estimate > SMALL_TREE_BYTES && !(shelving.has_room_for)(estimate)
+            let is_much = estimate > SMALL_TREE_BYTES || self.recent_memory > shelving.memory_max;
+            self.has_unread || is_much && !(shelving.has_room_for)(estimate)
         };
-        let shelving = self.shelving.as_deref().filter(|_| !self.recent.is_empty());
-        let Some(shelving) = shelving.filter(is_short) else {
+        let Some(shelving) = self.shelving.as_deref().filter(is_short) else {
             return self.add((revision, cost), way_back, schema);
         };
+
+        let nothing = Tree::empty(self.newer.shared.seed);
+        self.newer = self.newer.with_difference(nothing, &way_back.local, schema)?;
+        check_encoded(&way_back.shared.read()?, schema).map_err(|error| error.to_string())?;
 
         self.has_unread = true;
         let memory = usize::try_from(way_back.bytes()).unwrap_or(KEPT_MEMORY_MAX);

@@ -432,7 +432,7 @@ impl State {
         if revision == self.revision {
             return Some(Recall::of(self.running.clone()));
         }
-        self.kept.recall(revision)
+        self.kept.recall(revision, &self.running)
     }
 
     /// Makes `running` the next revision. `cost` is the number of bytes of the change. Returns the new

@@ -79,7 +79,7 @@ impl Engine {
         let events = self.events.clone();
         self.in_background(move || {
             events.make_durable();
-            memory::yield_to_requests();
+            memory::yield_to_requests(state.kept.largest_bytes());
             match snapshots::write(&disk, meta.clone(), state, space, &schema) {
                 Ok(bytes) => SnapshotOutcome::Taken(meta, bytes),
                 // The full disk has been reported already.

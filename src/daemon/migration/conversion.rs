@@ -31,7 +31,9 @@ use super::set_aside::short;
 use crate::daemon::configuration::Settings;
 use crate::daemon::kept_files::{FileSeries, content_of_backup, kept_files};
 use crate::daemon::readiness::Supervisor;
-use crate::limits::{CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, FREE_GROWTH_BYTES};
+use crate::limits::{
+    CONVERTED_BYTES_MAX, FITTING_STEPS_MAX, FORMER_FILES_MAX, FREE_GROWTH_BYTES, RESUME_LOG_BYTES,
+};
 use crate::runtime::memory;
 use crate::service::auth::hashing;
 use quorate_cluster::agent::member::start::Conversion;
@@ -51,7 +53,7 @@ use quorate_model::datastore::apply::tree_of;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::footprint::instance_path;
 use quorate_model::datastore::running::Running;
-use quorate_model::document::{Misfit, read_fitting};
+use quorate_model::document::{Misfit, read_fitting, stream_document};
 use quorate_model::management::passwords::PasswordLeafs;
 use quorate_model::management::subscriptions::owner::OwnerWriter;
 use quorate_model::nacm::configuration::without_rules;
@@ -62,6 +64,7 @@ use quorate_model::yang::print::print_all;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Seed, Tree, encode_tree};
 use quorate_model::yang::validate::{Removed, ValidPart, valid_part};
+use std::io::Write;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -136,14 +139,15 @@ impl ModelChange<'_> {
     pub(in crate::daemon) fn prepare(
         &self,
         raft: &RecoveredLog,
-        snapshot: &State,
+        snapshot: State,
         initial: anyhow::Result<Option<Edit>>,
         terms: StartTerms,
     ) -> anyhow::Result<StartData> {
+        let is_unused = initial.is_err() && has_data(raft, &snapshot);
         let earlier = self.state_of_earlier_models(raft, snapshot)?;
         let initial = match initial {
             // The node does not need the initial configuration any more.
-            Err(error) if earlier.is_some() || has_data(raft, snapshot) => {
+            Err(error) if earlier.is_some() || is_unused => {
                 tracing::warn!("not using the initial configuration: {error:#}");
                 None
             }
@@ -160,7 +164,8 @@ impl ModelChange<'_> {
         // A single node without `model-switch` can start again with its earlier models, too.
         let may_refuse =
             can_go_back || state.former.is_some() && self.settings.model_switch.is_none();
-        let converted = if may_refuse { memory::watched(convert) } else { convert() };
+        let converted =
+            if may_refuse { memory::watched_for_stored_data(convert) } else { convert() };
         match converted {
             Ok(conversion) => {
                 Ok(StartData { conversion: Some(conversion), initial, cannot_convert: false })
@@ -173,22 +178,30 @@ impl ModelChange<'_> {
         }
     }
 
+    /// Returns whether `prepare` may replay so much of the log that the snapshot would be a further copy
+    /// of running. Then the caller should keep no clone of it, and read it again afterwards.
+    pub(in crate::daemon) fn needs_memory_of(&self, snapshot: &State, raft: &RecoveredLog) -> bool {
+        let logged: usize = raft.entries.iter().map(|entry| entry.data.len()).sum();
+        let is_long = u64::try_from(logged).is_ok_and(|bytes| bytes >= RESUME_LOG_BYTES);
+        is_long && snapshot.former.is_some()
+    }
+
     /// Returns the stored state if it contains data that were written under other models. If a full
     /// disk prevented saving the texts of those models, the data have been read with the models of
     /// this node.
     fn state_of_earlier_models(
         &self,
         raft: &RecoveredLog,
-        snapshot: &State,
+        snapshot: State,
     ) -> anyhow::Result<Option<State>> {
         let own = self.schema.schema_id;
         let disk = &**self.disk;
-        let models = models_of(snapshot, raft, own);
+        let models = models_of(&snapshot, raft, own);
         former::forget_others(disk, &models)?;
         if models.iter().all(|schema_id| [own, Digest::default()].contains(schema_id)) {
             return Ok(None);
         }
-        let state = match replay(snapshot.clone(), &raft.entries, self.schema) {
+        let state = match replay(snapshot, &raft.entries, self.schema) {
             Ok(state) => state,
             // The last entries of a member's log may not be committed, so an error in them must not
             // prevent the start.
@@ -314,7 +327,11 @@ impl ModelChange<'_> {
     ) -> Option<Result<FittedConfiguration, String>> {
         let program = self.settings.data_converter.as_ref()?;
         let time = Duration::from_secs(self.settings.data_converter_timeout_s);
-        let input = stored.text().ok()?;
+        let (schema, tree) = (Arc::clone(stored.schema), stored.tree.clone());
+        let input = move |out: &mut dyn Write| stream_document(&schema, &tree, out);
+
+        growth::take(0).ok()?;
+        memory::trim();
         let bounds =
             Bounds { time, bytes: CONVERTED_BYTES_MAX.min(memory::room().max(FREE_GROWTH_BYTES)) };
         Supervisor::from_environment().starts_later(time);
@@ -326,9 +343,12 @@ impl ModelChange<'_> {
             growth::take(usize::MAX).ok()?;
         }
 
+        let had_data = !without_rules(stored.schema, stored.tree).root.is_empty();
         let fitted = converted.map_err(|error| format!("{error:#}")).and_then(|text| {
             match self.read(text, initial) {
-                Ok(fitted) if !fitted.has_data => Err("its output contains no data".to_owned()),
+                Ok(fitted) if had_data && !fitted.has_data => {
+                    Err("its output contains no data".to_owned())
+                }
                 read => read.map_err(|reason| format!("cannot use its output: {reason}")),
             }
         });
@@ -486,6 +506,23 @@ impl ModelChange<'_> {
             !required.is_ok_and(|required| required.tree == without_rules(self.schema, &tree));
         Ok(FittedConfiguration { tree, misfits: removed.chain(lacking).collect(), has_data })
     }
+}
+
+/// Returns about how much further memory a switch of this state takes.
+pub(in crate::daemon) fn switch_bytes(
+    settings: &Settings,
+    state: &State,
+    from: &Arc<Schema>,
+) -> u64 {
+    let tree = &state.running.shared;
+    let text_bytes = match settings.data_converter {
+        Some(_) => files::length_of(&|out| stream_document(from, tree, out)),
+        None => 0,
+    };
+
+    // Data that do not fit unchanged are also in the log entry.
+    let bytes = state.renumbering_bytes() + state.measure_memory() + 2 * text_bytes;
+    u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 
 /// Returns the data to convert, and their revision. A pending confirmed commit is rolled back unless it

@@ -3,7 +3,7 @@
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -21,14 +21,14 @@ pub(in crate::daemon) struct Bounds {
 #[error("it wrote more than {0} bytes")]
 pub(in crate::daemon) struct TooLong(u64);
 
-/// Runs the program with `data` as its input, and returns its output.
+/// Runs the program, and returns its output. `write_input` runs on a thread of its own.
 ///
 /// # Errors
 /// If the program cannot be started, does not end in time, ends with an exit status other than 0,
 /// or writes too much.
 pub(in crate::daemon) fn convert(
     mut program: Command,
-    data: Vec<u8>,
+    write_input: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
     bounds: Bounds,
 ) -> anyhow::Result<Vec<u8>> {
     let mut child = program
@@ -45,7 +45,7 @@ pub(in crate::daemon) fn convert(
     );
     // Writing fails if the program does not read all of its input. Its exit status decides whether
     // that is an error.
-    std::thread::spawn(move || input.write_all(&data).ok());
+    std::thread::spawn(move || write_input(&mut input).ok());
     std::thread::spawn(move || {
         for line in BufReader::new(errors).split(b'\n').map_while(Result::ok) {
             let line = String::from_utf8_lossy(&line);
@@ -88,7 +88,8 @@ mod tests {
             let mut program = Command::new("sh");
             program.args(["-c", script]);
             let bounds = Bounds { time, bytes: 8 };
-            convert(program, b"<a/>".to_vec(), bounds).map_err(|error| error.to_string())
+            convert(program, |input| input.write_all(b"<a/>"), bounds)
+                .map_err(|error| error.to_string())
         };
         let long = Duration::from_secs(600);
         assert_eq!(run("sed s/a/b/", long), Ok(b"<b/>".to_vec()));
@@ -103,6 +104,6 @@ mod tests {
         assert!(late.contains("did not end"), "{late}");
         let missing = Command::new("/does/not/exist");
         let bounds = Bounds { time: long, bytes: 8 };
-        assert!(convert(missing, Vec::new(), bounds).is_err());
+        assert!(convert(missing, |_| Ok(()), bounds).is_err());
     }
 }

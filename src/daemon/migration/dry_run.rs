@@ -1,18 +1,20 @@
 //! Tries the conversion to the offered models while the node serves (PROTOCOL K5).
 
-use super::conversion::ModelChange;
+use super::conversion::{ModelChange, switch_bytes};
+use super::former::saving_bytes;
 use super::handover::Handover;
 use crate::application::delivery::Version;
 use crate::daemon::configuration::Settings;
 use crate::daemon::startup::initial::read_initial;
 use crate::device::delivery::registry::Registry;
 use crate::device::delivery::trial::TrialCopy;
+use crate::limits::MEMORY_AFTER_MODELS;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;
 use quorate_cluster::agent::input::Input;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::storage::Disk;
-use quorate_model::base::growth::NoMemory;
+use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::ids::{Lineage, Revision};
 use quorate_model::base::limits::AGENT_STACK_BYTES;
 use quorate_model::base::models::DryRunResult;
@@ -46,11 +48,12 @@ impl DryRunner {
         let thread = std::thread::Builder::new().name("dry-run".to_owned());
         let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
             // The log lines of a conversion would report as done what is only tried.
-            let run = || with_default(NoSubscriber::new(), || memory::watched(|| self.run(*state)));
+            let watched = || self.run_within_memory(State::clone(&state));
+            let run = || with_default(NoSubscriber::new(), watched);
             let failed = |result| (result, TrialCopy::Failed);
             let (result, copy) = match catch_unwind(AssertUnwindSafe(run)) {
                 Ok(Ok(outcome)) => outcome,
-                Ok(Err(error)) if error.is::<NoMemory>() => failed(DryRunResult::without_memory()),
+                Ok(Err(error)) if error.is::<NoMemory>() => failed(self.without_memory(&state)),
                 Ok(Err(error)) => failed(failure(&format!("{error:#}"))),
                 Err(_) => failed(failure("it has panicked")),
             };
@@ -63,7 +66,29 @@ impl DryRunner {
         spawned.map(drop).map_err(|error| failure(&error.to_string()))
     }
 
+    fn run_within_memory(&self, state: State) -> anyhow::Result<(DryRunResult, TrialCopy)> {
+        // A budget promises the switch, and keeps running small enough for it.
+        match self.settings.memory_mib {
+            Some(_) => memory::watched_for_stored_data(|| self.run(state)),
+            None => memory::watched(|| self.run(state)),
+        }
+    }
+
+    fn without_memory(&self, state: &State) -> DryRunResult {
+        memory::trim();
+        let for_texts = u64::try_from(saving_bytes(&self.offered)).unwrap_or(u64::MAX);
+        let for_data = switch_bytes(&self.settings, state, &self.served);
+
+        let further = for_texts.max(for_data).max(memory::room());
+        DryRunResult::without_memory(memory::mib_to_hold(
+            memory::size() + further + MEMORY_AFTER_MODELS,
+        ))
+    }
+
     fn run(&self, state: State) -> anyhow::Result<(DryRunResult, TrialCopy)> {
+        // The switch begins with this, beside both sets of models.
+        growth::take(saving_bytes(&self.offered))?;
+
         if state.revision == Revision(0) {
             let empty =
                 Version { revision: state.revision, tree: Tree::empty(state.running.shared.seed) };

@@ -5,6 +5,9 @@
 //! has replaced the model files. Therefore each start saves the texts of its models beside the
 //! data, and a later start with other models reads the data with them.
 
+use crate::daemon::startup::compiled;
+use crate::daemon::startup::memory_need::LackOfMemory;
+use crate::daemon::startup::previous::PreviousModels;
 use crate::runtime::allocator;
 use quorate_cluster::replication::entry::{Body, Entry};
 use quorate_cluster::replication::snapshot::schema_id_of;
@@ -12,8 +15,7 @@ use quorate_cluster::storage::{
     Disk, DiskError, MemberIdentity, Reserve, SnapshotReader, replace_file, verify,
 };
 use quorate_model::base::ids::{Digest, LogIndex};
-use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile};
-use quorate_model::yang::libyang::{ModelTexts, ReadingLog, TextChecksum};
+use quorate_model::yang::libyang::{ModelTexts, TextChecksum};
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +41,7 @@ pub(in crate::daemon) fn save_and_load(
     disk: &Arc<dyn Disk>,
     schema: &Schema,
     compiled: Option<Arc<Schema>>,
+    source: &PreviousModels<'_>,
 ) -> anyhow::Result<()> {
     let known = [schema.schema_id].into_iter().chain(compiled.as_ref().map(|it| it.schema_id));
     let known = Vec::from_iter(known);
@@ -48,9 +51,12 @@ pub(in crate::daemon) fn save_and_load(
     let is_needed = disk.list()?.iter().any(is_other) && !has_only(disk, &known).unwrap_or(false);
 
     allocator::on_passing_thread(|| {
-        let loaded = if is_needed { load_except(&**disk, &known)? } else { Vec::new() };
+        // Large models have no room for both steps at once.
+        save_texts_with(&**disk, schema, replace_file_with_reserve)?;
+
+        let loaded = if is_needed { load_except(&**disk, &known, source)? } else { Vec::new() };
         schema.set_earlier_models(loaded.into_iter().chain(compiled).collect());
-        save_texts_with(&**disk, schema, replace_file_with_reserve)
+        Ok(())
     })?
 }
 
@@ -88,6 +94,11 @@ pub(in crate::daemon) fn of_snapshot(
 /// call it again when there is space.
 pub(in crate::daemon) fn save_texts(disk: &dyn Disk, schema: &Schema) -> anyhow::Result<()> {
     save_texts_with(disk, schema, replace_file)
+}
+
+/// Returns the memory that `save_texts` takes: the texts, and their form in the file.
+pub(in crate::daemon) fn saving_bytes(schema: &Schema) -> usize {
+    2 * schema.texts_checksum().length
 }
 
 /// Writes a file. On a full disk it uses the reserve, if at least as much space as the file needs
@@ -144,33 +155,34 @@ fn has_checksum(disk: &dyn Disk, file: &str, expected: TextChecksum) -> anyhow::
 }
 
 /// Loads the saved models, except the models `own` of this node.
-pub(in crate::daemon) fn load(disk: &dyn Disk, own: Digest) -> anyhow::Result<Vec<Arc<Schema>>> {
-    load_except(disk, &[own])
+///
+/// # Errors
+/// With `LackOfMemory`. Models that fail for another reason are left out.
+pub(in crate::daemon) fn load(
+    disk: &dyn Disk,
+    own: Digest,
+    source: &PreviousModels<'_>,
+) -> anyhow::Result<Vec<Arc<Schema>>> {
+    load_except(disk, &[own], source)
 }
 
-fn load_except(disk: &dyn Disk, known: &[Digest]) -> anyhow::Result<Vec<Arc<Schema>>> {
+fn load_except(
+    disk: &dyn Disk,
+    known: &[Digest],
+    source: &PreviousModels<'_>,
+) -> anyhow::Result<Vec<Arc<Schema>>> {
     let mut earlier = Vec::new();
     for file in disk.list()? {
         if !is_file(&file) || known.iter().any(|it| file == file_of(*it)) {
             continue;
         }
-        match read(disk, &file).and_then(compile) {
+        match source.to_read(disk, &file) {
             Ok(schema) => earlier.push(Arc::new(schema)),
+            Err(error) if error.is::<LackOfMemory>() => return Err(error),
             Err(error) => tracing::error!(file, "could not read earlier models: {error:#}"),
         }
     }
     Ok(earlier)
-}
-
-/// Compiles saved texts. The result passes through the form of a file, because a new schema lies
-/// scattered among the remains of its compilation, and neither memory could go back to the kernel.
-pub(in crate::daemon) fn compile(texts: ModelTexts) -> anyhow::Result<Schema> {
-    let (program, settings) = Default::default();
-    let key = CompilationKey { program, settings, dirs: Vec::new() };
-
-    let bytes = CompiledFile::write(&mut texts.compile()?, &key, &ReadingLog::default())?;
-    drop(texts);
-    Ok(CompiledFile::open(&bytes, &key)?.schema()?)
 }
 
 /// Frees earlier models on a thread of its own, because that can take a second.
@@ -203,6 +215,8 @@ pub(in crate::daemon) fn read(disk: &dyn Disk, file: &str) -> anyhow::Result<Mod
 
 /// Deletes the texts of models that are no longer needed to read the data.
 pub(in crate::daemon) fn forget_others(disk: &dyn Disk, needed: &[Digest]) -> anyhow::Result<()> {
+    compiled::forget_previous(disk, needed)?;
+
     let needed: Vec<String> = needed.iter().copied().map(file_of).collect();
     for file in disk.list()?.iter().filter(|file| file.starts_with(PREFIX)) {
         if !needed.contains(file) {

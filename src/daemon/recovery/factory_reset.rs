@@ -15,6 +15,7 @@ const OWN_FILES: &[&str] = &[
     "capabilities",
     "committed",
     "compiled-models",
+    "compiled-models-",
     "discarded-",
     "diverged-",
     "encryption",

@@ -9,6 +9,7 @@ use crate::daemon::migration::former;
 use crate::daemon::startup::compiled::Compiler;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
+use crate::daemon::startup::previous::PreviousModels;
 use crate::daemon::startup::replay::recovered_state;
 use crate::device::delivery::remembered::{Replacement, note_replacement};
 use crate::peer::authority::MemberKey;
@@ -126,7 +127,8 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
 
     progress_line::counted_step("Checking and loading the data", None);
     let from: Arc<dyn Disk> = Arc::new(settings.storage_keys.unlock(ReadOnlyDisk::open(source)?)?);
-    schema.set_earlier_models(former::load(&*from, schema.schema_id)?);
+    let previous = PreviousModels::for_command(settings, &schema);
+    schema.set_earlier_models(former::load(&*from, schema.schema_id, &previous)?);
     let (former, state, log) = read_source(&from, &schema)?;
     let last = replay(state.clone(), &log.entries, &schema).map_err(anyhow::Error::msg)?;
     anyhow::ensure!(last.revision != Revision(0), "{} contains no configuration", source.display());

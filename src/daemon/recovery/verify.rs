@@ -9,6 +9,7 @@ use crate::daemon::migration::former;
 use crate::daemon::startup::compiled::Compiler;
 use crate::daemon::startup::member::name_of;
 use crate::daemon::startup::models;
+use crate::daemon::startup::previous::PreviousModels;
 use crate::daemon::startup::replay::last_state;
 use crate::daemon::startup::start::{is_alone, without_credentials};
 use crate::peer::read_credentials;
@@ -19,6 +20,7 @@ use crate::service::write::startup::STARTUP_FILE;
 use anyhow::Context;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::member::start::WAY_OUT;
+use quorate_cluster::level::FeatureLevel;
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::misfits::misfits_of_text;
 use quorate_cluster::replication::models::renumbered;
@@ -60,6 +62,8 @@ pub(crate) struct VerificationReport {
     /// The bytes of memory that running takes.
     #[serde(skip)]
     pub(crate) running_bytes: usize,
+    #[serde(skip)]
+    pub(crate) level: FeatureLevel,
     pub(crate) datastores: Vec<DatastoreReport>,
     /// Remarkable facts that are no problems.
     pub(crate) notes: Vec<String>,
@@ -153,7 +157,8 @@ pub(crate) fn verify(
         }
         disk => Arc::new(settings.storage_keys.unlock(disk?)?),
     };
-    schema.set_earlier_models(former::load(&*disk, schema.schema_id)?);
+    let previous = PreviousModels::for_command(&settings, &schema);
+    schema.set_earlier_models(former::load(&*disk, schema.schema_id, &previous)?);
     let mut verification = Verification { directory, disk, schema, save, report };
     verification.check_all()?;
     let mut report = verification.report;
@@ -422,6 +427,7 @@ impl Verification<'_> {
 
         self.report.revision = Some(state.revision.0);
         self.report.running_bytes = state.measure_memory();
+        self.report.level = state.level;
         if let (Some(member), Some(cluster_identity)) =
             (&mut self.report.member, &state.cluster_identity)
         {

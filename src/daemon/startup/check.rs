@@ -2,6 +2,9 @@
 //! so an agent can run or start meanwhile.
 
 use super::compiled::Compiler;
+use super::memory_need::{LackOfMemory, UpdateFacts, UpdateNeed};
+use super::models::LoadedModels;
+use super::previous::PreviousModels;
 use super::{listeners, models, start};
 use crate::daemon::configuration::Settings;
 use crate::daemon::configuration::value::LogLevel;
@@ -12,6 +15,7 @@ use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
 use anyhow::{anyhow, ensure};
+use quorate_cluster::level::{self, FeatureLevel};
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::storage::{Disk, IDENTITY_FILE};
 use quorate_model::datastore::apply::apply_edit;
@@ -23,14 +27,26 @@ use std::sync::Arc;
 /// How often the data are read. A running agent can replace a file, or write while it is read.
 const ATTEMPTS: usize = 5;
 
-/// Returns all that would keep the agent from starting with its whole configuration.
+/// The result of the check.
+pub(crate) struct StartCheck {
+    /// All that would keep the agent from starting with its whole configuration.
+    pub(crate) problems: Vec<anyhow::Error>,
+    /// Exists if the data were written under other models.
+    pub(crate) update: Option<UpdateNeed>,
+}
+
+/// Checks the settings, the models and the data.
 ///
 /// # Errors
 /// The models do not compile, so nothing else can be checked.
-pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>> {
+pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
     logging::start(settings.log)?.set_level(LogLevel::Warn)?;
-    let schema = models::load(settings, Compiler::ChildProcess)?.schema;
+    let LoadedModels { schema, cache } = models::load(settings, Compiler::ChildProcess)?;
+    let cache_bytes = cache.bytes();
+    drop(cache);
     memory::set_budget(settings.memory_mib)?;
+    let own_size = memory::size();
+
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(settings.audit.check().err());
@@ -39,12 +55,24 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
     problems.extend(listeners::check_ssh(settings).err());
     problems.extend(listeners::check_tls(settings).err());
     problems.extend(settings.cluster.seeds.as_ref().and_then(|it| it.secret().err()));
-    let report =
-        stored(&settings.data_dir, &schema, &settings.storage_keys).unwrap_or_else(|error| {
+
+    let previous = PreviousModels::for_command(settings, &schema);
+    let report = stored(&settings.data_dir, &schema, &settings.storage_keys, &previous)
+        .unwrap_or_else(|error| {
             problems.push(error);
             VerificationReport::default()
         });
-    warn_of_memory("running", report.running_bytes);
+    let update = (!schema.earlier_models().is_empty()).then(|| {
+        let facts = UpdateFacts {
+            own_size,
+            cache_bytes,
+            compilation: previous.cost(),
+            running_bytes: report.running_bytes,
+        };
+        UpdateNeed::of(settings, &schema, facts)
+    });
+
+    warn_of_memory("running", report.running_bytes, report.level);
     match check_initial(settings, &schema) {
         Err(error) if report.revision > Some(0) => {
             tracing::warn!("not using the initial configuration: {error:#}")
@@ -64,12 +92,12 @@ pub(crate) fn problems(settings: &Settings) -> anyhow::Result<Vec<anyhow::Error>
             ));
         }
     }
-    Ok(problems)
+    Ok(StartCheck { problems, update })
 }
 
 /// Warns if a configuration leaves less than an eighth of its share. The agent starts all the same.
-fn warn_of_memory(name: &str, bytes: usize) {
-    let share = memory::shares().configuration();
+fn warn_of_memory(name: &str, bytes: usize, level: FeatureLevel) {
+    let share = level.memory_for_running(memory::shares());
     if bytes > share / 8 * 7 {
         tracing::warn!(
             "{name} takes {} KiB of memory, and this node has {} KiB for it. Changes that enlarge it \
@@ -85,19 +113,25 @@ pub(super) fn stored(
     directory: &Path,
     schema: &Arc<Schema>,
     keys: &StorageKeys,
+    previous: &PreviousModels<'_>,
 ) -> anyhow::Result<VerificationReport> {
     // A new node needs its key, too.
     keys.cipher()?;
-    let sound = (1..ATTEMPTS)
-        .map(|_| read_once(directory, schema, keys))
-        .find(|it| it.as_ref().is_ok_and(|it| it.findings.is_empty()));
-    sound.unwrap_or_else(|| read_once(directory, schema, keys))
+    for _ in 1..ATTEMPTS {
+        match read_once(directory, schema, keys, previous) {
+            Ok(report) if report.findings.is_empty() => return Ok(report),
+            Err(error) if error.is::<LackOfMemory>() => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    read_once(directory, schema, keys, previous)
 }
 
 fn read_once(
     directory: &Path,
     schema: &Arc<Schema>,
     keys: &StorageKeys,
+    previous: &PreviousModels<'_>,
 ) -> anyhow::Result<VerificationReport> {
     let report = VerificationReport::default();
     if matches!(directory.try_exists(), Ok(false)) {
@@ -112,7 +146,7 @@ fn read_once(
     if !disk.list()?.iter().any(|file| file == IDENTITY_FILE || file.starts_with("log-")) {
         return Ok(report);
     }
-    schema.set_earlier_models(former::load(&disk, schema.schema_id)?);
+    schema.set_earlier_models(former::load(&disk, schema.schema_id, previous)?);
     verify_disk(directory, Arc::new(disk), Arc::clone(schema))
 }
 
@@ -122,7 +156,7 @@ fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()
     let faults = match apply_edit(schema, &Tree::default(), &edit) {
         Ok(edited) => {
             let bytes = edited.tree.bytes_beside(&Tree::default(), usize::MAX);
-            warn_of_memory("the initial configuration", bytes);
+            warn_of_memory("the initial configuration", bytes, level::NEWEST);
             misfits(schema, &edited.tree)
         }
         Err(error) => vec![error.message],

@@ -4,11 +4,13 @@
 //! are only caches: whatever is wrong with them, the models are compiled.
 
 use super::recipe::ModelRecipe;
-use super::{models, trial};
+use super::trial;
 use crate::daemon::configuration::Settings;
 use crate::daemon::space::Space;
 use crate::limits::{COMPILED_MODELS_BYTES_MAX, COMPILED_MODELS_ROOM_FACTOR};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
+use quorate_cluster::storage::Disk;
+use quorate_model::base::ids::Digest;
 use quorate_model::yang::libyang::ReadingLog;
 use quorate_model::yang::libyang::compiled_file::{CompilationKey, CompiledFile, UnusableFile};
 use quorate_model::yang::schema::Schema;
@@ -19,8 +21,10 @@ use std::path::{Path, PathBuf};
 
 /// The name of the file in the data directory, or in a directory with modules.
 pub(crate) const FILE: &str = "compiled-models";
+/// The names of the files with earlier models begin like this (`previous.rs`).
+const PREVIOUS_PREFIX: &str = "compiled-models-";
 /// The purpose in the key of an agent's models.
-const SERVED: &str = "served";
+pub(super) const SERVED: &str = "served";
 
 /// The place where models are compiled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +40,20 @@ pub(crate) enum CacheUpdate {
     /// A file beside the modules makes it unnecessary.
     Remove,
     Replace(Vec<u8>),
+}
+
+/// Returns the name of the file for the earlier models with this id.
+pub(super) fn file_of(schema_id: Digest) -> String {
+    format!("{PREVIOUS_PREFIX}{schema_id}")
+}
+
+/// Deletes the files for earlier models from the data directory, except for these ones.
+pub(in crate::daemon) fn forget_previous(disk: &dyn Disk, needed: &[Digest]) -> anyhow::Result<()> {
+    let is_needed = |file: &String| needed.iter().any(|it| *file == file_of(*it));
+    for file in disk.list()?.iter().filter(|it| it.starts_with(PREVIOUS_PREFIX) && !is_needed(it)) {
+        disk.remove(file)?;
+    }
+    Ok(())
 }
 
 /// Returns the schema from the first file that fits, or compiles it.
@@ -54,7 +72,8 @@ pub(super) fn find_or_compile(
         match read(&path, &key) {
             Ok(None) => {}
             Ok(Some(schema)) => {
-                tracing::info!(file = %path.display(), "read the compiled models");
+                let nodes = schema.nodes.len();
+                tracing::info!(file = %path.display(), nodes, "read the compiled models");
                 let is_own = *dir == settings.data_dir;
                 return Ok((schema, if is_own { CacheUpdate::None } else { CacheUpdate::Remove }));
             }
@@ -101,7 +120,7 @@ fn log_compilation(settings: &Settings, faults: &[(PathBuf, anyhow::Error)]) {
     }
 }
 
-fn compile(
+pub(super) fn compile(
     recipe: &ModelRecipe,
     key: &CompilationKey,
     compiler: Compiler,
@@ -140,20 +159,32 @@ pub(super) fn content_for(recipe: &ModelRecipe) -> anyhow::Result<Vec<u8>> {
 impl CacheUpdate {
     /// Changes the file. The node must have locked its data directory, and hold its reserve.
     pub(in crate::daemon) fn carry_out(self, settings: &Settings) {
-        let path = settings.data_dir.join(FILE);
-        if !matches!(self, Self::None) {
+        match self {
+            Self::None => {}
             // There may be none.
-            fs::remove_file(&path).unwrap_or_default();
+            Self::Remove => fs::remove_file(settings.data_dir.join(FILE)).unwrap_or_default(),
+            Self::Replace(bytes) => save(settings, FILE, &bytes),
         }
+    }
 
-        let Self::Replace(bytes) = self else { return };
-        let saved = check_room(settings, &bytes).and_then(|()| Ok(write(&path, &bytes, 0o600)?));
-        if let Err(error) = saved {
-            tracing::warn!(
-                %error,
-                "could not save the compiled models, so the next start compiles them again"
-            );
-        }
+    /// Returns the length of the new file.
+    pub(super) fn bytes(&self) -> usize {
+        if let Self::Replace(bytes) = self { bytes.len() } else { 0 }
+    }
+}
+
+/// Replaces a file in the data directory, if the disk has space to spare.
+pub(super) fn save(settings: &Settings, name: &str, bytes: &[u8]) {
+    let path = settings.data_dir.join(name);
+    // There may be none.
+    fs::remove_file(&path).unwrap_or_default();
+
+    let saved = check_room(settings, bytes).and_then(|()| Ok(write(&path, bytes, 0o600)?));
+    if let Err(error) = saved {
+        tracing::warn!(
+            %error,
+            "could not save the compiled models, so the next start compiles them again"
+        );
     }
 }
 
@@ -185,58 +216,4 @@ pub(crate) fn write(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         .and_then(|()| fs::set_permissions(&draft, Permissions::from_mode(mode)))
         .and_then(|()| fs::rename(&draft, path));
     written.inspect_err(|_| fs::remove_file(&draft).unwrap_or_default())
-}
-
-/// Writes the file for a firmware whose files are below `root`, or for this machine. Returns its path.
-///
-/// # Errors
-/// The agent would not start with these models, or the file cannot be written.
-pub(crate) fn prepare(mut settings: Settings, root: Option<&Path>) -> anyhow::Result<PathBuf> {
-    let recipe = match root {
-        None => ModelRecipe::of(&settings)?,
-        Some(root) => {
-            ensure!(root.is_dir(), "{} is no directory", root.display());
-            for path in settings.yang_dirs.iter_mut().chain(&mut settings.yang_library) {
-                *path = below(root, path)?;
-            }
-
-            let standard_dir = standard_dir_below(root);
-            if standard_dir.is_none() {
-                tracing::warn!(
-                    "the image has no /usr/share/quorate/yang. An agent that finds the standard \
-                     modules elsewhere will not use this file"
-                );
-            }
-            ModelRecipe::with_standard_dir(&settings, standard_dir)?
-        }
-    };
-
-    let key = recipe.key(SERVED)?;
-    let dir = key.dirs.first().context("there is no directory with modules: set yang-dirs")?;
-    let (schema, CacheUpdate::Replace(bytes)) = compile(&recipe, &key, Compiler::ChildProcess)?
-    else {
-        anyhow::bail!("the name of a file with a module is no UTF-8");
-    };
-    models::check(&settings, &schema)?;
-
-    let path = dir.join(FILE);
-    write(&path, &bytes, 0o644).with_context(|| format!("cannot write {}", path.display()))?;
-    Ok(path)
-}
-
-/// Returns the standard modules of an image: in the place where this program has them, or in a usual one.
-fn standard_dir_below(root: &Path) -> Option<PathBuf> {
-    let own = models::standard_dir().and_then(|dir| below(root, &dir).ok());
-    let prefixes = ["usr", "usr/local"].map(|prefix| root.join(prefix));
-    own.filter(|dir| dir.is_dir())
-        .or_else(|| models::standard_dir_below(prefixes.iter().map(PathBuf::as_path)))
-}
-
-/// Returns the place of a device's path in its image. A path that was relative to the settings is there already.
-fn below(root: &Path, path: &Path) -> io::Result<PathBuf> {
-    let root = root.canonicalize()?;
-    if path.canonicalize().is_ok_and(|real| real.starts_with(&root)) {
-        return Ok(path.to_owned());
-    }
-    Ok(root.join(path.strip_prefix("/").unwrap_or(path)))
 }

@@ -6,13 +6,16 @@ pub(super) mod empty_slot;
 #[cfg(feature = "kit")]
 pub(crate) mod folder;
 mod host_name;
+pub(crate) mod image;
 pub(super) mod initial;
 pub(super) mod introduction;
 pub(super) mod listeners;
 pub(super) mod member;
+pub(super) mod memory_need;
 pub(crate) mod mock_note;
 pub(super) mod models;
 mod own_applications;
+pub(super) mod previous;
 mod push_models;
 pub(crate) mod recipe;
 pub(super) mod replay;

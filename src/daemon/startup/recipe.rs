@@ -165,9 +165,8 @@ impl ModelRecipe {
         // The tolerated violations have no influence on the compilation.
         recipe.unselected.mock = recipe.unselected.mock.map(|_| Default::default());
 
-        let program = concat!(env!("CARGO_PKG_VERSION"), " ", env!("QUORATE_COMPILER"));
         let settings = Digest::of(&serde_json::to_vec(&(purpose, recipe))?);
-        Ok(CompilationKey { program: Digest::of(program.as_bytes()), settings, dirs })
+        Ok(CompilationKey { program: program_digest(), settings, dirs })
     }
 
     /// Checks that each pattern in the modules matches a file. It reads no module.
@@ -240,6 +239,11 @@ impl ModelRecipe {
             Ok(schema)
         }
     }
+}
+
+/// Identifies the code that compiles models.
+pub(super) fn program_digest() -> Digest {
+    Digest::of(concat!(env!("CARGO_PKG_VERSION"), " ", env!("QUORATE_COMPILER")).as_bytes())
 }
 
 /// Returns the options that stand in the settings themselves.

@@ -1,5 +1,6 @@
 //! `quorate models check`: examines YANG modules, and whether data fit them. It writes nothing.
 
+use super::previous::PreviousModels;
 use super::recipe::ModelRecipe;
 use super::{check, models, trial};
 use crate::daemon::configuration::Settings;
@@ -107,7 +108,8 @@ fn misfits_in(
         .and_then(|it| quorate_model::base::text::decode(it).ok())
         .filter(|it| !it.contains('\0'));
     let Some(text) = text else {
-        let report = check::stored(data, schema, &settings.storage_keys)?;
+        let previous = PreviousModels::for_command(settings, schema);
+        let report = check::stored(data, schema, &settings.storage_keys, &previous)?;
         ensure!(
             report.revision.is_some() || !report.findings.is_empty(),
             "it has no data of an agent; for a directory with modules, use --yang-dir"

@@ -2,13 +2,15 @@
 //! texts in its data directory, and only offers those in its files.
 
 use super::compiled::{CacheUpdate, Compiler};
+use super::memory_need::LackOfMemory;
 use super::models::{self, LoadedModels};
+use super::previous::PreviousModels;
 use super::start::is_alone;
 use crate::daemon::configuration::Settings;
 use crate::daemon::migration::former::{self, replace_file_with_reserve};
 use crate::daemon::migration::handover::Handover;
 use crate::limits::OFFER_NAMES_MAX;
-use crate::runtime::memory;
+use crate::runtime::{allocator, memory};
 use quorate_cluster::agent::ModelParameters;
 use quorate_cluster::agent::effects::ModelsNote;
 use quorate_cluster::replication::entry::{Body, Entry};
@@ -22,17 +24,6 @@ use std::sync::Arc;
 
 /// The file in the data directory with the last `ModelsNote`.
 const FILE: &str = "served-models";
-/// The modules that describe what this program does. They are never taken from the data directory.
-const OF_PROGRAM: [&str; 8] = [
-    "ietf-restconf-monitoring",
-    "quorate-cluster",
-    "quorate-netconf",
-    "quorate-notifications",
-    "ietf-netconf-partial-lock",
-    "ietf-netconf-private-candidate",
-    "ietf-netconf-txid",
-    "ietf-nmda-compare",
-];
 
 /// The compiled models of one start.
 #[derive(Clone)]
@@ -43,6 +34,7 @@ pub(crate) struct NodeModels {
     /// The models that this process has served before.
     pub(in crate::daemon) earlier: Option<Arc<Schema>>,
     unusable: Option<Digest>,
+    pub(super) compiler: Compiler,
     pub(super) handover: Handover,
 }
 
@@ -50,7 +42,7 @@ impl NodeModels {
     /// Loads the models. After a switch, `before` are those of the last start, which saves most of the time.
     ///
     /// # Errors
-    /// If the files cannot be compiled, or the data directory cannot be opened.
+    /// If the files cannot be compiled, the data directory cannot be opened, or with `LackOfMemory`.
     pub(crate) fn choose(
         settings: &Settings,
         compiler: Compiler,
@@ -73,12 +65,20 @@ impl NodeModels {
             offered: None,
             earlier: None,
             unusable: None,
+            compiler,
             handover,
         };
         let wanted = wanted(settings, own.schema_id, earlier.is_some())?;
         if let Some((schema_id, disk)) = wanted {
-            match compile_stored(&*disk, schema_id, &own) {
+            let loaded = load_stored(
+                &PreviousModels::for_start(settings, &own, compiler),
+                &*disk,
+                schema_id,
+            );
+            match loaded {
                 Ok(served) => (chosen.served, chosen.offered) = (Arc::new(served), Some(own)),
+                // With more memory, the models in force would work.
+                Err(error) if error.is::<LackOfMemory>() => return Err(error),
                 Err(error) => {
                     tracing::error!(
                         "cannot serve the YANG modules of the cluster, using those in the files: {error:#}"
@@ -172,16 +172,18 @@ fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<Se
     Ok(former::of_snapshot(disk, index)?.map(|schema_id| ServedModels::at(schema_id, index)))
 }
 
-fn compile_stored(disk: &dyn Disk, schema_id: Digest, own: &Schema) -> anyhow::Result<Schema> {
-    let mut texts = former::read(disk, &former::file_of(schema_id))?;
-    anyhow::ensure!(texts.schema_id == schema_id, "the stored texts are those of other modules");
-    tracing::info!("compiling the YANG modules in force from their saved texts");
-    texts.refresh(&OF_PROGRAM, own);
-    super::push_models::refresh(&mut texts, own);
-    texts.add_secret_paths(own);
-    let schema = former::compile(texts)?;
+fn load_stored(
+    source: &PreviousModels<'_>,
+    disk: &dyn Disk,
+    schema_id: Digest,
+) -> anyhow::Result<Schema> {
+    let size_before = memory::size();
+    let schema = source.to_serve(disk, &former::file_of(schema_id))?;
     // The first change must not wait for this analysis.
     ValidationRules::of(&schema);
+
+    allocator::give_back();
+    memory::add_models(memory::size().saturating_sub(size_before));
     Ok(schema)
 }
 

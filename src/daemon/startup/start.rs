@@ -4,6 +4,7 @@
 
 use super::initial::read_initial;
 use super::member::{self, MembershipSetup, name_of, read_identity};
+use super::previous::PreviousModels;
 use super::replay::recovered_state;
 use super::served::NodeModels;
 use super::stores;
@@ -106,7 +107,8 @@ pub(crate) fn start(
     let disk = settings.storage_keys.open_directory()?;
     let total_bytes = disk.total_bytes();
     let disk: Arc<dyn Disk> = Arc::new(disk);
-    former::save_and_load(&disk, schema, models.earlier.clone())?;
+    let previous = PreviousModels::for_start(settings, models.own(), models.compiler);
+    former::save_and_load(&disk, schema, models.earlier.clone(), &previous)?;
     directory::migrate(&disk, schema, settings.cluster.join.as_ref())?;
     let has_taken_over = takeover::complete(&disk, schema)?;
     let settings = &super::host_name::settle(settings, schema, &*disk)?;
@@ -152,8 +154,16 @@ pub(crate) fn start(
         has_own_models: models.offered.is_none(),
         prepared,
     };
+    let kept_state = (!model_change.needs_memory_of(&state, &raft)).then(|| state.clone());
     let StartData { conversion, initial, cannot_convert } =
-        model_change.prepare(&raft, &state, initial, terms)?;
+        model_change.prepare(&raft, state, initial, terms)?;
+    let state = match kept_state {
+        Some(state) => state,
+        None => {
+            allocator::give_back();
+            recovered_state(&disk, &raft, schema, &identity)?
+        }
+    };
     let seed = state.running.shared.seed;
     let initial = stores::sealed(settings, schema, seed, initial)?;
     let member_count = members.members.len().max(state.members.len());

@@ -112,7 +112,8 @@ pub(super) fn to_load(
             .map(|()| edit)
     };
     // A budget reserves the memory for this.
-    let read = if settings.memory_mib.is_some() { read() } else { memory::watched(read) };
+    let read =
+        if settings.memory_mib.is_some() { read() } else { memory::watched_for_stored_data(read) };
     memory::trim();
     let Ok(edit) = read else {
         if path.exists() && !stored.equals(&file, schema) {

@@ -5,24 +5,30 @@
 //! application that links the library has no program that could run as the child. Its developers
 //! should test their models with `quorate run` or `quorate verify`.
 
-use super::compiled;
+use super::memory_need::LackOfMemory;
 use super::recipe::ModelRecipe;
+use super::{compiled, previous};
+use crate::runtime::{allocator, starvation};
 use anyhow::Context;
-use quorate_model::yang::libyang::CompileError;
+use quorate_model::base::ids::Digest;
+use quorate_model::yang::libyang::compiled_file::CompilationKey;
 use quorate_model::yang::libyang::examination::{examine, unusable_modules};
 use quorate_model::yang::libyang::repair::repair;
+use quorate_model::yang::libyang::{CompileError, ModelTexts};
 use quorate_model::yang::libyang::{CompileOptions, compile, features_off, try_compile};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
-use std::io::Write;
+use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 
 /// The hidden subcommand that the child runs.
 pub(crate) const COMMAND: &str = "try-models";
 
-/// The signals of a crash. Any other signal comes from outside, for example because memory is
-/// short.
+/// Both Rust and libyang begin their message like this if they get no memory.
+const NO_MEMORY: &str = "memory allocation";
+
+/// The signals of a crash. Any other signal comes from outside.
 const FAULTS: [Signal; 5] = [Signal::SEGV, Signal::BUS, Signal::ABORT, Signal::ILL, Signal::FPE];
 
 /// The input of the child, in JSON.
@@ -34,6 +40,8 @@ pub(crate) enum ChildTask {
     Search(ErrorSearch, CompileOptions),
     /// Write the file of compiled models to standard output.
     Compile(ModelRecipe),
+    /// Do the same for stored texts, with the program and the settings of this key.
+    CompileTexts(ModelTexts, Digest, Digest),
 }
 
 /// A way to go on after errors.
@@ -58,11 +66,12 @@ pub(crate) fn child() -> Command {
 /// Returns the content of the file of compiled models, or `None` if this process must compile them.
 ///
 /// # Errors
-/// If libyang crashes or reports an error.
+/// If libyang crashes or reports an error, or with `LackOfMemory`.
 pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<u8>>> {
-    match run_task(child(), &ChildTask::Compile(recipe.clone())) {
+    match run_task(child(), ChildTask::Compile(recipe.clone())) {
         Ok(TrialOutcome::Passed(content)) => Ok(Some(content)),
-        Ok(TrialOutcome::Refused) => explain(&child, &recipe.options(None)?).map(|()| None),
+        Ok(TrialOutcome::NoMemory) => Err(LackOfMemory::for_files().into()),
+        Ok(TrialOutcome::Refused(_)) => explain(&child, &recipe.options(None)?).map(|()| None),
         Ok(TrialOutcome::Crashed(status)) => {
             try_models(&recipe.options(None)?)?;
             anyhow::bail!(
@@ -77,6 +86,34 @@ pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<
     }
 }
 
+/// Returns the content of the file for stored texts, whose compilation takes about `memory_bytes`.
+///
+/// # Errors
+/// As `compile_recipe`.
+pub(super) fn compile_texts(
+    texts: ModelTexts,
+    key: &CompilationKey,
+    memory_bytes: u64,
+) -> anyhow::Result<Vec<u8>> {
+    let running = match start(child()) {
+        Ok(running) => running,
+        Err(error) if error.kind() == ErrorKind::OutOfMemory => {
+            return Err(LackOfMemory::for_stored_data(memory_bytes).into());
+        }
+        Err(error) => {
+            warn_of_missing_child(&error.into());
+            return previous::content_for(&texts, key);
+        }
+    };
+
+    match outcome_of(running, ChildTask::CompileTexts(texts, key.program, key.settings))? {
+        TrialOutcome::Passed(content) => Ok(content),
+        TrialOutcome::NoMemory => Err(LackOfMemory::for_stored_data(memory_bytes).into()),
+        TrialOutcome::Refused(reason) => Err(anyhow::Error::msg(reason)),
+        TrialOutcome::Crashed(status) => anyhow::bail!("their compilation has crashed ({status})"),
+    }
+}
+
 /// Lets libyang compile the models in a child process.
 ///
 /// # Errors
@@ -85,7 +122,8 @@ pub(super) fn compile_recipe(recipe: &ModelRecipe) -> anyhow::Result<Option<Vec<
 pub(crate) fn try_models(options: &CompileOptions) -> anyhow::Result<()> {
     match compile_in_child(child(), options) {
         Ok(TrialOutcome::Passed(_)) => Ok(()),
-        Ok(TrialOutcome::Refused) => explain(&child, options),
+        Ok(TrialOutcome::NoMemory) => Err(LackOfMemory::for_files().into()),
+        Ok(TrialOutcome::Refused(_)) => explain(&child, options),
         Ok(TrialOutcome::Crashed(status)) => {
             Err(crashing_module(&|fewer| compile_in_child(child(), fewer), options, status))
         }
@@ -102,10 +140,11 @@ pub(crate) fn try_models(options: &CompileOptions) -> anyhow::Result<()> {
 /// If libyang crashes.
 pub(crate) fn try_search(search: ErrorSearch, options: &CompileOptions) -> anyhow::Result<()> {
     let attempt =
-        |options: &CompileOptions| run_task(child(), &ChildTask::Search(search, options.clone()));
+        |options: &CompileOptions| run_task(child(), ChildTask::Search(search, options.clone()));
     match attempt(options) {
         Ok(TrialOutcome::Crashed(status)) => Err(crashing_module(&attempt, options, status)),
-        Ok(TrialOutcome::Passed(_) | TrialOutcome::Refused) | Err(_) => Ok(()),
+        Ok(TrialOutcome::NoMemory) => Err(LackOfMemory::for_files().into()),
+        Ok(TrialOutcome::Passed(_) | TrialOutcome::Refused(_)) | Err(_) => Ok(()),
     }
 }
 
@@ -119,35 +158,53 @@ fn warn_of_missing_child(error: &anyhow::Error) {
 enum TrialOutcome {
     /// The models are valid. Contains the output of the child.
     Passed(Vec<u8>),
-    /// The models have an error.
-    Refused,
+    /// The models have an error. Contains the message of the child.
+    Refused(String),
+    /// The child got no memory, or the kernel has killed it.
+    NoMemory,
     /// libyang has crashed.
     Crashed(ExitStatus),
 }
 
 fn compile_in_child(child: Command, options: &CompileOptions) -> anyhow::Result<TrialOutcome> {
-    run_task(child, &ChildTask::Try(options.clone()))
+    run_task(child, ChildTask::Try(options.clone()))
 }
 
-fn run_task(mut child: Command, task: &ChildTask) -> anyhow::Result<TrialOutcome> {
-    let task = serde_json::to_vec(task)?;
-    let mut child = child
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .context("cannot start a child process")?;
-    let mut input = child.stdin.take().context("it has no standard input")?;
-    input.write_all(&task).context("cannot write to its standard input")?;
-    drop(input);
-    let output = child.wait_with_output().context("cannot read its output")?;
+fn run_task(child: Command, task: ChildTask) -> anyhow::Result<TrialOutcome> {
+    match start(child) {
+        Err(error) if error.kind() == ErrorKind::OutOfMemory => Ok(TrialOutcome::NoMemory),
+        running => outcome_of(running.context("cannot start a child process")?, task),
+    }
+}
+
+fn start(mut child: Command) -> io::Result<Child> {
+    child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
+}
+
+fn outcome_of(mut child: Child, task: ChildTask) -> anyhow::Result<TrialOutcome> {
+    let mut input = BufWriter::new(child.stdin.take().context("it has no standard input")?);
+    // If the child has ended already, its status says why.
+    let sent = serde_json::to_writer(&mut input, &task).map_err(io::Error::from);
+    let sent = sent.and_then(|()| input.flush());
+
+    // The child needs the memory of the texts.
+    drop((input, task));
+    allocator::give_back();
+
+    let output = starvation::wait_with_output(child).context("cannot read its output")?;
+    let message = String::from_utf8_lossy(&output.stderr);
+    let is_killed = output.status.signal() == Some(Signal::KILL.as_raw());
     Ok(match output.status {
         status if status.success() => TrialOutcome::Passed(output.stdout),
+        _ if is_killed || message.to_lowercase().contains(NO_MEMORY) => TrialOutcome::NoMemory,
         status if is_fault(status) => TrialOutcome::Crashed(status),
         status if status.signal().is_some() => {
             anyhow::bail!("the child process was stopped: {status}")
         }
-        _ => TrialOutcome::Refused,
+        _ => {
+            sent.context("cannot write to its standard input")?;
+            TrialOutcome::Refused(message.trim().trim_start_matches("quorate: ").to_owned())
+        }
     })
 }
 
@@ -230,7 +287,11 @@ fn crashing_module(
         fewer.modules.truncate(count);
         let is_included = |module: &String| fewer.modules.iter().any(|(name, _)| name == module);
         fewer.features.retain(|(module, _)| is_included(module));
-        Ok(matches!(attempt(&fewer)?, TrialOutcome::Crashed(_)))
+        match attempt(&fewer)? {
+            TrialOutcome::NoMemory => anyhow::bail!("there is too little memory"),
+            TrialOutcome::Crashed(_) => Ok(true),
+            TrialOutcome::Passed(_) | TrialOutcome::Refused(_) => Ok(false),
+        }
     };
     let (mut passed, mut crashed) = (0, options.modules.len());
     while crashed.saturating_sub(passed) > 1 {
@@ -262,18 +323,28 @@ pub(crate) fn run_child() -> anyhow::Result<()> {
     // A compilation can take minutes, and nobody else needs its result.
     set_parent_process_death_signal(Some(Signal::KILL))?;
 
-    match serde_json::from_str(&std::io::read_to_string(std::io::stdin())?)? {
+    // If memory runs out, the kernel must choose this process, so that the agent can say why it ends.
+    std::fs::write("/proc/self/oom_score_adj", "1000").unwrap_or_default();
+
+    let task = serde_json::from_str(&io::read_to_string(io::stdin())?)?;
+    match task {
         ChildTask::Try(options) => try_compile(&options)?,
         ChildTask::Search(ErrorSearch::Examine, options) => drop(examine(options)),
         ChildTask::Search(ErrorSearch::LeaveOut, options) => drop(unusable_modules(options)),
         ChildTask::Search(ErrorSearch::Repair, options) => drop(repair(options, &|_| ())),
-        ChildTask::Compile(recipe) => {
-            let mut output = std::io::stdout();
-            output.write_all(&compiled::content_for(&recipe)?)?;
-            output.flush()?;
+        ChildTask::Compile(recipe) => write_output(&compiled::content_for(&recipe)?)?,
+        ChildTask::CompileTexts(texts, program, settings) => {
+            let key = CompilationKey { program, settings, dirs: Vec::new() };
+            write_output(&previous::content_for(&texts, &key)?)?;
         }
     }
     Ok(())
+}
+
+fn write_output(content: &[u8]) -> io::Result<()> {
+    let mut output = io::stdout();
+    output.write_all(content)?;
+    output.flush()
 }
 
 #[cfg(test)]
@@ -311,7 +382,7 @@ mod tests {
     fn the_module_that_crashes_libyang_is_named() {
         let child = || {
             let script = "case $(cat) in *killed*) kill -KILL $$;; *first*second*) kill -SEGV $$;; \
-                          *refused*) exit 1;; esac";
+                          *starved*) echo Memory allocation failed >&2; exit 1;; *refused*) exit 1;; esac";
             let mut command = Command::new("sh");
             command.args(["-c", script]);
             command
@@ -329,11 +400,10 @@ mod tests {
         assert!(why.contains("the module second ") && why.contains("signal: 11"), "{why}");
         let outcome = |names: &[&str]| compile_in_child(child(), &options(names)).unwrap();
         assert!(matches!(outcome(&["a", "second"]), TrialOutcome::Passed(_)));
-        assert!(matches!(outcome(&["refused"]), TrialOutcome::Refused));
-        // The child is stopped from outside, for example because memory is short. No module is
-        // blamed for that.
-        let Err(why) = compile_in_child(child(), &options(&["killed", "a"])) else { panic!() };
-        assert!(why.to_string().contains("signal: 9"), "{why}");
+        assert!(matches!(outcome(&["refused"]), TrialOutcome::Refused(_)));
+        // No module is blamed for a lack of memory.
+        assert!(matches!(outcome(&["killed", "a"]), TrialOutcome::NoMemory));
+        assert!(matches!(outcome(&["starved"]), TrialOutcome::NoMemory));
         let bad = options(&["first", "second", "a", "b", "killed", "c", "d", "e"]);
         let why = crashing_module(&attempt, &bad, status).to_string();
         assert!(why.contains("the module second "), "{why}");

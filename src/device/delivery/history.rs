@@ -6,9 +6,12 @@ use crate::application::delivery::{Event, Inquiry, Recall, Recalled, RevisionSpa
 use crate::application::outline::Outline;
 use crate::runtime::computations::Computations;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::memory;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
+use quorate_cluster::replication::revisions;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
+use quorate_model::datastore::running::Running;
 use quorate_model::management::request::RevisionName;
 use quorate_model::management::view::NodePhase;
 use quorate_model::yang::schema::Schema;
@@ -16,6 +19,8 @@ use std::sync::Arc;
 
 /// No absent application may hold more, so the count can stop here.
 const MEASURED_BYTES_MAX: usize = 64 << 20;
+/// The computing steps between two looks at the memory.
+const STEPS_PER_LOOK: u64 = 32 << 10;
 
 /// The revisions of running, and the threads that compare them.
 #[derive(Clone)]
@@ -23,6 +28,12 @@ pub(crate) struct RunningHistory {
     pub(crate) agent: AgentHandle,
     pub(crate) schema: Arc<Schema>,
     pub(crate) computations: Computations,
+}
+
+/// An earlier revision, and the way that has led to it.
+struct ComputedRevision {
+    way: revisions::Recall,
+    running: Running,
 }
 
 impl RunningHistory {
@@ -65,8 +76,10 @@ impl RunningHistory {
 
         // A version matters only if the next one lacks some of its nodes.
         let (mut found, mut later, mut is_complete) = (Vec::new(), newest.clone(), true);
+        let mut walk = None;
         for revision in (first.0..=last.unwrap_or(newest.revision).min(newest.revision).0).rev() {
-            let Some(version) = self.version_at(Revision(revision), &attach.name).await else {
+            let next = self.version_before(&mut walk, Revision(revision), &attach.name).await;
+            let Some(version) = next else {
                 is_complete = false;
                 break;
             };
@@ -116,18 +129,37 @@ impl RunningHistory {
         self.computations.work(&Arc::from(&*attach.name), compute).await
     }
 
-    /// Returns the view of this member at a revision, if the history has it.
+    /// Returns the view of this member at a revision, if the history has it and the memory suffices.
     async fn version_at(&self, revision: Revision, application: &str) -> Option<Version> {
+        self.version_before(&mut None, revision, application).await
+    }
+
+    /// Does the same for one of several revisions, beginning with the newest. Revisions from the disk
+    /// would otherwise each take the memory of all changes since then.
+    async fn version_before(
+        &self,
+        walk: &mut Option<ComputedRevision>,
+        revision: Revision,
+        application: &str,
+    ) -> Option<Version> {
         let answer =
             self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision.0))).await?;
-        let Answer::Earlier(_, recall) = answer else { return None };
+        let Answer::Earlier(_, way) = answer else { return None };
+        let rest = match walk.take() {
+            Some(later) => way.shortened_by(&later.way, &later.running),
+            None => way.clone(),
+        };
 
         let schema = Arc::clone(&self.schema);
         let member = self.agent.view().cluster.node_name.clone();
         let compute = move || {
-            let running = recall.compute(&schema, &Steps::only(u64::MAX)).ok()?.ok()?;
-            Some(Version { revision, tree: running.view(&member) })
+            let grant = || if memory::is_exhausted() { 0 } else { STEPS_PER_LOOK };
+            let running = rest.compute(&schema, &Steps::granted_by(&grant)).ok()?.ok()?;
+            Some((running.view(&member), running))
         };
-        self.computations.work(&Arc::from(application), compute).await
+        let (tree, running) = self.computations.work(&Arc::from(application), compute).await?;
+
+        *walk = Some(ComputedRevision { way, running });
+        Some(Version { revision, tree })
     }
 }

@@ -235,6 +235,8 @@ pub(crate) const LOGIN_FLOOD_MS: u64 = 10_000;
 pub const GROWTH_BYTES_PER_LOOK: usize = 128 << 10;
 /// Bytes that a node of an edit or a tree takes besides its value, roughly.
 pub(crate) const MEMORY_OF_NODE: usize = 96;
+/// Bytes of memory for an entry in a page, a table or a list of changes, which shares its content with the tree.
+pub const MEMORY_OF_LISTED_ENTRY: usize = 128;
 /// Bytes that an open session takes, with its connection.
 pub(crate) const MEMORY_OF_SESSION: usize = 96 << 10;
 /// Bytes that a subscription takes without its data.

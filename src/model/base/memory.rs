@@ -30,15 +30,25 @@ impl MemoryShares {
         Self { usable, available: Some(available) }
     }
 
-    /// Returns the bytes for running. A rollback, a switch of models, and the start after them have
-    /// several times as much in memory. Only a budget that is set keeps room for that.
+    /// Returns the bytes for running. A step with all of it holds two copies, and often their text.
+    /// Only a budget that is set keeps room for that.
     pub fn configuration(self) -> usize {
+        self.limit(6)
+    }
+
+    /// Returns the bytes for running while a program of 0.1.7 may have to hold it, which needs more copies.
+    pub fn earlier_configuration(self) -> usize {
+        self.limit(7)
+    }
+
+    /// Returns the bytes for the replicated state of all members.
+    pub fn replicated_state(self) -> usize {
         self.limit(7)
     }
 
     /// Returns the bytes of running beyond which these copies may not fit, unless the budget is set.
     pub fn safe_configuration(self) -> Option<usize> {
-        self.available.map(|available| Self::of_setting(available).configuration())
+        self.available.map(|available| Self::of_setting(available).part(7))
     }
 
     /// Returns the bytes for earlier revisions. Older ones go to the disk.
@@ -103,6 +113,11 @@ impl MemoryShares {
         self.limit(8).min(READABLE_BYTES_MAX)
     }
 
+    /// Returns the bytes for the copies that reads hold until their replies are sent.
+    pub fn read_copies(self) -> usize {
+        self.part(8)
+    }
+
     /// Returns the bytes for compiled access rules.
     pub fn rights(self) -> usize {
         self.part(16).min(KNOWN_RIGHTS_BYTES_MAX)
@@ -157,7 +172,7 @@ mod tests {
             limits.map(|bytes| bytes >> 20)
         };
 
-        assert_eq!(mib(MemoryShares::of_setting(48 << 20)), [6, 24, 6, 6, 6, 12, 6]);
+        assert_eq!(mib(MemoryShares::of_setting(48 << 20)), [8, 24, 6, 6, 6, 12, 6]);
         assert_eq!(mib(MemoryShares::of_machine(48 << 20, 48 << 20)), [36, 16, 36, 36, 36, 36, 36]);
     }
 }

@@ -64,21 +64,30 @@ pub struct DryRunResult {
     pub change_bytes: u64,
 }
 
-/// The loss that stands for a lack of memory. Together with `lacks_space`, it also keeps a leader with
-/// an earlier program from switching.
+/// The beginning of the loss that stands for a lack of memory. Together with `lacks_space`, it also keeps a
+/// leader with an earlier program from switching.
 const NO_MEMORY: &str = "there is too little memory for the conversion";
+/// The words between that and the memory that would suffice.
+const NEEDED_MIB: &str = ". The MiB that it needs: ";
 
 impl DryRunResult {
     /// Returns the result on a member whose memory does not suffice for the switch.
-    pub fn without_memory() -> Self {
-        Self { loss: Some(NO_MEMORY.to_owned()), change_bytes: u64::MAX }
+    pub fn without_memory(needed_mib: u64) -> Self {
+        let loss = format!("{NO_MEMORY}{NEEDED_MIB}{needed_mib}");
+        Self { loss: Some(loss), change_bytes: u64::MAX }
     }
 }
 
 impl SwitchProspect {
     /// Returns whether the switch would exhaust the memory of the member.
     pub fn lacks_memory(&self) -> bool {
-        self.loss.as_deref() == Some(NO_MEMORY)
+        self.loss.as_ref().is_some_and(|loss| loss.starts_with(NO_MEMORY))
+    }
+
+    /// Returns the memory with which the member could switch. Members of 0.1.7 do not say it.
+    pub fn needed_mib(&self) -> Option<u64> {
+        let rest = self.loss.as_ref()?.strip_prefix(NO_MEMORY)?;
+        rest.strip_prefix(NEEDED_MIB)?.parse().ok()
     }
 
     /// Returns whether the member agrees to a switch without a command.

@@ -90,7 +90,7 @@ impl Shelf for FileShelf {
         match self.write(bytes) {
             Ok(record) => Some(Arc::new(record)),
             Err(error) => {
-                tracing::warn!(%error, "forgot earlier revisions, for lack of memory and disk");
+                tracing::warn!(%error, "could not move an earlier revision from memory to the disk");
                 None
             }
         }

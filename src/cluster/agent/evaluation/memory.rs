@@ -34,6 +34,12 @@ impl Evaluation {
         }
     }
 
+    /// Returns whether it brings an earlier revision back.
+    pub fn restores(&self) -> bool {
+        let Subject::Change { change, .. } = &self.subject else { return false };
+        matches!(**change, RequestedChange::Restore(_))
+    }
+
     /// Returns its outcome if memory is short.
     pub fn refusal(&self) -> Outcome {
         let errors = vec![NoMemory.into()];

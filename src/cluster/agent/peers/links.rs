@@ -4,7 +4,7 @@
 
 use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY};
+use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::agent::statements::{ADDRESSES, facts_in, statements_of};
 use crate::level;
@@ -243,16 +243,19 @@ impl Peers {
         context: &Context,
         members: &BTreeSet<Incarnation>,
     ) -> Vec<(String, String)> {
-        let has_budget = context.parameters.memory != MemoryShares::default();
+        let memory = context.parameters.memory;
+        let has_budget = memory != MemoryShares::default();
         if !has_budget {
             return Vec::new();
         }
 
-        let own = context.parameters.memory.configuration().to_string();
         let absent = members.iter().copied().filter(|member| !self.reaches(context, *member));
         let least = self.settings.least_capacity(absent);
 
-        let mut statements = vec![(CAPACITY.to_owned(), own)];
+        let mut statements = vec![
+            (CAPACITY.to_owned(), context.memory_for_running().to_string()),
+            (STATE_CAPACITY.to_owned(), memory.replicated_state().to_string()),
+        ];
         statements.extend(least.map(|least| (ABSENT_CAPACITY.to_owned(), least)));
         statements
     }

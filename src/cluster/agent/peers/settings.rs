@@ -12,8 +12,11 @@ use std::sync::Arc;
 /// The name under which a member states the bytes that it has for running. They may differ.
 pub(super) const CAPACITY: &str = "memory for running";
 
-/// The name under which it passes on the least of these among the members that it does not reach. The
-/// value is the member and its bytes.
+/// The name under which it states its bytes for replicated state.
+pub(super) const STATE_CAPACITY: &str = "memory for replicated state";
+
+/// The name under which it passes on the least bytes for running among the members that it does not
+/// reach. The value is the member and its bytes.
 pub(super) const ABSENT_CAPACITY: &str = "memory of an absent member";
 
 /// The settings of the connected members, and who knows those of this one.
@@ -29,6 +32,7 @@ pub(in crate::agent) struct SettingsExchange {
     facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
     /// They are kept while a member is away, because it must hold running when it returns.
     capacities: BTreeMap<Incarnation, usize>,
+    state_capacities: BTreeMap<Incarnation, usize>,
 }
 
 /// The settings in which a member differs from this one, each with both values.
@@ -87,6 +91,10 @@ impl SettingsExchange {
             Some(bytes) => self.capacities.insert(from, bytes),
             None => self.capacities.remove(&from),
         };
+        match settings.remove(STATE_CAPACITY).and_then(|text| text.parse().ok()) {
+            Some(bytes) => self.state_capacities.insert(from, bytes),
+            None => self.state_capacities.remove(&from),
+        };
 
         // This member may have started after the other one has left. Its own word counts more.
         let absent = settings.remove(ABSENT_CAPACITY);
@@ -110,6 +118,11 @@ impl SettingsExchange {
     /// Returns the bytes that a member has for running, if it has stated them.
     pub(in crate::agent) fn capacity_of(&self, member: Incarnation) -> Option<usize> {
         self.capacities.get(&member).copied()
+    }
+
+    /// Returns its bytes for replicated state. A member of 0.1.7 has as many as for running.
+    pub(in crate::agent) fn state_capacity_of(&self, member: Incarnation) -> Option<usize> {
+        self.state_capacities.get(&member).copied().or_else(|| self.capacity_of(member))
     }
 
     pub(super) fn tell_again(&mut self, member: Incarnation) {

@@ -212,7 +212,7 @@ impl SessionRole {
             candidate,
             edit: Arc::new(edit),
             is_tested,
-            bytes_max: around.parameters.memory.configuration(),
+            bytes_max: around.memory_for_running(),
         });
         let mut evaluation = around.evaluation_here(subject);
         evaluation.requester = around.rights.requester(&around.state, &self.identity_of(session));

@@ -20,7 +20,7 @@ pub(in crate::agent) use self::reports::KnownReports;
 pub(crate) use self::copies::KeptCopy;
 
 use crate::agent::Agent;
-use crate::agent::capacity::smallest_capacity;
+use crate::agent::capacity::smallest_state_capacity;
 use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::sharing::copies::CopyStore;
@@ -110,7 +110,7 @@ struct ShareContext<'a> {
     own: Incarnation,
     boot: u64,
     is_alone: bool,
-    /// The least memory that a member has for running. The encoded state may take as much.
+    /// The least memory that a member has for the encoded state.
     capacity: usize,
     /// True if it is time to repeat what a member may have missed.
     repeats: bool,
@@ -285,7 +285,7 @@ impl Agent {
             now: self.around.now.monotonic,
             own: self.around.parameters.incarnation,
             boot: self.around.parameters.boot.counter,
-            capacity: smallest_capacity(&self.around, &self.around.state).0,
+            capacity: smallest_state_capacity(&self.around),
             is_alone: self.around.peers.alone,
             repeats: self.around.peers.may_repeat(&self.around.context, self.sharing.repeated_at),
             conf: &self.around.node.conf_state(),

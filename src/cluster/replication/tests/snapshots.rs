@@ -105,16 +105,64 @@ fn an_undo_shares_the_earlier_tree_and_a_start_without_memory_keeps_the_revision
     assert!(states[3].running.shared.root.same(&states[1].running.shared.root));
 
     let schema = schema();
-    let mut shelving = crate::shelf::Shelving::simulated(usize::MAX);
-    std::sync::Arc::get_mut(&mut shelving).unwrap().has_room_for = |_| false;
+    let shelving = without_room(usize::MAX);
     let mut decoder = snapshot::SnapshotDecoder::new(&schema, &[]).with_shelving(Some(shelving));
     decoder.push(&bytes(&log.state)).unwrap();
     let kept = decoder.finish().unwrap().kept;
 
-    for state in &states[..2] {
-        let recall = kept.recall(state.revision).unwrap();
+    for state in &states[..3] {
+        let recall = kept.recall(state.revision, &log.state.running).unwrap();
         assert!(recall.in_memory().is_none());
         let steps = quorate_model::base::steps::Steps::only(u64::MAX);
         assert!(recall.compute(&schema, &steps) == Ok(Ok(state.running.clone())));
     }
+}
+
+#[test]
+fn without_memory_even_the_last_revision_goes_to_the_disk_and_comes_back() {
+    let mut log = Log::new();
+    log.state.kept.set_shelving(Some(without_room(300)));
+    let [first, second] = ["a", "b"].map(|letter| format!("top={}", letter.repeat(400)));
+    let states = [&first, &second, "", &second].map(|content| {
+        let decision = log.decision(None, content, None);
+        log.done(decide(decision));
+        log.state.clone()
+    });
+
+    // Only the deletion has added nothing.
+    assert!(states[1].kept.previous().is_none() && states[2].kept.previous().is_some());
+    for (number, state) in states.iter().enumerate() {
+        for earlier in &states[..number] {
+            let steps = quorate_model::base::steps::Steps::only(u64::MAX);
+            let recall = state.kept.recall(earlier.revision, &state.running).unwrap();
+            assert!(recall.compute(&schema(), &steps) == Ok(Ok(earlier.running.clone())));
+        }
+    }
+}
+
+#[test]
+fn a_revision_on_the_disk_can_be_computed_from_a_later_one() {
+    let mut log = Log::new();
+    log.state.kept.set_shelving(Some(without_room(0)));
+    let states = ["top=a", "top=b", "top=c", "top=d"].map(|content| {
+        let decision = log.decision(None, content, None);
+        log.done(decide(decision));
+        log.state.clone()
+    });
+    let way_to = |at: usize| log.state.recall(states[at].revision).unwrap();
+
+    let same = way_to(1).shortened_by(&way_to(1), &states[1].running);
+    assert!(same.in_memory() == Some(&states[1].running));
+
+    for (wanted, known) in [(0, 1), (0, 2), (0, 3), (2, 0)] {
+        let way = way_to(wanted).shortened_by(&way_to(known), &states[known].running);
+        let steps = quorate_model::base::steps::Steps::only(u64::MAX);
+        assert!(way.compute(&schema(), &steps) == Ok(Ok(states[wanted].running.clone())));
+    }
+}
+
+fn without_room(memory_max: usize) -> std::sync::Arc<crate::shelf::Shelving> {
+    let mut shelving = crate::shelf::Shelving::simulated(memory_max);
+    std::sync::Arc::get_mut(&mut shelving).unwrap().has_room_for = |_| false;
+    shelving
 }

@@ -11,10 +11,16 @@ use quorate_model::datastore::running::Running;
 impl ModelChange<'_> {
     /// Returns the state with the content of startup as running, if the earlier models can read it.
     pub(super) fn with_startup(&self, state: &State) -> Option<State> {
-        let (from, [member]) = (state.models(self.schema), &*state.members) else { return None };
+        let (from, [member]) = (&state.shared_models(self.schema), &*state.members) else {
+            return None;
+        };
         let file = (self.settings.datastores.startup == StartupChoice::Distinct)
             .then(|| StartupFile::new(&self.settings.data_dir, &self.settings.storage_keys))?;
         let running = state.running.view(&member.name);
+        if !running.root.is_empty() && file.holds(from, &running).unwrap_or(false) {
+            return Some(State { confirmed: None, ..state.clone() });
+        }
+
         let edit = file.read(from, &running).ok()?.filter(|edit| !edit.nodes.is_empty())?;
         let tree = tree_of(from, state.running.shared.seed, &edit).ok()?;
 

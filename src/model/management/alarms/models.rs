@@ -61,9 +61,12 @@ pub(super) fn blocked(state: &ClusterState) -> Option<NodeAlarm> {
 
     let members = members_where(SwitchProspect::lacks_memory);
     if !members.is_empty() {
-        let cause = format!("The switch to new YANG modules waits for memory on {members}.");
-        let remedy =
-            "Delete configuration, or restart the agent there with more memory (memory-mib).";
+        let needs = state.members.iter().filter_map(|member| prospect(member)?.needed_mib());
+        let need = needs.max().map(|mib| format!(" It needs about {mib} MiB.")).unwrap_or_default();
+
+        let cause = format!("The switch to new YANG modules waits for memory on {members}.{need}");
+        let remedy = "Delete configuration, or restart the agent there with more memory: \
+                      raise memory-mib, and the limit of its control group.";
         return Some(Major.alarm("models-blocked", CLUSTER, cause, remedy));
     }
 

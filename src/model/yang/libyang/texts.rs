@@ -76,6 +76,28 @@ impl ModelTexts {
         self.options.login_passwords.extend(login_passwords(current));
     }
 
+    /// Returns a digest of all that the compilation depends on. It leaves out the modules that the
+    /// program brings itself, because each release has other texts of them.
+    pub fn digest_without(&self, is_of_program: impl Fn(&str) -> bool) -> Digest {
+        let mut options = self.options.clone();
+        options.modules.retain(|(name, _)| !is_of_program(name));
+        options.modules.sort();
+        options.features.sort();
+
+        let sources = std::mem::take(&mut options.sources);
+        let of_device = sources.iter().filter(|(name, _)| !is_of_program(name));
+        let texts: BTreeSet<Digest> =
+            of_device.map(|(_, text)| Digest::of(text.as_bytes())).collect();
+
+        // These types have nothing that JSON cannot express.
+        Digest::of(&serde_json::to_vec(&(self.schema_id, options, texts)).unwrap_or_default())
+    }
+
+    /// Returns the length of all texts.
+    pub fn bytes(&self) -> usize {
+        self.options.sources.iter().map(|(_, text)| text.len()).sum()
+    }
+
     /// Compiles the modules without any files. The schema keeps its earlier `schema_id`.
     ///
     /// # Errors

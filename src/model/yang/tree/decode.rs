@@ -4,7 +4,7 @@ mod in_parts;
 
 #[cfg(test)]
 pub(super) use in_parts::apply_in_parts;
-pub use in_parts::{apply_encoded, check_encoded};
+pub use in_parts::{apply_encoded, apply_encoded_within, check_encoded};
 
 use super::container::ContainerBuilder;
 use super::diff::{

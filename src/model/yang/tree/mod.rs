@@ -41,7 +41,7 @@ mod union;
 
 pub use container::{Child, ChildRef, Container};
 pub use container_ref::ContainerRef;
-pub use decode::{TreeDecoder, apply_encoded, check_encoded, decode_diff};
+pub use decode::{TreeDecoder, apply_encoded, apply_encoded_within, check_encoded, decode_diff};
 pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange};
 pub use diff::{Diff, diff, diff_within, shortened_diff};
 pub use diff_base::DiffBase;
@@ -55,7 +55,7 @@ pub use entries_ref::{EntriesRef, EntryRefs, TreeValue};
 pub use key::Key;
 pub use keypath::KeyPath;
 pub(crate) use names::DataKind;
-pub use names::NodeNames;
+pub use names::{NodeNames, have_same_kinds};
 
 /// A canonical value. Short values are stored inline, longer ones are shared.
 pub type Text = smol_str::SmolStr;

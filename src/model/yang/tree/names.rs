@@ -66,3 +66,19 @@ impl NodeNames for Schema {
         }
     }
 }
+
+/// Returns whether each data node that both schemas have is of the same kind in both, with the same order.
+pub fn have_same_kinds(one: &Schema, other: &Schema) -> bool {
+    let mut parents = vec![(None, None)];
+    while let Some((parent, other_parent)) = parents.pop() {
+        for id in one.children(parent) {
+            let (module, name) = NodeNames::name(one, *id);
+            let Some(twin) = NodeNames::child(other, other_parent, module, name) else { continue };
+            if NodeNames::kind(one, *id) != NodeNames::kind(other, twin) {
+                return false;
+            }
+            parents.push((Some(*id), Some(twin)));
+        }
+    }
+    true
+}

@@ -2,6 +2,7 @@
 
 use super::{Changed, DecodeError, DecodeFrame, DecodeSlot, Finished, RecordDecoder};
 use crate::base::limits::DIFF_PART_BYTES;
+use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{NodeId, OrderedBy};
 use crate::yang::tree::apply::ApplyMismatch;
 use crate::yang::tree::input::RecordInput;
@@ -25,6 +26,28 @@ pub fn apply_encoded(
     base: &Tree,
 ) -> Result<Tree, EncodedDiffError> {
     apply_in_parts(bytes, DIFF_PART_BYTES, names, base)
+}
+
+/// Does the same, and takes a step for each byte.
+///
+/// # Errors
+/// If the steps are used up.
+pub fn apply_encoded_within(
+    bytes: &[u8],
+    names: &dyn NodeNames,
+    base: &Tree,
+    steps: &Steps<'_>,
+) -> Result<Result<Tree, EncodedDiffError>, Stopped> {
+    let mut tree = base.clone();
+    for part in parts(bytes, DIFF_PART_BYTES, names, base.seed) {
+        steps.take_count(DIFF_PART_BYTES.min(bytes.len()))?;
+
+        tree = match part.map_err(EncodedDiffError::from).and_then(|it| Ok(it.apply(&tree)?)) {
+            Ok(changed) => changed,
+            Err(error) => return Ok(Err(error)),
+        };
+    }
+    Ok(Ok(tree))
 }
 
 pub(in crate::yang::tree) fn apply_in_parts(

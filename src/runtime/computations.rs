@@ -41,6 +41,8 @@ pub(crate) struct Computations {
     access: FairQueue,
     /// Requests with earlier revisions. Each can take several times the memory of running.
     history: FairQueue,
+    /// Large copies for replies. They are counted only when they exist.
+    copies: FairQueue,
     medium_filters: FairQueue,
     long_filters: FairQueue,
     filter_budget: Duration,
@@ -124,7 +126,7 @@ impl ComputationThreads {
     pub(crate) fn new() -> io::Result<Self> {
         let mut builder = Builder::new_current_thread();
         builder.thread_name("computation").thread_stack_size(COMPUTATION_STACK_BYTES);
-        builder.max_blocking_threads(MESSAGES_PARSED_MAX + 3 * filter_threads() + SPARE_THREADS);
+        builder.max_blocking_threads(MESSAGES_PARSED_MAX + 4 * filter_threads() + SPARE_THREADS);
 
         let usual = builder.build()?;
         let low = builder.on_thread_start(priority::lower).build()?;
@@ -167,6 +169,7 @@ impl Computations {
             messages: FairQueue::new(MESSAGES_PARSED_MAX, unlimited),
             access: FairQueue::new(filter_threads(), unlimited),
             history: FairQueue::new(history_places, unlimited),
+            copies: FairQueue::new(filter_threads(), unlimited),
             medium_filters: FairQueue::new(filter_threads(), unlimited),
             long_filters: FairQueue::new(filter_threads(), FILTERS_WAITING_MAX),
             filter_budget,
@@ -208,6 +211,15 @@ impl Computations {
         task: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         self.in_turn(&self.access, user, task).await
+    }
+
+    /// Does the same for a task that makes a large copy for a reply.
+    pub(crate) async fn copy<T: Send + 'static>(
+        &self,
+        user: &Arc<str>,
+        task: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.in_turn(&self.copies, user, task).await
     }
 
     /// Waits until a request of this user may work with earlier revisions.

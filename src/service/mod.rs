@@ -57,6 +57,7 @@ use crate::runtime::handle::{AgentHandle, report_hangs};
 use crate::runtime::member_clocks::MemberClocks;
 use crate::runtime::moving::MovingAddresses;
 use crate::runtime::plain_files::PlainFiles;
+use crate::runtime::read_copies::ReadCopies;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
 use ipnet::IpNet;
@@ -165,6 +166,7 @@ pub(crate) struct SessionService {
     server: Arc<Server>,
     limits: SessionLimits,
     computations: Computations,
+    read_copies: Arc<ReadCopies>,
     shutdown: Shutdown,
     admission: AdmissionControl,
     passwords: Arc<PasswordLeafs>,
@@ -219,6 +221,7 @@ impl SessionService {
             passwords: Arc::new(PasswordLeafs::of(&server.schema)),
             publisher: Publisher::new(device.clone()),
             subscribers: subscribers::Subscribers::default(),
+            read_copies: ReadCopies::new(),
             access: Arc::default(),
             member_outcomes: Arc::default(),
             own_sign_outs: Arc::default(),

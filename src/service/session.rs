@@ -7,6 +7,7 @@ use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::admission::{MemoryAccount, MemoryReservation};
 use crate::runtime::clock;
 use crate::runtime::connection::{AuthenticatedClient, SessionRefusal};
+use crate::runtime::read_copies::CountedCopies;
 use crate::runtime::tasks::spawn;
 use quorate_cluster::agent::event::{Answer, Client, EndCause, SessionEvent};
 use quorate_model::base::ids::{SessionId, SessionKey};
@@ -63,6 +64,8 @@ pub(crate) struct ClientSession {
     pub(super) unwritten: Mutex<Weak<watch::Sender<()>>>,
     /// The place for the text of the running operation, while the front end shows it.
     pub(super) progress: Mutex<Weak<Progress>>,
+    /// The copies that the open request holds for its reply.
+    pub(super) copies: Mutex<Option<Arc<CountedCopies>>>,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -95,6 +98,7 @@ impl ClientSession {
             access_watch: Mutex::default(),
             unwritten: Mutex::default(),
             progress: Mutex::default(),
+            copies: Mutex::default(),
             counters: Arc::default(),
             stage: watch::Sender::new(Stage::NotOpened),
         }

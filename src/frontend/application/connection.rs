@@ -433,6 +433,7 @@ fn check_level(sessions: &SessionService, attach: &Attach) -> Result<(), Request
 async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, admitted: Admitted) {
     let (request, _until_answered) = admitted;
     let response = user.answer(request).await;
+    drop(user.session.take_copies());
     // If the connection is closed, nobody needs the response.
     outbox.send(response).await.unwrap_or_default();
 }

@@ -225,7 +225,9 @@ impl ApplicationUser {
         }
         let head =
             format!("{}{{\"revision\":{revision},{missing}\"data\":", message::before_result(id));
+        let copies = self.session.take_copies();
         Ok(QueuedMessage::Unprinted(Box::new(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
+            let _counted_until_sent = &copies;
             let mut out = head.clone().into_bytes();
             let progress = &mut |out: &mut Vec<u8>| {
                 steps.take(1)?;

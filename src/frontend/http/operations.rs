@@ -94,7 +94,8 @@ impl Exchange<'_> {
             Encoding::Json => json_output(&schema, &compare, &sides),
             Encoding::Xml => xml_output(&schema, &compare, &sides),
         };
-        let body = self.session.work(print).await?;
+        let body = self.session.copy(print).await?;
+        self.session.count_copy(body.len())?;
         Ok(HttpReply::data(200, encoding, body)
             .with_incomplete(&incomplete)
             .with_staleness(is_stale))

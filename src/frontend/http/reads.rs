@@ -6,7 +6,7 @@ use super::reply::HttpReply;
 use crate::device::pages::{PageEnd, PageRequest, WantedPages};
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::resources::ResourceVersion;
-use quorate_model::base::limits::SHORT_FILTER_ELEMENTS;
+use quorate_model::base::limits::{MEMORY_OF_LISTED_ENTRY, SHORT_FILTER_ELEMENTS};
 use quorate_model::document::patch::resource_path;
 use quorate_model::management::compare::provenance_at;
 use quorate_model::management::instances::{content_at, instance_steps, part_of};
@@ -19,7 +19,7 @@ use quorate_model::yang::tree::{Child, Container, ContainerRef, Entries, Seed};
 use quorate_model::yang::xpath::Origins;
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::page::{
-    CutPage, ListPage, shortened_content, with_short_sublists,
+    CutPage, ListPage, count_with_short_sublists, shortened_content, with_short_sublists,
 };
 use quorate_protocols::restconf::print::{BodyPieces, ShownData};
 use quorate_protocols::restconf::query::Query;
@@ -92,7 +92,7 @@ impl Exchange<'_> {
         };
 
         if let Some(limit) = selection.sublist_limit {
-            found = self.session.work(move || found.with_short_sublists(limit)).await;
+            found = Box::pin(self.with_short_sublists(found, limit)).await?;
         }
 
         let is_partial = node.is_none() && self.session.exports_partly().await;
@@ -127,6 +127,20 @@ impl Exchange<'_> {
             .with_some("quorate-partial", is_partial.then_some(true))
             .with_some("link", found.next_page)
             .with_some("quorate-count", found.entry_count))
+    }
+
+    async fn with_short_sublists(
+        &self,
+        found: FoundData,
+        limit: usize,
+    ) -> Result<FoundData, HttpFault> {
+        let whole =
+            found.target.clone().unwrap_or_else(|| Child::Container(found.shown.content.clone()));
+        let count =
+            self.session.work(move || count_with_short_sublists(whole.as_ref(), limit)).await;
+
+        self.session.reserve_copy(count * MEMORY_OF_LISTED_ENTRY).await?;
+        Ok(self.session.work(move || found.with_short_sublists(limit)).await)
     }
 
     /// Answers with the values in a selection that contain a text.
@@ -268,12 +282,21 @@ impl Exchange<'_> {
         }
         let Some(list) = found.target.clone() else { return Ok(found) };
 
+        // A second read needs the step to each entry, and a filter that names it.
+        let has_second_read = whole_entries.is_some();
+        let forms = if has_second_read { 4 } else { 1 };
+        self.session
+            .reserve_copy(forms * page.entries_held(&list) * MEMORY_OF_LISTED_ENTRY)
+            .await?;
+
         let end = page.end();
         let is_natural = page.is_natural;
         let is_short = end <= SHORT_FILTER_ELEMENTS && !is_natural;
         let task = move || -> Result<_, HttpFault> {
             let cut = page.cut(&schema, node, &list)?;
-            let steps: Vec<_> = instance_steps(&schema, node, Some(cut.entries.clone())).collect();
+            let all = instance_steps(&schema, node, Some(cut.entries.clone()));
+            let steps: Vec<_> =
+                if has_second_read { all.collect() } else { Vec::from_iter(all.last()) };
             Ok((cut, steps))
         };
         let (cut, steps) = if is_short { task()? } else { self.session.work(task).await? };
@@ -284,7 +307,7 @@ impl Exchange<'_> {
             _ => None,
         };
 
-        if whole_entries.is_some() && !steps.is_empty() {
+        if has_second_read && !steps.is_empty() {
             // The first read has only found the keys. This one selects the parts of their entries.
             found = self.find(selection, scope, Some(steps)).await?;
         } else {

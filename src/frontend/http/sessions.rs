@@ -121,6 +121,7 @@ impl SessionLease {
         };
         self.stream.get_or_init(|| permit);
 
+        drop(self.take_copies());
         self.open().await?;
         Ok(())
     }
@@ -132,6 +133,8 @@ impl SessionLease {
 
     /// Keeps the session for the next request. The pool keeps at most one for each open request.
     pub(super) fn give_back(self) {
+        drop(self.take_copies());
+
         let open_requests = self.pool.lease_count();
         lock(&self.pool.idle).push(self.pooled);
         self.pool.keep_idle(open_requests);

@@ -158,6 +158,10 @@ impl<'a> Conversation<'a> {
             self.machine.mark_stale();
         }
         let schema = Arc::clone(self.session.schema());
-        self.session.work(move || differences(&schema, &compare, &sides)).await
+        let xml = self.session.copy(move || differences(&schema, &compare, &sides)).await?;
+
+        // The reply has the text once more.
+        self.session.count_copy(2 * xml.len())?;
+        Ok(xml)
     }
 }

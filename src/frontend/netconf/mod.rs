@@ -152,6 +152,7 @@ impl Conversation<'_> {
         let mut buffer = Vec::with_capacity(INPUT_BYTES);
         let mut input = InputOutcome::Bytes;
         loop {
+            drop(self.session.take_copies());
             match self.machine.next_step() {
                 SessionStep::Ask { message_id, request, transaction } => {
                     let result = self.ask(request, self.options(message_id, transaction)).await;

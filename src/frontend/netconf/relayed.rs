@@ -37,7 +37,7 @@ async fn carry_out(
             if is_partial {
                 rpc.mark_partial();
             }
-            session.work(move || rpc.data(output, &incomplete)).await
+            session.copy(move || rpc.data(output, &incomplete)).await
         }
         Operation::Call(call) => {
             let root = session.call(call).await?;

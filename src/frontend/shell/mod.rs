@@ -247,6 +247,8 @@ impl<'a> ShellSession<'a> {
         self.console.unseen =
             if self.has_person() { Unseen::Secrets(level) } else { Unseen::Nothing };
         loop {
+            // Completion reads, too.
+            drop(self.session.take_copies());
             match self.console.read_line(prompt, true).await? {
                 Typed::Line(text) => {
                     let Some(text) = Box::pin(self.with_further_lines(text)).await? else {
@@ -331,6 +333,7 @@ impl<'a> ShellSession<'a> {
                     Box::pin(self.take_back_undone()).await;
                 }
                 let done = Box::pin(self.carry_out(command)).await;
+                drop(self.session.take_copies());
                 if self.candidate.bytes() != held {
                     self.console.memory.hold(self.candidate.bytes(), false);
                 }

@@ -15,7 +15,7 @@ use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::OutputSource;
 use quorate_protocols::shell::pipes::Pipes;
 use quorate_protocols::shell::show::Lines;
-use quorate_protocols::shell::table::{Table, listed_path, rows_of};
+use quorate_protocols::shell::table::{Table, listed_path, rows_of, table_bytes};
 use std::sync::Arc;
 
 /// A page and the entry after it are one piece of the provider.
@@ -171,6 +171,7 @@ impl ShellSession<'_> {
             return Err(ShellFault::new(message).into());
         }
         table.pages += 1;
+        drop(self.session.take_copies());
 
         let request = PageRequest { after: table.after.take(), offset: 0, limit: PAGE_ENTRIES };
         let pages = WantedPages { target: Some((table.node, Some(request))), sublist_limit: None };
@@ -182,13 +183,18 @@ impl ShellSession<'_> {
 
         // Without the end of a page, the answer has the whole list.
         let end = answered.page_end.take();
-        if end.is_none() && table.pages > 1 {
+        let end_is_missing = end.is_none();
+        if end_is_missing && table.pages > 1 {
             return Err(ShellFault::new("the sources of the list have changed: try again").into());
         }
         table.after = end.and_then(|end| end.next_after);
         table.has_ended = table.after.is_none();
 
-        let root = self.data_of(answered).await;
+        let root = self.data_of(answered).await?;
+        if end_is_missing {
+            session.reserve_copy(table_bytes(self.schema, root.as_ref(), &table.list)).await?;
+        }
+
         let schema = Arc::clone(self.schema);
         let print = move || {
             let lines = table.lines(&schema, &root);

@@ -3,7 +3,7 @@
 use super::{ShellResult, ShellSession};
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::candidate::Extent;
-use quorate_model::base::steps::Steps;
+use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::management::export_mark::{ExportMarks, PARTIAL};
 use quorate_model::management::filter::Filter;
 use quorate_model::management::filter::xpath::by_module_names;
@@ -21,7 +21,7 @@ use quorate_protocols::shell::reports::schema_lines;
 use quorate_protocols::shell::show::{
     Lines, data_lines, lacks_entry_named_star, with_export_marks,
 };
-use quorate_protocols::shell::table::table_lines;
+use quorate_protocols::shell::table::{table_bytes, table_lines};
 use std::sync::Arc;
 
 fn whole_running() -> Read {
@@ -148,6 +148,11 @@ impl ShellSession<'_> {
         };
 
         let schema = Arc::clone(self.schema);
+        let (data, list) = (root.clone(), path.clone());
+        let bytes = self.session.work(move || table_bytes(&schema, data.as_ref(), &list)).await;
+        self.session.reserve_copy(bytes).await?;
+
+        let schema = Arc::clone(self.schema);
         let columns = self.console.columns();
         Ok(self
             .session
@@ -180,11 +185,11 @@ impl ShellSession<'_> {
     async fn read(&mut self, read: Read, scope: ViewScope) -> ShellResult<Container> {
         let answered =
             self.session.read(read, ReadOptions { scope, ..ReadOptions::default() }).await?;
-        Ok(self.data_of(answered).await)
+        self.data_of(answered).await
     }
 
     /// Returns the data of an answer, and shows its warnings.
-    pub(super) async fn data_of(&mut self, answered: Answered) -> Container {
+    pub(super) async fn data_of(&mut self, answered: Answered) -> ShellResult<Container> {
         if answered.is_stale {
             self.complain(STALE_WARNING.to_owned());
         }
@@ -193,11 +198,21 @@ impl ShellSession<'_> {
         }
 
         // The defaults in use are part of the operational datastore.
-        if let ReadOutput::Data(tree, late, ..) = answered.output {
-            let fill = move || late.filled(tree, &Steps::only(u64::MAX));
-            return self.session.work(fill).await.unwrap_or_default().root;
-        }
-        tree_of(answered.output).root
+        let ReadOutput::Data(tree, late, ..) = answered.output else {
+            return Ok(tree_of(answered.output).root);
+        };
+
+        let late = Arc::new(late);
+        let session = self.session;
+        let fill = || {
+            let (tree, late) = (tree.clone(), Arc::clone(&late));
+            session.copy(move || {
+                let filled = late.filled(tree.clone(), &growth::steps()).or(Err(NoMemory))?;
+                let bytes = filled.bytes_beside(&tree, usize::MAX);
+                Ok((filled.root, bytes))
+            })
+        };
+        Ok(Box::pin(session.counted(fill)).await?)
     }
 
     /// Returns the filter for a path. An empty one means everything.

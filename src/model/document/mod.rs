@@ -69,12 +69,21 @@ pub fn read_document_beside(
     schema: &Schema,
     running: &Tree,
 ) -> Result<Edit, DocumentError> {
-    let text = decode(bytes)?;
+    read_text_beside(&decode(bytes)?, schema, Operations::Forbidden, running)
+}
+
+/// Does the same for a decoded text.
+pub fn read_text_beside(
+    text: &str,
+    schema: &Schema,
+    operations: Operations,
+    running: &Tree,
+) -> Result<Edit, DocumentError> {
     if !text.starts_with('<') {
-        return read_text(&text, schema, Operations::Forbidden);
+        return read_text(text, schema, operations);
     }
-    xml::read(&text, schema, |reader, _| {
-        read_config_beside(reader, schema, Operations::Forbidden, Some(running))
+    xml::read(text, schema, |reader, _| {
+        read_config_beside(reader, schema, operations, Some(running))
     })
 }
 

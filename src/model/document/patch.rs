@@ -1,5 +1,6 @@
 //! Lists the changes between two configurations, one for each instance, as YANG Patch does (RFC 8072).
 
+use crate::base::growth;
 use crate::base::limits::LISTED_CHANGES_MAX;
 use crate::management::changes::{ChangeKind, TreeChange};
 use crate::management::compare::{Compare, ComparedSide, changes_between, provenance_at};
@@ -30,6 +31,14 @@ pub struct PatchEdit {
     pub values: [Option<String>; 2],
 }
 
+impl PatchEdit {
+    /// Returns about how many bytes it takes, in memory or as text.
+    fn bytes(&self) -> usize {
+        let values: usize = self.values.iter().flatten().map(String::len).sum();
+        size_of::<Self>() + size_of_val(self.target.0.as_slice()) + values
+    }
+}
+
 /// Returns the edits for these changes, or `None` if there are more than `LISTED_CHANGES_MAX`.
 pub fn patch_edits(schema: &Arc<Schema>, changes: Vec<TreeChange>) -> Option<Vec<PatchEdit>> {
     edits_with_origins(schema, changes, [None, None], element_as_value)
@@ -56,6 +65,9 @@ pub fn compared_edits(
     let origins =
         sides.each_ref().map(|side| side.provenance.as_ref().filter(|_| compare.reports_origin));
     let edits = edits_with_origins(schema, changes_between(schema, sides)?, origins, print);
+    // The reply repeats the text of the edits.
+    growth::take(edits.iter().flatten().map(PatchEdit::bytes).sum())?;
+
     edits.map(Some).ok_or_else(|| {
         let message = format!(
             "there are more than {LISTED_CHANGES_MAX} differences: compare a part, with a filter"
@@ -72,7 +84,10 @@ fn edits_with_origins(
     print: PrintInstance,
 ) -> Option<Vec<PatchEdit>> {
     let mut edits = Vec::new();
-    let mut add = |edit| (edits.len() < LISTED_CHANGES_MAX).then(|| edits.push(edit));
+    let mut add = |edit: PatchEdit| {
+        growth::take(edit.bytes()).ok()?;
+        (edits.len() < LISTED_CHANGES_MAX).then(|| edits.push(edit))
+    };
     for TreeChange { parent, node, kind } in changes {
         let path = |selector| parent.child(node, selector);
         let (old, new) = match kind {

@@ -131,18 +131,18 @@ pub fn in_natural_order<'a>(
     node: NodeId,
     list: ListRef<'a>,
 ) -> Vec<(&'a Key, ContainerRef<'a>)> {
-    let keys = schema.keys(node);
-    if order(schema, node) == OrderedBy::User || keys.is_empty() {
-        return list.iter().collect();
-    }
+    let keys = schema.keys(node).split_first().filter(|_| order(schema, node) != OrderedBy::User);
+    let Some((first_key, further_keys)) = keys else { return list.iter().collect() };
 
-    let texts = |entry: ContainerRef<'a>| -> Vec<&str> {
-        keys.iter().map(|key| entry.leaf(*key).unwrap_or_default()).collect()
-    };
-    let mut entries: Vec<_> = list.iter().map(|entry| (texts(entry.1), entry)).collect();
-    entries.sort_unstable_by(|(one, _), (other, _)| {
-        let mut orders = one.iter().zip(other).map(|(one, other)| natural_order(one, other));
-        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+    // The first key decides nearly always, so only its text is kept beside each entry.
+    let text = |entry: ContainerRef<'a>, key: &NodeId| entry.leaf(*key).unwrap_or_default();
+    let mut entries = Vec::with_capacity(list.len());
+    entries.extend(list.iter().map(|entry| (text(entry.1, first_key), entry)));
+
+    entries.sort_unstable_by(|(one_text, (_, one)), (other_text, (_, other))| {
+        let order_of = |key| natural_order(text(*one, key), text(*other, key));
+        let further = || further_keys.iter().map(order_of).find(|order| order.is_ne());
+        natural_order(one_text, other_text).then_with(|| further().unwrap_or(Ordering::Equal))
     });
     entries.into_iter().map(|(_, entry)| entry).collect()
 }

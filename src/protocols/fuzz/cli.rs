@@ -111,7 +111,8 @@ impl Shell<'_> {
 
     fn load(&mut self, mode: LoadMode, text: &str) -> Option<()> {
         let schema = &self.device.schema;
-        self.candidate = match load::parse(schema, self.level.as_ref()?, mode, text).ok()? {
+        let loaded = load::parse(schema, &self.candidate, self.level.as_ref()?, mode, text);
+        self.candidate = match loaded.ok()? {
             Loaded::Sequence(edits) => return self.change(edits),
             Loaded::Edit(edit) if mode == LoadMode::Override => {
                 tree_of(schema, self.candidate.seed, &edit).ok()?

@@ -104,7 +104,7 @@ impl Device {
             text = format!("<config xmlns=\"{BASE_NAMESPACE}\">\n{text}\n</config>");
         }
 
-        let loaded = load::parse(&self.schema, &top, LoadMode::Override, &text);
+        let loaded = load::parse(&self.schema, &self.running, &top, LoadMode::Override, &text);
         let Ok(Loaded::Edit(edit)) = loaded else { panic!("{loaded:?} for the export {text}") };
         let read = tree_of(&self.schema, tree.seed, &edit).unwrap();
         assert!(read == *tree, "the export loads to other data: {text}");

@@ -6,7 +6,6 @@ use quorate_model::base::text::decode;
 use quorate_model::datastore::testing::schema;
 use quorate_model::document::read_document;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
-use quorate_model::yang::path::InstancePath;
 
 const CORPUS: [&str; 7] = [
     "<config xmlns='http://tail-f.com/ns/config/1.0'><aaa xmlns='http://tail-f.com/ns/aaa/1.1'/>\n\
@@ -32,7 +31,8 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     let (adapted, _) = quorate_model::document::confd::adapted(&text, &schema);
     assert_eq!(adapted.matches('\n').count(), text.matches('\n').count());
     quorate_model::management::export_mark::ExportMarks::of_text(&text);
-    load::parse(&schema, &InstancePath::default(), LoadMode::Override, &adapted).is_ok()
+    let (running, top) = Default::default();
+    load::parse(&schema, &running, &top, LoadMode::Override, &adapted).is_ok()
 }
 
 #[test]

@@ -70,6 +70,16 @@ impl ListPage {
         self.offset.saturating_add(self.limit)
     }
 
+    /// Returns the number of entries that `cut` holds at once.
+    pub fn entries_held(&self, list: &Child) -> usize {
+        match list {
+            Child::List(entries) if self.is_natural => entries.len(),
+            Child::List(entries) => entries.len().min(self.limit),
+            Child::LeafList(values) => values.len().min(self.limit),
+            Child::Leaf(_) | Child::Container(_) | Child::Any(_) => 0,
+        }
+    }
+
     /// Returns this page of a list or leaf-list. The time grows with `offset` and `limit`, and for the
     /// natural order with the whole list.
     pub fn cut(&self, schema: &Schema, node: NodeId, list: &Child) -> Result<CutPage, HttpFault> {
@@ -126,6 +136,24 @@ impl ListPage {
 /// keeps all of its entries. The recursion is as deep as the schema.
 pub fn with_short_sublists(data: ChildRef<'_>, limit: usize, late: &mut LateDefaults) -> Child {
     shortened(data, usize::MAX, limit, late)
+}
+
+/// Returns the number of containers and entries that `with_short_sublists` builds.
+pub fn count_with_short_sublists(data: ChildRef<'_>, limit: usize) -> usize {
+    count_shortened(data, usize::MAX, limit)
+}
+
+fn count_shortened(data: ChildRef<'_>, own_limit: usize, limit: usize) -> usize {
+    let count_content = |content: ContainerRef<'_>| {
+        1 + content.iter().map(|(_, child)| count_shortened(child, limit, limit)).sum::<usize>()
+    };
+
+    match data {
+        ChildRef::Container(content) => count_content(content),
+        ChildRef::List(list) => list.iter().take(own_limit).map(|it| count_content(it.1)).sum(),
+        ChildRef::LeafList(values) => values.len().min(own_limit),
+        ChildRef::Leaf(_) | ChildRef::Any(_) => 0,
+    }
 }
 
 fn shortened(data: ChildRef<'_>, own_limit: usize, limit: usize, late: &mut LateDefaults) -> Child {

@@ -9,7 +9,7 @@ use quorate_model::base::growth;
 use quorate_model::base::text::line_at;
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
-use quorate_model::document::{Operations, read_text};
+use quorate_model::document::{Operations, read_text_beside};
 use quorate_model::management::instances::instance_steps;
 use quorate_model::management::instances::part_of;
 use quorate_model::management::path_edit::creation;
@@ -35,11 +35,13 @@ pub enum Loaded {
 }
 
 /// Returns the edits of a text. Commands and braces begin at `level`, JSON and XML at the top.
+/// Entries in XML that equal those in `running` share their memory.
 ///
 /// # Errors
 /// The first error in the text.
 pub fn parse(
     schema: &Schema,
+    running: &Tree,
     level: &InstancePath,
     mode: LoadMode,
     text: &str,
@@ -49,7 +51,7 @@ pub fn parse(
     let text = &*text;
     let document = |operations| {
         // A lack of memory is no fault of the line at which it happens.
-        read_text(text, schema, operations).map_err(|error| match growth::take(0) {
+        read_text_beside(text, schema, operations, running).map_err(|error| match growth::take(0) {
             Ok(()) => ShellFault::new(error.to_string()),
             Err(refusal) => ShellFault::new(refusal.to_string()),
         })

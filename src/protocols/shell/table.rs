@@ -3,6 +3,7 @@
 use super::line::width;
 use super::show::Lines;
 use super::words::printable;
+use quorate_model::base::limits::MEMORY_OF_LISTED_ENTRY;
 use quorate_model::management::instances::{content_at, in_natural_order};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
@@ -89,9 +90,33 @@ pub(super) fn is_whole_list(schema: &Schema, step: &InstanceStep) -> bool {
 
 /// Returns the entries of all instances of the list at the end of `list`.
 pub fn rows_of(schema: &Schema, root: ContainerRef<'_>, list: &InstancePath) -> Vec<TableRow> {
-    let mut rows = Vec::new();
+    let mut rows = Vec::with_capacity(count_rows(schema, root, &list.0));
     collect_rows(schema, root, &list.0, &[], &mut rows);
     rows
+}
+
+/// Returns about how much memory `table_lines` takes.
+pub fn table_bytes(schema: &Schema, root: ContainerRef<'_>, path: &InstancePath) -> usize {
+    let Some(list) = listed_path(schema, path) else { return 0 };
+
+    // Each row has its own texts for the keys of outer lists.
+    let lists = list.0.iter().filter(|step| is_whole_list(schema, step)).count();
+    count_rows(schema, root, &list.0) * lists * MEMORY_OF_LISTED_ENTRY
+}
+
+/// The recursion is as deep as the path.
+fn count_rows(schema: &Schema, content: ContainerRef<'_>, path: &[InstanceStep]) -> usize {
+    let Some((step, below)) = path.split_first() else { return 1 };
+    if !is_whole_list(schema, step) {
+        let inner = content_at(schema, content, std::slice::from_ref(step));
+        return inner.map_or(0, |inner| count_rows(schema, inner, below));
+    }
+
+    match content.list(step.node) {
+        None => 0,
+        Some(list) if below.is_empty() => list.len(),
+        Some(list) => list.iter().map(|(_, entry)| count_rows(schema, entry, below)).sum(),
+    }
 }
 
 /// The recursion is as deep as the path.

@@ -4,6 +4,7 @@ use super::watch::SharedUpdate;
 use crate::limits::WHOLE_UPDATE_BYTES_MAX;
 use crate::runtime::lock;
 use crate::service::ClientSession;
+use crate::service::read::copies::copied_bytes;
 use bytes::Bytes;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::yang::tree::diff_within;
@@ -105,26 +106,32 @@ impl ClientSession {
 
     /// Returns a sample whose equal parts are shared with one that another reader still holds.
     /// Default values, state and filters make a sample a copy of the data.
+    /// Also returns the bytes that it shares with nobody.
     pub(crate) async fn deduplicated(
         &self,
         selection: &Selection,
         sample: DataUpdate,
-    ) -> Arc<SharedUpdate> {
+    ) -> (Arc<SharedUpdate>, usize) {
         let own = SharedUpdate::new(sample);
         let key = SampleKey { user: Arc::clone(&self.user), selection: selection.name.clone() };
         let Some(earlier) = self.service.publisher.readers.earlier(key, &own.data) else {
-            return own;
+            let running = self.service.agent.view().running.clone();
+            let sample = own.data.after.clone();
+            let measure = move |_: &_, steps: &Steps<'_>| copied_bytes(&sample, &running, steps);
+            return (own, Box::pin(self.compute(measure)).await);
         };
 
         Box::pin(self.compute(move |_, steps| {
             // The result equals the new sample, but keeps the unchanged nodes of the earlier one.
             let changes = diff_within(&earlier.after, &own.data.after, steps)?;
-            Ok(match changes.apply(&earlier.after) {
+            let update = match changes.apply(&earlier.after) {
                 Ok(after) => {
                     SharedUpdate::new(DataUpdate { after, ..DataUpdate::clone(&own.data) })
                 }
                 Err(_mismatch) => Arc::clone(&own),
-            })
+            };
+            let bytes = copied_bytes(&update.data.after, &earlier.after, steps)?;
+            Ok((update, bytes))
         }))
         .await
     }

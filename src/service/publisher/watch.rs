@@ -73,7 +73,7 @@ impl ClientSession {
         let sample = match pace {
             Pace::Periodic { .. } => {
                 let sample = Box::pin(self.next_sample(permitted, &mut polled)).await?;
-                Some(self.deduplicated(&permitted.selection, sample).await)
+                Some(self.deduplicated(&permitted.selection, sample).await.0)
             }
             Pace::OnChange { .. } => None,
         };

@@ -1,5 +1,6 @@
 //! Earlier revisions, and the changes between them.
 
+use crate::limits::{MEMORY_OF_CHANGE, READ_COPY_FREE_BYTES};
 use crate::runtime::fair_queue::QueuePermit;
 use crate::service::read::get_changes;
 use crate::service::write::requests::first_error;
@@ -17,7 +18,7 @@ use quorate_model::management::operational::cluster;
 use quorate_model::management::read::Consistency;
 use quorate_model::management::request::{Datastore, RevisionName};
 use quorate_model::yang::schema::NodeId;
-use quorate_model::yang::tree::Container;
+use quorate_model::yang::tree::{Container, Tree};
 use smol_str::SmolStr;
 use std::sync::Arc;
 
@@ -53,6 +54,22 @@ impl ClientSession {
                 Err(RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, why))
             }
         }
+    }
+
+    /// Returns the data in memory that a text of this length most likely resembles: running, or the revision
+    /// before a large deletion. It checks no rights.
+    pub(in crate::service) async fn data_like_text(&self, length: usize) -> Tree {
+        let view = self.service.agent.view();
+        let replaced = usize::try_from(view.changed_bytes).unwrap_or(usize::MAX);
+
+        if replaced > READ_COPY_FREE_BYTES.max(length / 4)
+            && let Some(Answer::Earlier(_, recall)) =
+                self.service.agent.ask(SessionEvent::Earlier(RevisionName::Back(1))).await
+            && let Some(previous) = recall.in_memory()
+        {
+            return previous.view(&view.cluster.node_name);
+        }
+        view.running.clone()
     }
 
     /// Returns an earlier revision, if the user may see the history.
@@ -91,6 +108,7 @@ impl ClientSession {
 
             let schema = Arc::clone(self.schema());
             let changes = self.work(move || changes(&schema, &before, &after)).await?;
+            self.count_copy(changes.len() * MEMORY_OF_CHANGE)?;
             if !changes.is_empty() {
                 parts.push(OwnedChanges { member: difference.member, changes });
             }

@@ -2,6 +2,7 @@
 
 pub(crate) mod compare;
 pub(super) mod consistency;
+pub(super) mod copies;
 mod excluded;
 pub(super) mod get_changes;
 mod history;

@@ -8,6 +8,7 @@ use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::consistency::ReadView;
+use crate::service::read::copies::copied_bytes;
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::ages::ClientEtags;
@@ -322,14 +323,13 @@ impl ClientSession {
     /// Applies the filter of a read that has all its sources.
     async fn evaluate(&self, reading: Reading) -> Result<Answered, RequestError> {
         let cluster = Arc::clone(&reading.view.cluster);
-        let is_short = reading.is_short();
-        let service = self.service.clone();
-        let evaluate = move |steps: &Steps<'_>| {
-            reading.answer(|| service.own_state(&reading.view, reading.read.filter()), steps)
-        };
-        let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
+        let reading = Arc::new(reading);
+        let output = self.counted(|| self.filter(Arc::clone(&reading))).await?;
 
-        let output = result.map_err(filter_failed)??;
+        // Even freeing a long filter takes long.
+        if !reading.is_short() {
+            drop(self.service.computations.with_deferred_drop(reading));
+        }
         Ok(Answered {
             output,
             cluster,
@@ -340,6 +340,28 @@ impl ClientSession {
             version: None,
             page_end: None,
         })
+    }
+
+    /// Returns the result of a read, and the bytes that it does not share with the datastore.
+    async fn filter(&self, reading: Arc<Reading>) -> Result<(ReadOutput, usize), RequestError> {
+        let is_short = reading.is_short();
+        let service = self.service.clone();
+        let evaluate = move |steps: &Steps<'_>| {
+            let own_state = || service.own_state(&reading.view, reading.read.filter());
+            let result = reading.answer(own_state, steps)?;
+
+            let source = reading.read.datastore().and_then(|it| reading.view.datastore(it));
+            let bytes = match (&result, source) {
+                (Ok(ReadOutput::Tree(tree, _) | ReadOutput::Data(tree, ..)), Some(source)) => {
+                    copied_bytes(tree, source, steps)?
+                }
+                _ => 0,
+            };
+            Ok(result.map(|output| (output, bytes)))
+        };
+
+        let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
+        result.map_err(filter_failed)?
     }
 
     /// Adds the state of the device. Also returns the paths of the providers whose state is

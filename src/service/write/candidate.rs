@@ -13,6 +13,7 @@ pub(crate) use self::following::Extent;
 use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
 use self::unconfirmed::UnconfirmedChanges;
+use crate::limits::MEMORY_OF_CHANGE;
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::policy::incoming::Incoming;
 use crate::policy::startup::Save;
@@ -211,7 +212,9 @@ impl PrivateCandidate<'_> {
                 preview(&schema, [&base, &new], &is_stated, &is_decided, &steps).unwrap_or(new);
             changes(&schema, &old, &new)
         };
-        Ok(self.session.work(compare).await?)
+        let changes = self.session.copy(compare).await?;
+        self.session.count_copy(changes.len() * MEMORY_OF_CHANGE)?;
+        Ok(changes)
     }
 
     /// Makes edits, in their order.

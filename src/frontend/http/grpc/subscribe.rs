@@ -52,14 +52,26 @@ impl GnmiCall {
     /// Reads the current data of a query for a response, and records the read.
     pub(super) async fn sample_to_send(&self, query: &Query) -> Result<Arc<SharedUpdate>, Status> {
         let record = self.session.record_read(&query.selection.read);
-        let sample = self.sample(query).await;
+        let sample = self.counted_sample(query).await;
         match &sample {
-            Ok(data) => record.with_reply(|text| text.data(data.after.root.as_ref())).end("ok"),
+            Ok(update) => {
+                record.with_reply(|text| text.data(update.data.after.root.as_ref())).end("ok")
+            }
             Err(_) => record.end("failed"),
         }
+        sample
+    }
 
-        let sample = sample?;
-        Ok(self.session.deduplicated(&query.selection, sample).await)
+    async fn counted_sample(&self, query: &Query) -> Result<Arc<SharedUpdate>, Status> {
+        let selection = self.permit(query).await?;
+        self.is_stale.fetch_or(selection.is_stale, Ordering::Relaxed);
+
+        let session = &*self.session;
+        let sample = || async {
+            let sample = session.sample(&selection).await?;
+            Ok(session.deduplicated(&query.selection, sample).await)
+        };
+        Box::pin(session.counted(sample)).await.map_err(|error| self.status(error))
     }
 
     /// Encodes an update. Calls with the same format and extent share the result.
@@ -171,6 +183,7 @@ impl GnmiCall {
             } else {
                 let sample = self.sample_to_send(query).await?;
                 self.notify(query, sample, EVERYTHING).await?;
+                drop(self.session.take_copies());
             }
         }
 

@@ -39,10 +39,11 @@ impl PrivateCandidate<'_> {
     pub(crate) async fn load(&mut self, text: LoadedText) -> Result<Vec<String>, LoadError> {
         let LoadedText { bytes, level, mode, part } = text;
         let schema = Arc::clone(self.session.schema());
+        let similar = Box::pin(self.session.data_like_text(bytes.len())).await;
         let parse = move || {
             let text = decode(&bytes).map_err(|error| ShellFault::new(error.to_string()))?;
             let (text, warnings) = confd::adapted(&text, &schema);
-            let loaded = load::parse(&schema, &level, mode, &text)?;
+            let loaded = load::parse(&schema, &similar, &level, mode, &text)?;
             Ok((Incoming::new(loaded, ExportMarks::of_text(&text)), warnings))
         };
         let (incoming, warnings) = self.session.work(parse).await.map_err(LoadError::Text)?;

@@ -4,6 +4,8 @@ import base64
 import contextlib
 import json
 import os
+import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -19,7 +21,7 @@ from bench_members import ROOT, Process
 from bench_nested import interfaces
 from bench_rows import Failed, free_port
 
-__all__ = ["READ", "Failed", "Process", "interfaces"]
+__all__ = ["INTERFACES", "READ", "Failed", "Process", "free_port", "interfaces"]
 
 PROGRAM = Path(sys.argv[1]).resolve()
 PATIENCE_S = 1800
@@ -63,8 +65,23 @@ class Card(Device):
     def start(self):
         places = ["--config", "quorate.toml", "--data-dir", self.data, "--unix", self.socket]
         folders = ["--yang-dir", ROOT / "yang/standard", "--yang-dir", "yang"]
-        command = [PROGRAM, "run", "--ssh", "off", *places, *folders, "--module", f"{MODULES},card"]
+        models = [*folders, "--module", f"{MODULES},card"]
+        command = [self.program, "run", "--ssh", "off", *places, *models]
         self.spawn([*self.runner, *self.throttle(), *command])
+
+    def set_cap(self, mib):
+        """Changes the limit of its memory. Stop it before you lower that."""
+        if self.runner[0] == "systemd-run":
+            self.runner = [re.sub(r"MemoryMax=\d+", f"MemoryMax={mib}", it) for it in self.runner]
+        else:
+            Path(self.runner[-1]).with_name("memory.limit_in_bytes").write_text(f"{mib}M")
+
+    def copy_program(self):
+        """Gives it a program that is not in the page cache, so that its pages count against the cap."""
+        self.program = Path(shutil.copy(PROGRAM, self.directory / "quorate"))
+        with self.program.open("rb") as file:
+            os.fsync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def restart(self, how=signal.SIGTERM):
         with self.power:
@@ -152,8 +169,8 @@ def report(cards, what):
 
 
 @contextlib.contextmanager
-def chassis(size, cap_mib, settings="", cluster=""):
-    """Returns cards that are ready, and not throttled yet."""
+def chassis(size, cap_mib, settings="", cluster="", prepare=lambda card: None):
+    """Returns cards that are ready, and not throttled yet. `prepare` gets each before its start."""
     with contextlib.ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-cards-")))
         (directory / "secret").write_bytes(base64.b64encode(os.urandom(32)))
@@ -170,6 +187,7 @@ def chassis(size, cap_mib, settings="", cluster=""):
             stack.callback(card.remove_throttle)
             stack.enter_context(capped(card, cap_mib))
             assert card.runner, "the limits need root, and control groups"
+            prepare(card)
             card.start()
             cards.append(card)
         for card in cards:

@@ -7,7 +7,7 @@ import signal
 import socket
 import sys
 
-from cards import READ, REMOVAL, chassis, report
+from cards import READ, REMOVAL, chassis, interfaces, report
 
 NEW_NODE = "container extra { presence 'on'; }"
 NEW_DATA = '<extra xmlns="urn:card"/>'
@@ -73,6 +73,19 @@ def no_room_for_new_models():
             restart(card)
 
 
+def new_models_after_a_change_of_all_entries():
+    for setting in "", "model-switch = 'lossless'":
+        with chassis(1, 64, setting) as [card]:
+            assert card.load(50_000) == 50_000
+            for first in range(0, 50_000, 100):
+                card.edit(interfaces(range(first, first + 100), 1))
+            report([card], "change of all entries")
+
+            card.install(NEW_NODE)
+            restart(card)
+            restart(card)
+
+
 def fill_table(card, count):
     card.install(TABLE % ("string", OLD_NODE))
     card.restart()
@@ -100,11 +113,17 @@ def change_of_every_entry():
 
 def startup():
     for count in 80_000, 140_000, 200_000:
-        with chassis(1, 64, "datastores.startup = true") as [card]:
+        # Earlier releases have left no room for the pages of the program, and so have accepted more.
+        with chassis(1, 76, "datastores.startup = true") as [card]:
             fill_table(card, count)
             card.call(SAVE)
+            before = card.call(READ)
 
-            restart(card)
+            card.stop(signal.SIGKILL)
+            card.set_cap(64)
+            card.start()
+            card.wait()
+            assert card.call(READ) == before
             assert "set-aside" not in card.status()
 
             card.edit('<marks xmlns="urn:card"><mark>1</mark></marks>')
@@ -167,6 +186,46 @@ def undo_and_import():
                 assert card.call(READ) == before
 
 
+def update_of_large_models():
+    """Two sets of compiled models fit into the cap, but one set beside a compilation does not."""
+    leafs = " ".join(f"leaf l{number} {{ type uint8; }}" for number in range(400))
+    uses = " ".join(f"container c{number} {{ uses many; }}" for number in range(400))
+    large = f"grouping many {{ {leafs} }} {uses}"
+
+    with chassis(1, 96, "model-switch = 'manual'") as [card]:
+        cap, card.runner = card.runner, []
+        card.install(large)
+        card.restart()
+        card.until("switched", lambda: card.run("cluster", "switch-models").returncode == 0)
+        card.until("writable", lambda: card.accepts('<c0 xmlns="urn:card"><l0>47</l0></c0>'))
+
+        card.install(large + NEW_NODE)
+        card.restart()
+        card.wait()
+        card.stop()
+        [compiled] = card.data.glob("compiled-models-*")
+        aside = compiled.rename(card.directory / compiled.name)
+
+        def stored():
+            files = (it for it in card.data.iterdir() if it.is_file() and it.name != "lock")
+            return {file.name: file.read_bytes() for file in files}
+
+        # The kernel kills the first child. The second one loses the pages of its program instead.
+        before, card.runner = stored(), cap
+        for attempt in 1, 2:
+            card.start()
+            assert card.process.wait(120) == 1
+            assert card.log.read_text().count("stored data: that needs about") == attempt
+            assert stored() == before
+            card.copy_program()
+
+        aside.rename(card.directory / "yang" / compiled.name)
+        card.start()
+        card.wait()
+        assert b"<l0>47</l0>" in card.call(READ)
+        report([card], "the previous models")
+
+
 def budget_above_cap():
     with chassis(1, 64, "memory-mib = 128") as [card]:
         assert "memory-mib exceeds the limit" in card.log.read_text()
@@ -176,10 +235,12 @@ CASES = [
     new_models,
     conversion,
     no_room_for_new_models,
+    new_models_after_a_change_of_all_entries,
     change_of_every_entry,
     startup,
     subscription,
     undo_and_import,
+    update_of_large_models,
     budget_above_cap,
 ]
 

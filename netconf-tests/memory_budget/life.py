@@ -193,6 +193,7 @@ class Life:
         card = self.any_card()
         follow(card)
         self.change_in_parts()
+        self.verify()
         assert set(follow(card)) == set(self.blocks)
 
     def new_models(self, converter=""):
@@ -204,6 +205,10 @@ class Life:
         is_blocked = lambda: "waits for memory" in card.status()  # noqa: E731
         has_switched = lambda: node in card.run("cli", "show schema").stdout  # noqa: E731
         card.until("switched", lambda: has_switched() or is_blocked())
+
+        # The agent tries again, when other work of its start has ended.
+        deadline = time.monotonic() + (60 if self.has_budget else 0)
+        card.until("switched", lambda: has_switched() or time.monotonic() > deadline)
         if has_switched():
             self.models += 1
             return

@@ -99,6 +99,9 @@ pub struct RevisionsBuilder {
     recent_memory: usize,
     shelved: Vec<ShelvedRevision>,
     shelving: Option<Arc<Shelving>>,
+    /// The memory of running, which the revisions on the shelf can add up to. It is measured when the
+    /// first of them comes.
+    copy_bytes: Option<u64>,
     /// True if a revision has found no room, so that the older ones are of no use.
     has_gap: bool,
     /// True if a revision was too large to be computed, so that the older ones cannot be either.
@@ -470,6 +473,7 @@ impl RevisionsBuilder {
             recent_memory: 0,
             shelved: Vec::new(),
             shelving,
+            copy_bytes: None,
             has_gap: false,
             has_unread: false,
         }
@@ -505,7 +509,24 @@ impl RevisionsBuilder {
         Ok(())
     }
 
-    /// Does the same, unless the memory would not suffice. Then the difference goes to the shelf
+    fn lacks_room(&mut self, shelving: &Shelving, way_back: &WayBack) -> bool {
+        if self.has_unread {
+            return true;
+        }
+
+        let estimate = way_back.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
+        if self.recent_memory <= shelving.memory_max {
+            return estimate > SMALL_TREE_BYTES && !(shelving.has_room_for)(estimate);
+        }
+
+        // A copy that only just fits would leave the heap in fragments for good.
+        let measure = || self.newer.bytes_beside(&Running::default(), usize::MAX);
+        let copy = self.copy_bytes.unwrap_or_else(|| u64::try_from(measure()).unwrap_or(u64::MAX));
+        self.copy_bytes = Some(copy);
+        !(shelving.has_room_for)(estimate.max(copy.saturating_mul(FORMS_OF_A_CHANGE)))
+    }
+
+    /// Does the same as `add`, unless the memory would not suffice. Then the difference goes to the shelf
     /// without being applied. Many small revisions also end up as a further copy of running.
     pub(crate) fn add_if_room(
         &mut self,
@@ -513,12 +534,8 @@ impl RevisionsBuilder {
         way_back: WayBack,
         schema: &Schema,
     ) -> Result<(), String> {
-        let estimate = way_back.bytes().saturating_mul(MEMORY_PER_STORED_BYTE);
-        let is_short = |shelving: &&Shelving| {
-            let is_much = estimate > SMALL_TREE_BYTES || self.recent_memory > shelving.memory_max;
-            self.has_unread || is_much && !(shelving.has_room_for)(estimate)
-        };
-        let Some(shelving) = self.shelving.as_deref().filter(is_short) else {
+        let Some(shelving) = self.shelving.clone().filter(|it| self.lacks_room(it, &way_back))
+        else {
             return self.add((revision, cost), way_back, schema);
         };
 
@@ -529,7 +546,7 @@ impl RevisionsBuilder {
         self.has_unread = true;
         let memory = usize::try_from(way_back.bytes()).unwrap_or(KEPT_MEMORY_MAX);
         let facts = RevisionFacts { revision, cost, memory };
-        match way_back.moved_to(shelving).filter(|_| !self.has_gap) {
+        match way_back.moved_to(&shelving).filter(|_| !self.has_gap) {
             Some(way_back) => {
                 self.shelved.push(ShelvedRevision { facts, way_back, replaced: [].into() })
             }

@@ -75,6 +75,20 @@ fn data_of_earlier_versions_can_be_opened() {
     assert!(opened > 0, "there are no directories");
 }
 
+#[test]
+fn one_command_finishes_an_upgrade_with_a_new_level_and_new_models() {
+    let mut agent = agent();
+    copy_data("level-17", &agent);
+    agent.settings().file.insert_str(0, "model-switch = 'manual'\n");
+    agent.settings().modules.as_mut().unwrap().push("quorate-test".to_owned());
+    agent.run();
+    agent.session().edit("running", "<tag>new</tag>").error();
+
+    let output = crate::shell::quorate(&agent, "cluster finish-upgrade");
+    assert!(output.ok().contains("feature level"));
+    agent.session().edit("running", "<tag>new</tag>").ok();
+}
+
 fn sign_in_and_out(agent: &Agent) {
     let page = http::Client::at(agent).with(&["-H", "Sec-Fetch-Site: same-origin"]);
     let login = page.request("POST", "/session", &[], "");

@@ -262,6 +262,8 @@ pub(crate) const STARVED_PAGE_FAULTS: u64 = 2_000;
 pub(crate) const READ_COPY_FREE_BYTES: usize = 64 << 10;
 /// Bytes of memory for one change in a reply, with its path and its values.
 pub(crate) const MEMORY_OF_CHANGE: usize = 400;
+/// The time after which the copy of a read no longer keeps other reads waiting, if there is memory for both.
+pub(crate) const READ_COPY_TURN_MS: u64 = 1000;
 /// Seconds for which a read waits until other reads have given their copies back.
 pub(crate) const READ_COPY_WAIT_S: u64 = 10;
 /// Bytes that a compilation of models takes in any case, for each byte of their texts, and for each node.

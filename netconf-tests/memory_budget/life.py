@@ -24,7 +24,7 @@ from readers import LIST, PASSWORD, READER, READS
 BUDGET_MIB = 64
 BLOCK = 500
 # Without memory-mib, two copies of so many interfaces fit.
-INTERFACES_WITHOUT_BUDGET = 40_000
+INTERFACES_WITHOUT_BUDGET = 30_000
 FOR_SIZE = re.compile("memory|too-big|MiB|processor time|too-costly")
 SAVE = "<copy-config><target><startup/></target><source><running/></source></copy-config>"
 CONVERTER = "data-converter = '/bin/cat'\n"

@@ -84,6 +84,10 @@ pub(super) struct ModelCompileArguments {
 
 impl ModelCompileArguments {
     fn run(self) -> anyhow::Result<ExitCode> {
+        for root in &self.previous {
+            anyhow::ensure!(root.is_dir(), "{} is not a directory", root.display());
+        }
+
         let mut overrides = self.models.overrides(Overrides::default());
         let for_any_image = Overrides { file: None, ..overrides.clone() };
         overrides.file = overrides.file.or_else(|| self.root.as_deref().map(settings_below));
@@ -100,7 +104,9 @@ impl ModelCompileArguments {
             let previous = Settings::load(overrides)
                 .map_err(anyhow::Error::from)
                 .and_then(|settings| ImageModels::compile(settings, Some(root)))
-                .with_context(|| format!("cannot compile the previous models in {name}"))?;
+                .with_context(|| {
+                    format!("cannot compile the previous models by {name}{DEFAULT_FILE}")
+                })?;
 
             match models.write_previous(&previous)? {
                 Some(path) => writeln!(io::stdout(), "Wrote {} for {name}.", path.display())?,

@@ -210,6 +210,11 @@ pub(crate) fn has_plenty_for(bytes: u64) -> bool {
     BUDGET.get().is_none_or(|budget| budget.size().saturating_add(bytes) <= budget.short_from() / 2)
 }
 
+/// Returns whether memory would not be tight with so many more bytes.
+pub(crate) fn has_margin_for(bytes: u64) -> bool {
+    has_room_for(bytes.saturating_add(BUDGET.get().map_or(0, |budget| budget.margin)))
+}
+
 /// Returns whether so many more bytes fit. If necessary, it returns unused memory to the kernel first.
 pub(crate) fn has_room_for(bytes: u64) -> bool {
     bytes <= room() || {

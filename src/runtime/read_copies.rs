@@ -2,21 +2,25 @@
 //! filters, and lists of changes.
 //!
 //! Most reads share their data with the datastore, and are not counted. The others have a share of
-//! the memory together. Beyond it, they wait for each other.
+//! the memory together. Beyond it, they wait for each other, but not for one that has paused.
 
 use super::{lock, memory};
-use crate::limits::{FREE_GROWTH_BYTES, READ_COPY_FREE_BYTES, READ_COPY_WAIT_S};
+use crate::limits::{FREE_GROWTH_BYTES, READ_COPY_FREE_BYTES, READ_COPY_TURN_MS, READ_COPY_WAIT_S};
 use quorate_model::base::growth::NoMemory;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
+
+const TURN: Duration = Duration::from_millis(READ_COPY_TURN_MS);
 
 /// The copies of all readers of a node.
 pub(crate) struct ReadCopies {
     share: usize,
     /// Says whether so many bytes would leave most of the memory free. Then the share does not matter.
     has_plenty_for: fn(u64) -> bool,
+    /// Says whether so many more bytes leave room for writers.
+    has_margin_for: fn(u64) -> bool,
     readers: Mutex<Readers>,
     released: Notify,
 }
@@ -24,8 +28,15 @@ pub(crate) struct ReadCopies {
 #[derive(Default)]
 struct Readers {
     next_id: u64,
-    /// The id and the bytes of each reader that holds a copy. The one that got its copy first is first.
-    holding: Vec<(u64, usize)>,
+    /// The reader that got its copy first is first.
+    holding: Vec<HeldCopies>,
+}
+
+struct HeldCopies {
+    id: u64,
+    bytes: usize,
+    /// When it has got the last one.
+    since: Instant,
 }
 
 /// The copies of one request. They count until this is dropped.
@@ -47,11 +58,32 @@ enum Verdict {
 impl ReadCopies {
     /// Returns the account for the budget of this process.
     pub(crate) fn new() -> Arc<Self> {
-        Self::with_share(memory::shares().read_copies(), memory::has_plenty_for)
+        let share = memory::shares().read_copies();
+        Self::with_share(share, memory::has_plenty_for, memory::has_margin_for)
     }
 
-    fn with_share(share: usize, has_plenty_for: fn(u64) -> bool) -> Arc<Self> {
-        Arc::new(Self { share, has_plenty_for, readers: Mutex::default(), released: Notify::new() })
+    fn with_share(
+        share: usize,
+        has_plenty_for: fn(u64) -> bool,
+        has_margin_for: fn(u64) -> bool,
+    ) -> Arc<Self> {
+        let (readers, released) = Default::default();
+        Arc::new(Self { share, has_plenty_for, has_margin_for, readers, released })
+    }
+
+    /// Returns whether so many more bytes fit beside those that readers hold.
+    fn fits(&self, bytes: usize, holding: &[HeldCopies]) -> bool {
+        let wide = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
+        let add = |sum: usize, held: &HeldCopies| sum.saturating_add(held.bytes);
+
+        let total = holding.iter().fold(bytes, add);
+        if total <= self.share || (self.has_plenty_for)(wide(total)) {
+            return true;
+        }
+
+        // A client can stay at a pager for hours. Its copy is in the size of the process by now.
+        let recent = holding.iter().filter(|held| held.since.elapsed() < TURN).fold(bytes, add);
+        (recent == bytes || recent <= self.share) && (self.has_margin_for)(wide(recent))
     }
 
     /// Begins the count for a request.
@@ -85,7 +117,9 @@ impl CountedCopies {
             match self.ask(bytes, has_room) {
                 Verdict::Granted => return Ok(()),
                 Verdict::Refused => return Err(NoMemory),
-                Verdict::Later => timeout_at(deadline, released).await.or(Err(NoMemory))?,
+                Verdict::Later if Instant::now() >= deadline => return Err(NoMemory),
+                // The turn of another reader also ends without a release.
+                Verdict::Later => timeout(TURN / 2, released).await.unwrap_or_default(),
             }
         }
     }
@@ -96,19 +130,18 @@ impl CountedCopies {
         }
 
         let mut readers = lock(&self.all.readers);
-        let total = readers.holding.iter().fold(bytes, |sum, (_, held)| sum.saturating_add(*held));
-        let fits = total <= self.all.share
-            || (self.all.has_plenty_for)(u64::try_from(total).unwrap_or(u64::MAX));
+        let fits = self.all.fits(bytes, &readers.holding);
 
         // The first reader never waits, because the others may be waiting for it.
-        let is_first = readers.holding.first().is_none_or(|(id, _)| *id == self.id);
+        let is_first = readers.holding.first().is_none_or(|held| held.id == self.id);
         if !has_room || !fits && !is_first {
             return if is_first { Verdict::Refused } else { Verdict::Later };
         }
 
-        match readers.holding.iter_mut().find(|(id, _)| *id == self.id) {
-            Some((_, held)) => *held = held.saturating_add(bytes),
-            None => readers.holding.push((self.id, bytes)),
+        let since = Instant::now();
+        match readers.holding.iter_mut().find(|held| held.id == self.id) {
+            Some(held) => (held.bytes, held.since) = (held.bytes.saturating_add(bytes), since),
+            None => readers.holding.push(HeldCopies { id: self.id, bytes, since }),
         }
         Verdict::Granted
     }
@@ -116,20 +149,20 @@ impl CountedCopies {
 
 impl Drop for CountedCopies {
     fn drop(&mut self) {
-        lock(&self.all.readers).holding.retain(|(id, _)| *id != self.id);
+        lock(&self.all.readers).holding.retain(|held| held.id != self.id);
         self.all.released.notify_waiters();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Instant, NoMemory, READ_COPY_WAIT_S, ReadCopies, Verdict};
+    use super::{Duration, Instant, NoMemory, READ_COPY_WAIT_S, ReadCopies, TURN, Verdict};
 
     const MIB: usize = 1 << 20;
 
     #[test]
     fn only_the_first_reader_exceeds_the_share() {
-        let all = ReadCopies::with_share(6 * MIB, |_| false);
+        let all = ReadCopies::with_share(6 * MIB, |_| false, |_| false);
         let [first, second, third] = [all.begin(), all.begin(), all.begin()];
 
         assert_eq!([first.add(3 * MIB), second.add(3 * MIB)], [Ok(()); 2]);
@@ -142,7 +175,7 @@ mod tests {
 
     #[test]
     fn the_share_does_not_matter_while_most_of_the_memory_is_free() {
-        let all = ReadCopies::with_share(MIB, |bytes| bytes <= 10 << 20);
+        let all = ReadCopies::with_share(MIB, |bytes| bytes <= 10 << 20, |_| false);
         let readers = [all.begin(), all.begin(), all.begin()];
 
         assert_eq!(readers.each_ref().map(|it| it.add(4 * MIB)), [Ok(()), Ok(()), Err(NoMemory)]);
@@ -150,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_copy_without_room_waits_only_if_others_can_give_some_back() {
-        let all = ReadCopies::with_share(6 * MIB, |_| false);
+        let all = ReadCopies::with_share(6 * MIB, |_| false, |_| false);
         let [first, second] = [all.begin(), all.begin()];
 
         assert_eq!(second.ask(MIB, false), Verdict::Refused);
@@ -160,7 +193,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_reader_waits_for_a_release_but_not_for_ever() {
-        let all = ReadCopies::with_share(MIB, |_| false);
+        let all = ReadCopies::with_share(MIB, |_| false, |_| false);
         let [first, second] = [all.begin(), all.begin()];
         first.add(MIB).unwrap();
 
@@ -170,5 +203,19 @@ mod tests {
 
         let (reserved, ()) = tokio::join!(second.reserve(MIB), async { drop(first) });
         assert_eq!(reserved, Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn readers_take_turns_beside_one_that_has_paused() {
+        let all = ReadCopies::with_share(MIB, |_| false, |_| true);
+        let [paused, second, third] = [all.begin(), all.begin(), all.begin()];
+        paused.add(9 * MIB).unwrap();
+
+        let began = Instant::now();
+        assert_eq!(second.reserve(2 * MIB).await, Ok(()));
+        assert_eq!((began.elapsed(), third.add(MIB)), (TURN, Err(NoMemory)));
+
+        drop(second);
+        assert_eq!(third.add(MIB), Ok(()));
     }
 }

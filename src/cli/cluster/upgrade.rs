@@ -6,6 +6,7 @@ use crate::cli::client::NetconfClient;
 use crate::runtime::progress_line;
 use std::path::Path;
 
+const SWITCHED: &str = "The cluster uses the new YANG modules.";
 const NOT_SWITCHED: &str =
     "the cluster has not switched to the new YANG modules yet: see `quorate cluster status`";
 
@@ -15,7 +16,7 @@ fn value(client: &mut NetconfClient, leaf: &str) -> anyhow::Result<String> {
         .unwrap_or_else(|| "unknown".to_owned()))
 }
 
-/// Raises the feature level. If it stays and members offer new models, waits until these are in force.
+/// Raises the feature level. If members offer new models, also switches to these.
 pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Result<String> {
     progress_line::step("Finishing the upgrade");
     let (level, members) = (value(client, "feature-level")?, state::read(client, "member")?);
@@ -28,20 +29,23 @@ pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Resul
 
     // A switch ends the session.
     progress_line::step("Waiting for the upgrade to take effect");
-    wait_for(NOT_SWITCHED, || {
+    let raised = wait_for(NOT_SWITCHED, || {
         let read = |leaf| {
             NetconfClient::connect(socket).and_then(|mut client| value(&mut client, leaf)).ok()
         };
         Ok(match (read("schema-id"), read("feature-level")) {
-            (Some(id), _) if id == offered => {
-                Some("The cluster uses the new YANG modules.".to_owned())
-            }
-            (_, Some(now)) if now != level => {
-                Some(format!("The cluster uses feature level {now}."))
-            }
+            (Some(id), _) if id == offered => Some(None),
+            (_, Some(now)) if now != level => Some(Some(now)),
             _ => None,
         })
-    })
+    })?;
+    let Some(now) = raised else { return Ok(SWITCHED.to_owned()) };
+
+    // The operation takes only one of the two steps.
+    let switch = NetconfClient::connect(socket)
+        .and_then(|mut client| switch_models(&mut client, socket, false))
+        .unwrap_or_else(|error| format!("It has not switched to the new YANG modules: {error:#}"));
+    Ok(format!("The cluster uses feature level {now}.\n{switch}"))
 }
 
 /// Switches to the offered models, and waits until they are in force.
@@ -71,5 +75,5 @@ pub(super) fn switch_models(
         Ok(value(client, "schema-id")? == offered && value(client, "phase")? == "ready")
     };
     wait_for(NOT_SWITCHED, || Ok(is_in_force().unwrap_or(false).then_some(())))?;
-    Ok("The cluster uses the new YANG modules.".to_owned())
+    Ok(SWITCHED.to_owned())
 }

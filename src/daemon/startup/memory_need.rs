@@ -32,7 +32,7 @@ pub(crate) enum LackOfMemory {
 /// What a start with new models takes, up to the end of the switch.
 pub(crate) struct UpdateNeed {
     memory_mib: u64,
-    /// The memory of the start that compiles the previous models, if that is more.
+    /// The memory of the start that compiles the previous models, unless a file has them.
     compilation_mib: Option<u64>,
     disk_mib: usize,
 }
@@ -72,7 +72,8 @@ impl UpdateNeed {
 
         Self {
             memory_mib,
-            compilation_mib: Some(compilation_mib).filter(|mib| *mib > memory_mib),
+            compilation_mib: (compilation.file_bytes > 0)
+                .then_some(compilation_mib.max(memory_mib)),
             disk_mib: disk_bytes.div_ceil(1 << 20),
         }
     }

@@ -26,7 +26,8 @@ LIST = "/ietf-interfaces:interfaces/interface"
 # The numbers of the fields and values in gnmi.proto.
 GET_PATH, GET_TYPE, GET_ENCODING, CONFIG, JSON_IETF = 2, 3, 5, 1, 4
 # Each edit writes a new text, so that it is a real commit.
-TEXTS = (f"to rack {number}" for number in itertools.count())
+# Several threads take these, which a generator would not permit.
+TEXTS = map("to rack {}".format, itertools.count())
 
 
 class ChunkedSession(Session):

@@ -2,6 +2,9 @@
 
 use super::{c, edit, module, refused, serve};
 use crate::support::agent::{Agent, Settings, StandardFlags, program};
+use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::socket::Socket;
+use serde_json::json;
 use std::fs;
 use std::process::Command;
 
@@ -122,4 +125,23 @@ fn a_converter_may_return_an_empty_configuration_as_it_is() {
     agent.crash();
     agent.await_log("released the memory of the earlier models");
     edit(&agent, "<n>50</n>").ok();
+}
+
+#[test]
+fn code_for_a_renamed_leaf_is_on_trial_until_the_switch() {
+    let mut agent = updated();
+    agent.session().edit("running", &c("<n nc:operation='delete'/>")).ok();
+    fs::write(agent.path("m.yang"), with_range("1..5").replace("leaf n", "leaf k")).unwrap();
+    agent.crash();
+
+    let nodes = json!({ "k": { "optional": { "uint": 8 } } });
+    let types = json!([{ "path": "/m:c", "configuration": { "nodes": nodes } }]);
+    let parameters = json!({ "subscriptions": [{ "path": "/m:c" }], "types": types });
+    let mut driver = Socket::attach(&agent, "driver", parameters);
+    driver.accept("commit");
+    let text = "minor driver: *converted copy*/m:c/k may replace /m:c/n*\nFinish the update*";
+    await_alarm(&agent, "application-on-trial", text);
+
+    crate::shell::quorate(&agent, "cluster switch-models").ok();
+    await_no_alarm(&agent, "application-on-trial");
 }

@@ -118,7 +118,9 @@ pub(crate) fn set_budget(setting_mib: Option<u64>) -> Result<(), BudgetTooSmall>
     };
     let margin = ceiling / if setting_mib.is_some() { 8 } else { 16 };
     let full_from = ceiling - margin;
-    let beside_pages = group.map_or(u64::MAX, |limit| limit - MEMORY_OF_PAGES.min(limit / 4));
+    // The shares of a setting keep the heap small. Only its peaks, which are promised, crowd the pages.
+    let unshared_group = group.filter(|_| setting_mib.is_none());
+    let beside_pages = unshared_group.map_or(u64::MAX, |it| it - MEMORY_OF_PAGES.min(it / 4));
     let budget = BUDGET.get_or_init(|| ProcessBudget {
         bytes,
         fixed,
@@ -270,7 +272,7 @@ pub(crate) fn watched<T>(work: impl FnOnce() -> T) -> T {
     watched_up_to(ProcessBudget::short_from, work)
 }
 
-/// Does the same for a start, a switch or an undo. Stored data may take the room of the program's pages, because
+/// Does the same for a start or an undo. Stored data may take the room of the program's pages, because
 /// getting them back slowly is better than not at all.
 pub(crate) fn watched_for_stored_data<T>(work: impl FnOnce() -> T) -> T {
     watched_up_to(|budget| budget.full_from, work)

@@ -48,7 +48,7 @@ impl DryRunner {
         let thread = std::thread::Builder::new().name("dry-run".to_owned());
         let spawned = thread.stack_size(AGENT_STACK_BYTES).spawn(move || {
             // The log lines of a conversion would report as done what is only tried.
-            let watched = || self.run_within_memory(State::clone(&state));
+            let watched = || memory::watched(|| self.run(State::clone(&state)));
             let run = || with_default(NoSubscriber::new(), watched);
             let failed = |result| (result, TrialCopy::Failed);
             let (result, copy) = match catch_unwind(AssertUnwindSafe(run)) {
@@ -64,14 +64,6 @@ impl DryRunner {
             self.results.blocking_send(Input::DryRun(result)).ok();
         });
         spawned.map(drop).map_err(|error| failure(&error.to_string()))
-    }
-
-    fn run_within_memory(&self, state: State) -> anyhow::Result<(DryRunResult, TrialCopy)> {
-        // A budget promises the switch, and keeps running small enough for it.
-        match self.settings.memory_mib {
-            Some(_) => memory::watched_for_stored_data(|| self.run(state)),
-            None => memory::watched(|| self.run(state)),
-        }
     }
 
     fn without_memory(&self, state: &State) -> DryRunResult {

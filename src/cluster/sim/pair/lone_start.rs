@@ -57,6 +57,11 @@ impl World {
 
     /// Lets both cards return from a power cut, but not the link between them.
     pub(in crate::sim) fn start_without_link(&mut self, leader: usize) -> Result<(), Violation> {
+        // A card without a configuration never takes over.
+        self.resume_clients()?;
+        self.run_until(self.time + HEALED_US)?;
+        self.come_to_rest()?;
+
         self.await_armed()?;
         let partner = self.partner_of(leader);
         self.cut_power(Unsynced::Lost)?;

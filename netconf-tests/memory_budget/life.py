@@ -202,8 +202,8 @@ class Life:
         self.install(f"container {node} {{ presence 'on'; }}", converter)
 
         card = self.cards[0]
-        is_blocked = lambda: "waits for memory" in card.status()  # noqa: E731
-        has_switched = lambda: node in card.run("cli", "show schema").stdout  # noqa: E731
+        is_blocked = lambda: "waits for memory" in card.status()
+        has_switched = lambda: node in card.run("cli", "show schema").stdout
         card.until("switched", lambda: has_switched() or is_blocked())
 
         # The agent tries again, when other work of its start has ended.

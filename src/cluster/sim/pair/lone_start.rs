@@ -3,8 +3,10 @@
 use super::fence::TIMEOUT_MS;
 use crate::agent::effects::NextStart;
 use crate::limits::{ABSENCE_CHECK_PAUSE_MS, TAKEOVER_WAIT_MS};
+use crate::sim::model::Spot;
 use crate::sim::node::Death;
 use crate::sim::oracle::{Violation, ensure};
+use crate::sim::plans::Action;
 use crate::sim::world::{MS, World};
 use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
@@ -58,10 +60,7 @@ impl World {
     /// Lets both cards return from a power cut, but not the link between them.
     pub(in crate::sim) fn start_without_link(&mut self, leader: usize) -> Result<(), Violation> {
         // A card without a configuration never takes over.
-        self.resume_clients()?;
-        self.run_until(self.time + HEALED_US)?;
-        self.come_to_rest()?;
-
+        self.run_plan(leader, vec![Action::Edit(Spot::Leaf(0))])?;
         self.await_armed()?;
         let partner = self.partner_of(leader);
         self.cut_power(Unsynced::Lost)?;

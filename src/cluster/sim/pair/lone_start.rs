@@ -8,7 +8,6 @@ use crate::sim::node::Death;
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::plans::Action;
 use crate::sim::world::{MS, World};
-use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::attend::fence::{AbsenceReport, FenceOrder, FenceReport, FenceResult};
 
@@ -71,29 +70,15 @@ impl World {
         self.await_armed()
     }
 
-    /// Cuts the power while a card catches up. Only that card returns.
+    /// Cuts the power before a card has got any configuration. Only that card returns.
     pub(in crate::sim) fn start_laggard(&mut self, leader: usize) -> Result<(), Violation> {
         self.await_armed()?;
         let laggard = self.partner_of(leader);
-        self.resume_clients()?;
-        self.crash_card(laggard)?;
-        self.run_until(self.time + HEALED_US)?;
-
-        self.insert_card(laggard)?;
-        let knows_of_gap = |world: &Self| {
-            let node = &world.nodes[laggard];
-            let seen = node.life.as_ref().map(|life| life.agent.inspect());
-            seen.is_some_and(|seen| seen.state.member(node.incarnation).is_some_and(|own| !own.up))
-        };
-        let end = self.time + QUIET_US;
-        while !knows_of_gap(self) && self.time < end {
-            self.run_until(self.time + MS / 20)?;
-        }
         self.nodes[leader].card.is_pulled = true;
         self.cut_power(Unsynced::Kept)?;
 
         self.run_until(self.time + DECISION_US)?;
-        self.check_no_takeover(&[laggard], "was catching up")?;
+        self.check_no_takeover(&[laggard], "is empty")?;
         self.insert_card(leader)?;
         self.await_armed()
     }

@@ -29,7 +29,7 @@ pub(crate) enum LackOfMemory {
     ForStoredData { needed_mib: u64 },
 }
 
-/// What a start with new models takes, up to the end of the switch.
+/// The memory and the disk space for a start with new models, up to the end of the switch.
 pub(crate) struct UpdateNeed {
     memory_mib: u64,
     /// The memory of the start that compiles the previous models, unless a file has them.

@@ -61,7 +61,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::HookReturnsFirst, nodes: 2, script: World::move_during_hook },
     Scenario { rule: Rule::LateHookIsRepaired, nodes: 2, script: World::move_during_hung_hook },
     Scenario { rule: Rule::AbsenceIsProved, nodes: 2, script: World::start_without_link },
-    Scenario { rule: Rule::LaggardWaits, nodes: 2, script: World::start_laggard },
+    Scenario { rule: Rule::LaggardWaits, nodes: 2, script: World::start_laggards },
 ];
 
 impl World {

@@ -7,9 +7,11 @@ use crate::agent::peers::Peers;
 use crate::agent::split::state_after_log;
 use crate::limits::{ABSENCE_CHECK_PAUSE_MS, KEEPALIVE_MS, TAKEOVER_WAIT_MS};
 use crate::logging;
+use crate::raft::EntryKind;
+use crate::replication::entry::{Body, Entry};
 use crate::rules::Rule;
 use quorate_model::attend::fence::{AbsenceReport, FenceOrder, PartnerProgram};
-use quorate_model::base::ids::{Incarnation, Revision};
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision};
 use quorate_model::base::time::Timestamp;
 use smol_str::SmolStr;
 
@@ -138,5 +140,35 @@ fn has_caught_up(context: &Context) -> bool {
     let state = last.as_ref().unwrap_or(&context.state);
     let own = state.member(context.parameters.incarnation);
     state.revision != Revision(0)
-        && own.is_some_and(|it| it.up && !it.has_not_started() && !it.role.stays_learner)
+        && own.is_some_and(|it| !it.has_not_started() && !it.role.stays_learner)
+        && is_up_after_log(context)
+}
+
+/// Reads only the heads of the entries that are not applied, so it also answers if these are long.
+fn is_up_after_log(context: &Context) -> bool {
+    let me = context.parameters.incarnation;
+    let own = context.state.member(me);
+    let mut is_up = own.is_some_and(|it| it.up);
+    let mut last_boot = 0;
+
+    let tail = context.applied.0.saturating_add(1)..=context.node.last_index().0;
+    let bodies = tail
+        .filter_map(|index| context.node.entry(LogIndex(index)))
+        .filter(|entry| entry.kind == EntryKind::Normal)
+        .filter_map(|entry| Entry::decode_shared(&entry.data).ok());
+
+    for Entry { body, .. } in bodies {
+        if let Body::NodeUp { incarnation, boot, .. } = body
+            && incarnation == me
+        {
+            is_up = true;
+            last_boot = boot.counter;
+        } else if let Body::NodeDown { incarnation, boot, .. } = body
+            && incarnation == me
+            && boot >= last_boot
+        {
+            is_up = false;
+        }
+    }
+    is_up
 }

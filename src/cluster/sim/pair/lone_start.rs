@@ -8,6 +8,7 @@ use crate::sim::node::Death;
 use crate::sim::oracle::{Violation, ensure};
 use crate::sim::plans::Action;
 use crate::sim::world::{MS, World};
+use crate::sim::{HEALED_US, QUIET_US};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::attend::fence::{AbsenceReport, FenceOrder, FenceReport, FenceResult};
 
@@ -70,16 +71,45 @@ impl World {
         self.await_armed()
     }
 
-    /// Cuts the power before a card has got any configuration. Only that card returns.
-    pub(in crate::sim) fn start_laggard(&mut self, leader: usize) -> Result<(), Violation> {
+    /// Cuts the power while a card is empty, and later while it catches up. Only that card returns.
+    pub(in crate::sim) fn start_laggards(&mut self, leader: usize) -> Result<(), Violation> {
         self.await_armed()?;
         let laggard = self.partner_of(leader);
-        self.nodes[leader].card.is_pulled = true;
+        if self.seed.is_multiple_of(3) {
+            return self.start_in_vain(laggard, "is empty");
+        }
+
+        self.run_plan(leader, vec![Action::Edit(Spot::Leaf(0))])?;
+        self.resume_clients()?;
+        self.crash_card(laggard)?;
+        self.run_until(self.time + HEALED_US)?;
+
+        // The card gets the entries that it has missed, but its `NodeUp` does not reach the leader.
+        self.insert_card(laggard)?;
+        let end = self.time + QUIET_US;
+        while !self.knows_of_gap(laggard) {
+            ensure("V25", self.time < end, || "the card does not learn of its gap".to_owned())?;
+            self.delay_bulk(laggard, leader, self.time + 1_000 * MS);
+            self.run_until(self.time + MS / 20)?;
+        }
+        self.start_in_vain(laggard, "was catching up")
+    }
+
+    fn knows_of_gap(&self, n: usize) -> bool {
+        let node = &self.nodes[n];
+        let seen = node.life.as_ref().map(|life| life.agent.inspect());
+        seen.is_some_and(|seen| seen.state.member(node.incarnation).is_some_and(|own| !own.up))
+    }
+
+    /// Cuts the power, and lets a card return that must wait for its partner.
+    fn start_in_vain(&mut self, n: usize, why: &str) -> Result<(), Violation> {
+        let partner = self.partner_of(n);
+        self.nodes[partner].card.is_pulled = true;
         self.cut_power(Unsynced::Kept)?;
 
         self.run_until(self.time + DECISION_US)?;
-        self.check_no_takeover(&[laggard], "is empty")?;
-        self.insert_card(leader)?;
+        self.check_no_takeover(&[n], why)?;
+        self.insert_card(partner)?;
         self.await_armed()
     }
 

@@ -292,6 +292,8 @@ pub(crate) enum Rule {
     LeaderStatesFirst,
     /// An empty Append is left out only if the whole log is acknowledged (ST).
     CommitAsksForAck,
+    /// A leader that has stepped down commits nothing because of its own `Stored` (ST).
+    OwnStoredProvesNothing,
     /// A member holds a long entry only once, however often it arrives (F12).
     CopiesAreDropped,
     /// The messages that wait for a long entry stay within the memory budget (F12).
@@ -475,6 +477,7 @@ impl Rule {
         (Rule::ReadCoversStored, "read-covers-stored"),
         (Rule::LeaderStatesFirst, "leader-states-first"),
         (Rule::CommitAsksForAck, "commit-asks-for-ack"),
+        (Rule::OwnStoredProvesNothing, "own-stored-proves-nothing"),
         (Rule::CopiesAreDropped, "copies-are-dropped"),
         (Rule::QueuesFollowBudget, "queues-follow-budget"),
     ];

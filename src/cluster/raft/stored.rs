@@ -18,6 +18,8 @@ const VOTERS_MAX: usize = 3;
 pub(super) struct Announcements {
     /// The last one that this node has sent or got. It counts only in its term.
     last: LogPosition,
+    /// True if this node has sent it. It then proves no second disk, also after the node has stepped down.
+    is_own: bool,
     /// The highest commit index that any leader has stated, this node included.
     stated: u64,
     /// The context of each question for a read index, with the last announcement before it. They are kept
@@ -51,12 +53,14 @@ impl RaftNode {
     /// Notes that another voter may commit up to here from now on.
     pub(crate) fn announce(&mut self, durable: LogPosition) {
         self.announcements.last = durable;
+        self.announcements.is_own = true;
     }
 
     /// Handles the announcement of the leader.
     pub(crate) fn heard_stored(&mut self, durable: LogPosition) {
         if durable.term == self.term() && !self.is_leader() && durable.index.0 > self.announced() {
             self.announcements.last = durable;
+            self.announcements.is_own = false;
             self.commit_stored();
         }
     }
@@ -69,12 +73,13 @@ impl RaftNode {
     /// Commits what is on the disks of this follower and of its leader.
     pub(super) fn commit_stored(&mut self) {
         let (Term(term), announced) = (self.term(), self.announced());
-        let is_leader = self.is_leader();
+        let Announcements { is_own, rules, .. } = self.announcements;
+        let is_own = self.is_leader() || is_own && rules.hold(Rule::OwnStoredProvesNothing);
         let log = &mut self.raw.raft.raft_log;
 
         // An entry with the term of the leader comes from it, and so do all before it.
         let index = announced.min(log.persisted);
-        if !is_leader && index > log.committed && log.term(index) == Ok(term) {
+        if !is_own && index > log.committed && log.term(index) == Ok(term) {
             log.commit_to(index);
         }
     }

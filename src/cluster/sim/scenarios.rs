@@ -56,6 +56,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::ReadCoversStored, nodes: 3, script: World::read_behind_follower },
     Scenario { rule: Rule::LeaderStatesFirst, nodes: 3, script: World::commit_without_leader },
     Scenario { rule: Rule::CommitAsksForAck, nodes: 3, script: World::lose_acknowledgements },
+    Scenario { rule: Rule::OwnStoredProvesNothing, nodes: 3, script: World::flush_when_deposed },
     Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
     Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
     Scenario { rule: Rule::HookReturnsFirst, nodes: 2, script: World::move_during_hook },

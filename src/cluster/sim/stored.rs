@@ -1,5 +1,6 @@
 //! The scenarios in which a follower has committed an entry before its leader (PROTOCOL ST).
 
+use super::model::Spot;
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::reads::LinearizableReads;
@@ -55,6 +56,46 @@ impl World {
         })
     }
 
+    /// Cuts a leader off. It announces one entry, and has stepped down when the flush of the next one ends.
+    pub(super) fn flush_when_deposed(&mut self, leader: usize) -> Result<(), Violation> {
+        let follower = self.node_after(leader);
+        let other = self.node_after(follower);
+        for member in [follower, other] {
+            self.delay_bulk(leader, member, self.time + 3 * DELAY_US);
+        }
+
+        self.propose_edit(0, Spot::Leaf(1), follower, leader)?;
+        self.run_until(self.time + FLUSH_US)?;
+        let usual_us = std::mem::replace(&mut self.nodes[leader].flush_us, DELAY_US);
+        self.propose_edit(1, SPOT, other, leader)?;
+
+        let links = [(leader, follower), (leader, other), (follower, leader), (other, leader)];
+        self.cut(&links, 3 * DELAY_US, false);
+        self.run_until(self.time + 3 * DELAY_US)?;
+        self.nodes[leader].flush_us = usual_us;
+        Ok(())
+    }
+
+    /// Lets a client edit at a member, and waits until the leader has a further entry.
+    fn propose_edit(
+        &mut self,
+        c: usize,
+        spot: Spot,
+        origin: usize,
+        leader: usize,
+    ) -> Result<(), Violation> {
+        let last =
+            |world: &Self| world.nodes[leader].life.as_ref().map(|life| life.agent.inspect().last);
+        let (before, end) = (last(self), self.time + DELAY_US);
+
+        self.send_client(c, origin, vec![Action::Edit(spot)]);
+        while last(self) == before {
+            ensure("V2", self.time < end, || "the leader proposes nothing".to_owned())?;
+            self.run_until(self.time + MS / 20)?;
+        }
+        Ok(())
+    }
+
     /// Lets a follower edit, and cuts it off from the leader before it acknowledges that.
     fn edit_unacknowledged(
         &mut self,
@@ -66,14 +107,7 @@ impl World {
         self.nodes[leader].flush_us = MS;
         self.nodes[follower].flush_us = FLUSH_US;
 
-        let last =
-            |world: &Self| world.nodes[leader].life.as_ref().map(|life| life.agent.inspect().last);
-        let (before, end) = (last(self), self.time + DELAY_US);
-        self.send_client(1, follower, vec![Action::Edit(SPOT)]);
-        while last(self) == before && self.time < end {
-            self.run_until(self.time + MS / 20)?;
-        }
-
+        self.propose_edit(1, SPOT, follower, leader)?;
         self.cut(&[(follower, leader)], cut_us, false);
         self.run_until(self.time + 2 * FLUSH_US)?;
         for (node, flush_us) in self.nodes.iter_mut().zip(usual) {

@@ -161,6 +161,7 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("read-covers-stored", "S8"),
         ("leader-states-first", "S8"),
         ("commit-asks-for-ack", "V3"),
+        ("own-stored-proves-nothing", "S17"),
         ("armed-by-paired", "S46"),
         ("split-keeps-logs", "S48"),
         ("hook-returns-first", "S54"),

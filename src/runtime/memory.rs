@@ -189,11 +189,12 @@ pub(crate) fn is_short() -> bool {
     is_short_after(0)
 }
 
-/// Returns whether even work that matters more than requests must end. Half of the room for the
-/// program's pages is gone then.
-pub(crate) fn is_exhausted() -> bool {
+/// Returns whether work that began at this size must end, although it matters more than a request. While
+/// memory is short, it may still grow a little, until half of the room for the program's pages is gone.
+pub(crate) fn is_exhausted_since(size_at_start: u64) -> bool {
     let Some(budget) = BUDGET.get() else { return false };
-    let size_max = budget.full_from.min(budget.short_from() + MEMORY_OF_PAGES / 2);
+    let last_resort = budget.full_from.min(budget.short_from() + MEMORY_OF_PAGES / 2);
+    let size_max = budget.short_from().max(last_resort.min(size_at_start + FREE_GROWTH_BYTES));
 
     budget.size() > size_max && {
         allocator::give_back();

@@ -10,17 +10,21 @@ use crate::runtime::memory;
 use quorate_cluster::agent::event::{Answer, SessionEvent};
 use quorate_cluster::replication::revisions;
 use quorate_model::base::ids::Revision;
-use quorate_model::base::steps::Steps;
+use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::running::Running;
 use quorate_model::management::request::RevisionName;
 use quorate_model::management::view::NodePhase;
 use quorate_model::yang::schema::Schema;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// No absent application may hold more, so the count can stop here.
 const MEASURED_BYTES_MAX: usize = 64 << 20;
 /// The computing steps between two looks at the memory.
 const STEPS_PER_LOOK: u64 = 32 << 10;
+/// The time before the only further attempt to compute a revision that did not fit.
+const PAUSE_FOR_MEMORY: Duration = Duration::from_secs(2);
 
 /// The revisions of running, and the threads that compare them.
 #[derive(Clone)]
@@ -150,16 +154,35 @@ impl RunningHistory {
             None => way.clone(),
         };
 
-        let schema = Arc::clone(&self.schema);
-        let member = self.agent.view().cluster.node_name.clone();
-        let compute = move || {
-            let grant = || if memory::is_exhausted() { 0 } else { STEPS_PER_LOOK };
-            let running = rest.compute(&schema, &Steps::granted_by(&grant)).ok()?.ok()?;
-            Some((running.view(&member), running))
+        let running = match self.compute(rest.clone(), application).await {
+            Ok(running) => running?,
+            Err(Stopped) => {
+                // A large request may have held the memory.
+                sleep(PAUSE_FOR_MEMORY).await;
+                self.compute(rest, application).await.ok()??
+            }
         };
-        let (tree, running) = self.computations.work(&Arc::from(application), compute).await?;
+
+        let (own, member) = (running.clone(), self.agent.view().cluster.node_name.clone());
+        let tree = self.computations.work(&Arc::from(application), move || own.view(&member)).await;
 
         *walk = Some(ComputedRevision { way, running });
         Some(Version { revision, tree })
+    }
+
+    /// Returns the revision at the end of a way, if it can be read. It leaves room for the delivery that
+    /// follows, which cannot be refused.
+    async fn compute(
+        &self,
+        way: revisions::Recall,
+        application: &str,
+    ) -> Result<Option<Running>, Stopped> {
+        let schema = Arc::clone(&self.schema);
+        let compute = move || {
+            let size = memory::size();
+            let grant = || if memory::is_exhausted_since(size) { 0 } else { STEPS_PER_LOOK };
+            way.compute(&schema, &Steps::granted_by(&grant)).map(Result::ok)
+        };
+        self.computations.work(&Arc::from(application), compute).await
     }
 }

@@ -2,9 +2,9 @@
 
 mod in_parts;
 
-#[cfg(test)]
-pub(super) use in_parts::apply_in_parts;
 pub use in_parts::{apply_encoded, apply_encoded_within, check_encoded};
+#[cfg(test)]
+pub(super) use in_parts::{apply_in_parts, check_in_parts};
 
 use super::container::ContainerBuilder;
 use super::diff::{
@@ -45,9 +45,7 @@ pub enum DecodeError {
 /// Decodes a diff that was encoded by `encode_diff`. The result does not contain the content of
 /// removed containers and entries.
 pub fn decode_diff(bytes: &[u8], names: &dyn NodeNames, seed: Seed) -> Result<Diff, DecodeError> {
-    let outermost =
-        DecodeFrame::Changes { parent: None, diff: Diff::default(), slot: DecodeSlot::Top };
-    let mut decoder = RecordDecoder::new(names, seed, outermost);
+    let mut decoder = RecordDecoder::of_diff(names, seed);
     let mut input = RecordInput(bytes);
     decoder.run(&mut input)?;
     match decoder.finished {
@@ -135,6 +133,12 @@ impl<'n> RecordDecoder<'n> {
     fn new(names: &'n dyn NodeNames, seed: Seed, outermost: DecodeFrame) -> Self {
         let frames = vec![outermost];
         Self { names, seed, nodes: Vec::new(), frames, depth: 0, begun: false, finished: None }
+    }
+
+    fn of_diff(names: &'n dyn NodeNames, seed: Seed) -> Self {
+        let outermost =
+            DecodeFrame::Changes { parent: None, diff: Diff::default(), slot: DecodeSlot::Top };
+        Self::new(names, seed, outermost)
     }
 
     /// Reads items to the end of the record. After `Truncated`, the input is at the beginning of an

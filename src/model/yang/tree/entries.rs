@@ -336,6 +336,15 @@ impl<V: EntryValue> EntriesBuilder<V> {
         true
     }
 
+    /// Frees all entries but the last one. `push` still refuses the same keys.
+    pub(super) fn keep_only_last(&mut self) {
+        let Some((key, value)) = self.pages.last().cloned() else { return };
+
+        let earlier = std::mem::replace(self, Self::new(self.order, self.seed));
+        self.push(key, value);
+        self.keys = earlier.keys;
+    }
+
     /// Returns the entries.
     pub fn finish(self) -> Entries<V> {
         drop(self.keys);

@@ -1,7 +1,7 @@
 //! Tests the laws of the data tree with random histories of edits, and compares it with a simple
 //! model.
 
-use super::decode::{DecodeError, apply_in_parts};
+use super::decode::{DecodeError, apply_in_parts, check_in_parts};
 use super::model_tests::{
     ANY, LEAF_A, LEAF_B, ModelAction, ModelContent, ModelEdit, ModelPosition, ModelStep, PRESENCE,
     SEED, TestNames, build, edit_model, edit_tree, read,
@@ -111,6 +111,11 @@ proptest! {
                 for part_bytes in [1, 40] {
                     let made = apply_in_parts(&bytes, part_bytes, &TestNames, from);
                     prop_assert!(made.expect("the diff fits") == *to);
+
+                    for record in [&bytes[..], &bytes[..bytes.len() / 2]] {
+                        let whole = decode_diff(record, &TestNames, SEED).map(drop);
+                        prop_assert_eq!(check_in_parts(record, part_bytes, &TestNames), whole);
+                    }
                 }
                 prop_assert_eq!(encode_diff(&read_back, &TestNames), bytes);
             }

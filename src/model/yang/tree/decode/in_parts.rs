@@ -63,9 +63,25 @@ pub(in crate::yang::tree) fn apply_in_parts(
     Ok(tree)
 }
 
-/// Checks that `decode_diff` would accept the bytes.
+/// Checks that `decode_diff` would accept the bytes. It holds only one part at a time.
 pub fn check_encoded(bytes: &[u8], names: &dyn NodeNames) -> Result<(), DecodeError> {
-    parts(bytes, DIFF_PART_BYTES, names, Seed::default()).try_for_each(|part| part.map(drop))
+    check_in_parts(bytes, DIFF_PART_BYTES, names)
+}
+
+pub(in crate::yang::tree) fn check_in_parts(
+    bytes: &[u8],
+    part_bytes: usize,
+    names: &dyn NodeNames,
+) -> Result<(), DecodeError> {
+    let mut decoder = RecordDecoder::of_diff(names, Seed::default());
+    let mut input = RecordInput(bytes);
+
+    while decoder.finished.is_none() {
+        decoder.run_for(part_bytes, &mut input)?;
+        decoder.take_part();
+        decoder.forget_new_lists();
+    }
+    Ok(())
 }
 
 /// Returns diffs that have the effect of the whole one, if they are applied in turn. The caller must
@@ -76,9 +92,7 @@ fn parts(
     names: &dyn NodeNames,
     seed: Seed,
 ) -> impl Iterator<Item = Result<Diff, DecodeError>> {
-    let outermost =
-        DecodeFrame::Changes { parent: None, diff: Diff::default(), slot: DecodeSlot::Top };
-    let mut decoder = RecordDecoder::new(names, seed, outermost);
+    let mut decoder = RecordDecoder::of_diff(names, seed);
     let mut input = RecordInput(bytes);
 
     std::iter::from_fn(move || {
@@ -91,6 +105,20 @@ fn parts(
 }
 
 impl RecordDecoder<'_> {
+    /// Frees the entries of the open lists that the diff creates. They can be all of running.
+    fn forget_new_lists(&mut self) {
+        for frame in &mut self.frames {
+            match frame {
+                DecodeFrame::Entries { list, .. } => list.keep_only_last(),
+                DecodeFrame::Items { items, .. } => items.keep_only_last(),
+                DecodeFrame::Children { .. }
+                | DecodeFrame::Changes { .. }
+                | DecodeFrame::EntryChanges { .. }
+                | DecodeFrame::ItemChanges { .. } => {}
+            }
+        }
+    }
+
     /// Takes the complete changes of entries out of the open lists.
     fn take_part(&mut self) -> Diff {
         // The frames are visited from the inside. These are the results of the last one.

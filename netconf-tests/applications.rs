@@ -2,6 +2,7 @@
 
 mod amendments;
 pub(crate) mod clients;
+mod cursors;
 mod defaults;
 pub(crate) mod device;
 mod device_failures;

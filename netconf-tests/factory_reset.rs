@@ -95,3 +95,50 @@ fn a_reset_by_root_leaves_an_empty_partition_to_its_owner() {
     let owner = data.path().metadata().unwrap().uid();
     assert_eq!(data.path().join("lock").metadata().unwrap().uid(), owner);
 }
+
+fn with_url_dir(url_dir: &str) -> Agent {
+    let file = format!("[datastores]\nurl-dir = '{url_dir}'\n");
+    let agent = Agent::start_with(Settings { file, ..Settings::default() });
+    fs::write(agent.path(url_dir).join("saved.xml"), "keys").unwrap();
+    agent
+}
+
+#[test]
+fn the_plain_files_of_a_url_dir_inside_the_data_directory_go() {
+    let agent = with_url_dir("data/saved/files");
+    let files = agent.path("data/saved/files");
+    fs::write(agent.path("foreign"), "not the agent's").unwrap();
+    std::os::unix::fs::symlink(agent.path("foreign"), files.join("link")).unwrap();
+    fs::create_dir(files.join("inner")).unwrap();
+    fs::write(files.join("inner/kept"), "").unwrap();
+
+    // The agent completes this reset at its next start, as after an interruption.
+    assert_eq!(command(&agent, &["factory-reset", "--yes"]).0, 0);
+    assert!(!files.join("saved.xml").exists());
+    assert!(files.join("link").exists() && files.join("inner/kept").exists());
+}
+
+#[test]
+fn a_url_dir_elsewhere_or_behind_a_link_stays_and_is_named() {
+    for (url_dir, is_link) in [("files", false), ("data/files", true)] {
+        let mut agent = with_url_dir(url_dir);
+        agent.kill();
+        if is_link {
+            fs::rename(agent.path(url_dir), agent.path("files")).unwrap();
+            std::os::unix::fs::symlink(agent.path("files"), agent.path(url_dir)).unwrap();
+        }
+
+        fs::write(
+            agent.path("reset.toml"),
+            format!("data-dir = 'data'\n[datastores]\nurl-dir = '{url_dir}'\n"),
+        )
+        .unwrap();
+        let mut reset = Command::new(program());
+        reset.args(["factory-reset", "--yes", "--config"]).arg(agent.path("reset.toml"));
+        let output = reset.arg("--data-dir").arg(agent.path("data")).output().unwrap();
+
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success() && text.contains(&format!("{url_dir} stay")), "{text}");
+        assert!(agent.path("files/saved.xml").exists());
+    }
+}

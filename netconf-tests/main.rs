@@ -45,6 +45,7 @@ mod encryption;
 mod factory_reset;
 mod gnmi;
 mod hardening;
+mod hidden_data;
 mod interop;
 mod joining;
 #[cfg(feature = "kit")]
@@ -117,6 +118,7 @@ mod rfc8641_push;
 mod rfc8650_restconf;
 mod rfc9144_compare;
 mod scripted_edits;
+mod secret_outputs;
 mod secrets;
 mod serializability;
 mod sessions;

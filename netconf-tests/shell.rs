@@ -28,7 +28,7 @@ use std::process::{Command, Stdio};
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) status: i32,
-    output: String,
+    pub(crate) output: String,
     pub(crate) errors: String,
 }
 

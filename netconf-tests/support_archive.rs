@@ -23,7 +23,7 @@ const FILES: [&str; 9] = [
 
 /// Runs the command, and returns the text of each file in the archive by its path.
 #[track_caller]
-fn collect(agent: &Agent, flags: &str) -> BTreeMap<String, String> {
+pub(crate) fn collect(agent: &Agent, flags: &str) -> BTreeMap<String, String> {
     let output = quorate(agent, &format!("support {flags}a.tar.gz")).ok();
     let file = std::fs::File::open(agent.path("a.tar.gz")).unwrap();
     assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);

@@ -11,14 +11,14 @@ use std::sync::mpsc::{Receiver, channel};
 
 const SENSORS: &str = "/restconf/data/box:health/sensor";
 
-fn agent() -> Agent {
+pub(super) fn agent() -> Agent {
     let settings = device::settings();
     let modules = Some(vec!["box".to_owned(), "rib".to_owned()]);
     Agent::start_with(Settings { file: settings.file.clone() + http::TABLE, modules, ..settings })
 }
 
 /// Attaches an ordered provider that answers with `data`. Returns the parameters of its reads.
-fn serve(
+pub(super) fn serve(
     agent: &Agent,
     path: &str,
     data: impl Fn(&Value) -> Vec<Value> + Send + 'static,
@@ -58,7 +58,7 @@ fn asked(reads: &Receiver<Value>) -> Value {
     reads.try_iter().map(|read| json!([read["after"]["id"], read["limit"]])).collect()
 }
 
-fn next_link(response: &Response) -> Option<String> {
+pub(super) fn next_link(response: &Response) -> Option<String> {
     Some(response.header("link")?.split(['<', '>']).nth(1)?.to_owned())
 }
 
@@ -168,12 +168,12 @@ fn a_provider_that_goes_in_circles_is_given_up() {
 }
 
 #[test]
-fn only_a_list_with_keys_can_be_ordered() {
+fn only_a_list_can_be_ordered() {
     let agent = agent();
-    for path in [LOAD, "/box:health", "/box:health/event"] {
+    for path in [LOAD, "/box:health"] {
         let offers = json!({ "providers": [{ "path": path, "ordered": true }] });
         let error = Socket::connect(&agent).try_attach("table", offers).unwrap_err();
-        assert!(error["message"].as_str().unwrap().contains("no list with keys"), "{error}");
+        assert!(error["message"].as_str().unwrap().contains("not a list"), "{error}");
     }
 }
 

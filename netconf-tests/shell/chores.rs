@@ -69,6 +69,36 @@ fn load_override_keeps_what_the_user_cannot_read() {
 }
 
 #[test]
+fn load_replace_keeps_what_the_user_may_delete_but_not_read() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    let mut people = People::at(&agent);
+    let replacing = crate::support::access::xml("box@replace{mode=m}");
+
+    for (mode, text) in [
+        ("replace", "box { mode m; }"),
+        ("replace", r#"{"quorate-test-access:box":{"mode":"m"}}"#),
+        ("merge", &replacing),
+    ] {
+        people.reset("permit create,update,delete /a:box", "box{name=a vault{x=1}} box-two{x=1}");
+        logins.script(&agent, "sam", &format!("configure\nload {mode}\n{text}\n.\ncommit")).ok();
+        people.check("root read /a:box|/a:box-two => box{mode=m vault{x=1}} box-two{x=1}");
+    }
+}
+
+#[test]
+fn a_table_has_the_columns_of_its_last_entries_too() {
+    let agent = Agent::start_with(crate::support::access::settings());
+    let items = String::from_iter((0..1200).map(|id| format!("item{{id={id}}} ")));
+    let edit = crate::support::access::xml(&format!("box{{{items} item{{id=z colour=blue}}}}"));
+    agent.session().edit("running", &edit).ok();
+
+    let table = script(&agent, "show configuration box item | display table").ok();
+    assert!(table.starts_with("ID") && table.contains("COLOUR"), "{table:.100}");
+    assert!(table.ends_with("blue\n"));
+}
+
+#[test]
 fn brackets_need_no_spaces() {
     let agent = Agent::start();
     let shown = script(

@@ -3,6 +3,7 @@
 use crate::limits::TRACE_REQUESTS_MAX;
 use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::secrets::degrees::Secrecy;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::VecDeque;
@@ -94,7 +95,7 @@ impl<'a> Masking<'a> {
     fn data(&self, value: &mut Value, place: Place) {
         let node = match place {
             Place::Root => None,
-            Place::Node(node) if !self.schema.is_confidential(node) => Some(node),
+            Place::Node(node) if !self.schema.is_secret(node, Secrecy::Diagnostics) => Some(node),
             Place::Node(_) | Place::Unknown => return *value = MASK.into(),
         };
 
@@ -142,13 +143,15 @@ impl<'a> Masking<'a> {
         let lists = self.schema.ancestors(node).chain([node]);
         let leaf_list = self.schema.node(node).elements().map(|_| &node);
         let mut keys = lists.flat_map(|list| self.schema.keys(list)).chain(leaf_list);
-        keys.any(|key| self.schema.is_confidential(*key))
+        keys.any(|key| self.schema.is_secret(*key, Secrecy::Diagnostics))
     }
 
     fn contains_secrets(&self, node: Option<NodeId>) -> bool {
         let mut below = self.children(node);
         below.extend(self.schema.notifications(node));
-        below.iter().any(|id| self.schema.is_confidential(*id) || self.contains_secrets(Some(*id)))
+        below.iter().any(|id| {
+            self.schema.is_secret(*id, Secrecy::Diagnostics) || self.contains_secrets(Some(*id))
+        })
     }
 
     fn children(&self, node: Option<NodeId>) -> Vec<NodeId> {

@@ -1,6 +1,7 @@
 //! The messages of JSON-RPC 2.0, one in each line.
 
-use crate::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX, UNAPPLIED_PATHS_MAX};
+use crate::limits::{APPLICATION_ID_BYTES_MAX, UNAPPLIED_PATHS_MAX};
+use quorate_model::base::limits::REASON_CHARS_MAX;
 use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::path_text;
@@ -236,7 +237,7 @@ fn is_forbidden(character: char) -> bool {
 
 /// Returns the beginning of a text of an application, in one line and with characters of XML only.
 pub(crate) fn printable(text: &str) -> String {
-    let characters = text.chars().take(APPLICATION_TEXT_CHARS_MAX);
+    let characters = text.chars().take(REASON_CHARS_MAX);
     characters.map(|it| if is_forbidden(it) { ' ' } else { it }).collect()
 }
 
@@ -331,7 +332,8 @@ fn error_line(id: &str, error: &Value) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::{ApplicationError, ApplicationRequest, ReceivedMessage, ResponsePiece, parse};
-    use crate::limits::{APPLICATION_ID_BYTES_MAX, APPLICATION_TEXT_CHARS_MAX};
+    use crate::limits::APPLICATION_ID_BYTES_MAX;
+    use quorate_model::base::limits::REASON_CHARS_MAX;
 
     #[track_caller]
     fn check(members: &str, expected: Option<ReceivedMessage>) {
@@ -371,8 +373,8 @@ mod tests {
 
     #[test]
     fn the_text_of_an_error_is_short_and_printable() {
-        let long = "x".repeat(APPLICATION_TEXT_CHARS_MAX);
-        let message = format!("a  {}", "x".repeat(APPLICATION_TEXT_CHARS_MAX - 3));
+        let long = "x".repeat(REASON_CHARS_MAX);
+        let message = format!("a  {}", "x".repeat(REASON_CHARS_MAX - 3));
         let failure = ApplicationError {
             code: 1,
             message,

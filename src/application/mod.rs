@@ -22,6 +22,7 @@ pub(crate) mod offers;
 pub(crate) mod outline;
 pub(crate) mod pieces;
 mod planted;
+pub(crate) mod reasons;
 mod replacements;
 pub(crate) mod requests;
 pub(crate) mod state;

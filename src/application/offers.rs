@@ -107,11 +107,9 @@ impl Offers {
         for PathParameters { path, deadline_ms, parallel, cache_ms, ordered } in given.providers {
             let path = state_path(schema, &path)?;
             let is_ordered = ordered == Some(true);
-            if is_ordered && schema.keys(path.node).is_empty() {
+            if is_ordered && schema.node(path.node).list().is_none() {
                 let path = printable(&path.text);
-                return Err(invalid(format!(
-                    "{path} is no list with keys, so it cannot be ordered"
-                )));
+                return Err(invalid(format!("{path} is not a list, so it cannot be ordered")));
             }
 
             let deadlines = 1..=APPLICATION_DEADLINE_MS_MAX;

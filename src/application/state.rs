@@ -21,6 +21,7 @@ use quorate_model::yang::json::print::{push_string, push_value};
 use quorate_model::yang::path::{InstancePath, Selector};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::tree::{KeyPath, Seed, Tree};
 use serde::Deserialize;
 use serde_json::json;
@@ -124,27 +125,62 @@ impl ProviderAnswer {
                 }
             };
             let json = value.map(|it| state_json(schema, self.node, it.get())).transpose()?;
-            if let Some((piece, json)) = self.piece.as_ref().zip(json.as_deref())
-                && piece.parent == parent
-            {
-                piece.count((schema, &parser), &self.keys, json, &mut self.extent)?;
-            }
-            let value =
-                json.as_deref().map(|it| self.own_entries(schema, &parser, it)).transpose()?;
             let at = *self.positions.entry(parent.clone()).or_insert(self.instances.len());
+            let is_in_piece = self.piece.as_ref().is_some_and(|piece| piece.parent == parent);
+            self.extent.rows += 1;
+            self.extent.other_rows += usize::from(!is_in_piece);
             if at == self.instances.len() {
                 self.instances.push((parent, ParsedNode::default()));
             }
-            let (Some((parent, data)), Some(value)) = (self.instances.get_mut(at), value) else {
-                continue;
-            };
-            if data.child.is_some() && schema.node(self.node).elements().is_none() {
-                return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
+
+            match json {
+                Some(json) if is_in_piece => self.add_to_piece((schema, &parser), at, &json)?,
+                Some(json) => self.add_value((schema, &parser), at, &json)?,
+                None => {}
             }
-            match (parser.add_valid(self.node, data, &value), parser.notes.take()) {
-                (Ok(()), notes) => self.notes.add_below(parent, notes),
-                (Err(fault), _) => self.notes.count_dropped(1, fault.below(parent)),
+        }
+        Ok(())
+    }
+
+    /// Adds entries one by one, to learn the place of each valid one.
+    fn add_to_piece(
+        &mut self,
+        parsing: (&Schema, &JsonParser<'_>),
+        at: usize,
+        json: &str,
+    ) -> Result<(), DataError> {
+        let Some(piece) = self.piece.clone() else { return Ok(()) };
+
+        for entry in piece.entries(json, &mut self.extent)? {
+            let cursor = piece.cursor_of(parsing, &self.keys, entry)?;
+            let position = self.instances.get(at).map_or(0, |(_, data)| data.entries());
+            self.add_value(parsing, at, &format!("[{}]", entry.get()))?;
+
+            let Some(cursor) = cursor else { continue };
+            if let Some(key) = self.instances.get(at).and_then(|(_, data)| data.key_at(position)) {
+                self.extent.cursors.insert(key.clone(), cursor.clone());
             }
+            self.extent.last = Some(cursor);
+        }
+        Ok(())
+    }
+
+    /// Adds the valid part of a value to the instance at position `at`.
+    fn add_value(
+        &mut self,
+        (schema, parser): (&Schema, &JsonParser<'_>),
+        at: usize,
+        json: &str,
+    ) -> Result<(), DataError> {
+        let value = self.own_entries(schema, parser, json)?;
+        let Some((parent, data)) = self.instances.get_mut(at) else { return Ok(()) };
+        if data.child.is_some() && schema.node(self.node).elements().is_none() {
+            return Err(wrong("only arrays can be sent in parts".into()).at(parent.clone()));
+        }
+
+        match (parser.add_valid(self.node, data, &value), parser.notes.take()) {
+            (Ok(()), notes) => self.notes.add_below(parent, notes),
+            (Err(fault), _) => self.notes.count_dropped(1, fault.below(parent)),
         }
         Ok(())
     }
@@ -261,12 +297,12 @@ impl FailedProvider {
     }
 }
 
-/// Returns the parameters of a `read` of `path`.
+/// Returns the parameters of a `read` of `path`. `paging` has further members, each after a comma.
 pub(crate) fn read_parameters(
     schema: &Schema,
     path: &KeyedPath,
     keys: &KeyValues,
-    piece: Option<&ListPiece>,
+    paging: &str,
     deadline_ms: u128,
 ) -> String {
     let (node, path) = (path.node, json!(path.text));
@@ -274,8 +310,7 @@ pub(crate) fn read_parameters(
     if !keys.is_empty() {
         text += &format!(",\"keys\":{}", keys_text(schema, node, keys));
     }
-    text.extend(piece.map(|piece| piece.parameters(schema)));
-    text + "}"
+    text + paging + "}"
 }
 
 /// Returns the keys of `node` and of the lists above it as a JSON object.
@@ -421,7 +456,8 @@ pub(super) fn key_path(schema: &Schema, path: &InstancePath) -> KeyPath {
 /// Returns an error with its path as a short text.
 pub(super) fn describe(schema: &Schema, error: &DataError) -> String {
     let path = error.path.as_ref().filter(|path| !path.0.is_empty());
-    let path = path.map(|path| path_text::print(schema, path) + ": ").unwrap_or_default();
+    let path =
+        path.map(|path| schema.masked_path(path, Secrecy::Message) + ": ").unwrap_or_default();
     printable(&(path + &error.message))
 }
 

@@ -6,6 +6,7 @@ use super::cluster::{MAY_BE_STORED, await_restart, call, wait_for};
 use crate::daemon::configuration::value::UnixListen;
 use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::recovery::factory_reset::reset;
+use crate::daemon::recovery::saved_files;
 use crate::status::state::ClusterStatus;
 use clap::Args;
 use std::io::{self, Write as _};
@@ -19,14 +20,15 @@ const REFUSED: &str = "no data were deleted. To delete them without leaving the 
                        repeat this command with --data-dir";
 const OTHER_MODELS: &str = "! The files of this node have other YANG modules than those in force. If \
                             it founds a new cluster, that cluster uses them.\n";
+const UNKNOWN_DIRECTORIES: &str = " The directories in it stay. If one of them is the url-dir, repeat this command with --config.";
 const NOT_YET: &str = "Nothing has been changed yet. To do it, run the same command with --yes";
 
 /// Return this node to its factory settings.
 ///
 /// If the agent runs, it leaves its cluster, deletes its data, and starts again like a new node, with
 /// its initial configuration. If it does not run, only the data are deleted. The configuration file
-/// stays, and so do files in the data directory that the agent has not written. The files are deleted,
-/// not overwritten.
+/// stays, and so do files in the data directory that the agent has not written. The files in `url-dir` go
+/// if that lies inside the data directory. The files are deleted, not overwritten.
 #[derive(Debug, Args)]
 pub(super) struct FactoryResetArguments {
     /// The configuration file, which names the data directory and the local socket.
@@ -68,8 +70,13 @@ impl FactoryResetArguments {
         };
         let text = match socket.filter(|socket| !is_stopped(socket)) {
             Some(socket) => with_agent(socket, yes)?,
-            None => without_agent(&settings.data_dir, yes)?,
+            None => without_agent(&settings, yes)?,
         };
+
+        let url_dir = settings.datastores.url_dir.as_deref();
+        if let Some(warning) = saved_files::warning(&settings.data_dir, url_dir) {
+            writeln!(io::stdout(), "! {warning}")?;
+        }
         writeln!(io::stdout(), "{text}")?;
         Ok(if yes { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
@@ -135,16 +142,25 @@ fn await_card(socket: &Path, before: &ClusterStatus) -> anyhow::Result<&'static 
     })
 }
 
-fn without_agent(directory: &Path, yes: bool) -> anyhow::Result<String> {
+fn without_agent(settings: &Settings, yes: bool) -> anyhow::Result<String> {
+    let directory = &settings.data_dir;
     let shown = directory.display();
     anyhow::ensure!(directory.is_dir(), "no agent runs, and there is no data directory {shown}");
     let seat = "If the node is still a member of a cluster, run on another member: quorate cluster remove NAME";
     if !yes {
         return Ok(format!("The node in {shown} will lose {DELETES}.\n{seat}\n{NOT_YET}"));
     }
-    let left = match reset(directory)?.join(", ") {
+    let left = match reset(settings)?.join(", ") {
         files if files.is_empty() => files,
         files => format!(" These files are not the agent's, and stay: {files}"),
     };
-    Ok(format!("Deleted the data in {shown}.{left}\n{seat}"))
+    let advice = if may_have_saved_files(settings) { UNKNOWN_DIRECTORIES } else { "" };
+    Ok(format!("Deleted the data in {shown}.{left}{advice}\n{seat}"))
+}
+
+/// Without its configuration file, the command cannot know which directory is the `url-dir` of a node.
+fn may_have_saved_files(settings: &Settings) -> bool {
+    let entries = std::fs::read_dir(&settings.data_dir).into_iter().flatten().flatten();
+    let mut directories = entries.filter_map(|entry| std::fs::read_dir(entry.path()).ok());
+    settings.datastores.url_dir.is_none() && directories.any(|mut it| it.next().is_some())
 }

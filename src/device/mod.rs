@@ -5,6 +5,7 @@ mod adoption;
 mod copies;
 pub(crate) mod delivery;
 mod gathering;
+mod growing_page;
 pub(crate) mod handler;
 pub(crate) mod link;
 pub(crate) mod logins;

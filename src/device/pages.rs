@@ -3,27 +3,22 @@
 //! The order is that of the provider. The agent never compares keys, except for equality.
 
 use super::gathering::{all_of, keys_for};
-use super::provider::{Provider, ProviderQuestion, ReadError};
+use super::growing_page::{GrowingPage, entries_at};
+use super::provider::{ListPart, Provider, ProviderQuestion, ReadError};
 use super::{Device, GatheredState, StateWorker, lock};
-use crate::application::pieces::{ListPiece, PieceExtent};
+use crate::application::pieces::{EntryCursor, ListPiece, PieceExtent};
 use crate::application::state::{FailedProvider, ProvidedState, schema_path};
-use crate::application::state_tree::size;
 use crate::limits::{PROVIDER_PIECE_ENTRIES_MAX, PROVIDER_PIECES_MAX};
-use crate::runtime::memory;
-use quorate_model::base::steps::Steps;
 use quorate_model::management::filter::demand::{Demand, KeyValues};
-use quorate_model::management::instances::content_at;
-use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
-use quorate_model::nacm::readable::Readable;
+use quorate_model::management::operational::device::DeviceReport;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::build::rooted;
 use quorate_model::yang::path::{InstancePath, Selector};
-use quorate_model::yang::schema::{NodeId, OrderedBy, Schema};
-use quorate_model::yang::tree::{
-    Child, ChildRef, Container, ContainerRef, Entries, ListEntries, ListRef, Text, Tree,
-};
+use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::{Container, Text, Tree};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// The bytes of JSON that are parsed while one entry is added to a page, roughly.
 const BYTES_PER_ENTRY: usize = 64;
@@ -41,17 +36,25 @@ pub(crate) struct WantedPages {
 /// A page of a list. Its numbers count only the entries that the user may read.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PageRequest {
-    /// The keys of the entry before the page.
-    pub(crate) after: Option<Vec<Text>>,
+    pub(crate) after: Option<PageStart>,
     pub(crate) offset: usize,
     pub(crate) limit: usize,
+}
+
+/// The entry before a page.
+#[derive(Debug, Clone)]
+pub(crate) enum PageStart {
+    /// Its canonical keys.
+    Keys(Vec<Text>),
+    /// Its place in the words of the provider. That can tell of entries that the user may not read.
+    Cursor(String),
 }
 
 /// The end of a page that came from an ordered provider.
 #[derive(Debug, Clone)]
 pub(crate) struct PageEnd {
-    /// The keys of its last entry, if more entries follow. The user may read this entry.
-    pub(crate) next_after: Option<Vec<Text>>,
+    /// Its last entry, if more entries follow. The user may read this entry.
+    pub(crate) next_after: Option<PageStart>,
     /// The number of entries in the whole list, if this read has seen all of them.
     pub(crate) count: Option<usize>,
 }
@@ -64,27 +67,13 @@ pub(crate) struct PageReader<'a> {
     pub(crate) rights: Option<&'a Arc<Rights>>,
 }
 
-/// One instance of a list with its ordered provider.
+/// A list with its ordered provider.
 struct PagedList {
     provider: Arc<Provider>,
     keys: KeyValues,
-    parent: InstancePath,
+    /// `None` if the read names no single instance. It then needs the beginning of each.
+    parent: Option<InstancePath>,
     request: PageRequest,
-}
-
-/// A page while its pieces arrive.
-struct GrowingPage {
-    request: PageRequest,
-    rights: Option<Arc<Rights>>,
-    entries: ListEntries,
-    marks: DeviceMarks,
-    loss: Option<String>,
-    bytes: usize,
-    /// The number of readable entries so far, with those before the offset.
-    seen: usize,
-    /// The keys of the last of `entries`.
-    last: Option<Vec<Text>>,
-    has_more: bool,
 }
 
 impl Device {
@@ -103,7 +92,7 @@ impl Device {
         wanted: &WantedPages,
     ) -> GatheredState {
         let schema = &*self.worker.schema;
-        let lists = self.paged_lists(demand, &is_wanted, wanted);
+        let lists = self.paged_lists(reader, demand, &is_wanted, wanted);
         let is_other = |provider: &Provider| {
             !lists.iter().any(|list| std::ptr::eq(Arc::as_ptr(&list.provider), provider))
         };
@@ -112,10 +101,12 @@ impl Device {
         // Entries from another source have no place in the order of a provider.
         let is_shared = |list: &PagedList| {
             let has_entries = |report: &DeviceReport| {
-                entries_at(schema, report.root.as_ref(), &list.parent, list.node()).is_some()
+                let root = report.root.as_ref();
+                let mut parent = list.parent.iter();
+                parent.any(|parent| entries_at(schema, root, parent, list.node()).is_some())
             };
             state.reports.iter().any(has_entries)
-                || lists.iter().filter(|other| other.node() == list.node()).count() > 1
+                || lists.iter().filter(|other| other.overlaps(list)).count() > 1
         };
         let reads = lists.iter().map(|list| list.read(&self.worker, reader, is_shared(list)));
         let reads = Vec::from_iter(reads);
@@ -131,9 +122,10 @@ impl Device {
         state
     }
 
-    /// Returns the lists with ordered providers of which `demand` needs exactly one instance.
+    /// Returns the lists with ordered providers of which `demand` needs only a part.
     fn paged_lists(
         &self,
+        reader: PageReader<'_>,
         demand: &Demand,
         is_wanted: impl Fn(NodeId) -> bool,
         wanted: &WantedPages,
@@ -153,8 +145,13 @@ impl Device {
             }
 
             let keys = keys_for(schema, &provider.offer.path, demand)?;
-            let parent = parent_instance(schema, node, &keys)?;
-            Some(PagedList { provider: Arc::clone(provider), keys, parent, request })
+            let parent = parent_instance(schema, node, &keys);
+
+            // Without an instance, the agent cannot ask for more entries in place of hidden ones.
+            let is_target = wanted.target.as_ref().is_some_and(|(target, _)| *target == node);
+            let reads_all = reader.rights.is_none_or(|it| it.may_read_all_of(node) == Some(true));
+            let is_paged = parent.is_some() || !is_target && reads_all;
+            is_paged.then(|| PagedList { provider: Arc::clone(provider), keys, parent, request })
         };
 
         let providers = &lock(&self.table).providers;
@@ -167,6 +164,12 @@ impl PagedList {
         self.provider.offer.path.node
     }
 
+    /// Returns whether both could have entries in the same instance.
+    fn overlaps(&self, other: &Self) -> bool {
+        let parents = self.parent.as_ref().zip(other.parent.as_ref());
+        self.node() == other.node() && parents.is_none_or(|(own, other)| own == other)
+    }
+
     /// Returns the page with its end, or the whole list if it has other sources too.
     async fn read(
         &self,
@@ -174,15 +177,19 @@ impl PagedList {
         reader: PageReader<'_>,
         is_shared: bool,
     ) -> Result<(ProvidedState, Option<PageEnd>), FailedProvider> {
-        if !is_shared {
-            let page = self.page(worker, reader).await?;
-            return self.finish(worker, page);
-        }
+        let part = match &self.parent {
+            Some(parent) if !is_shared => {
+                let page = self.page(worker, reader, parent).await?;
+                return self.finish(worker, parent, page);
+            }
+            Some(_) => ListPart::Whole,
+            None => ListPart::Beginnings(self.request.limit),
+        };
 
-        let question = ProviderQuestion { keys: self.keys.clone(), piece: None };
+        let question = ProviderQuestion { keys: self.keys.clone(), part };
         match self.provider.read(Arc::clone(reader.user), question).await {
             Ok(whole) => Ok((whole, None)),
-            Err(failed) if failed.is_too_large => {
+            Err(failed) if failed.is_too_large && self.parent.is_some() => {
                 let error = ReadError::TooLong("a list with several sources has no pages");
                 Err(FailedProvider { reason: error.to_string(), ..failed })
             }
@@ -190,42 +197,116 @@ impl PagedList {
         }
     }
 
-    /// Asks for pieces until the page is full and a further readable entry is known, or the list ends.
+    /// Reads the page. Canonical keys mean nothing to a provider that spells them otherwise, so their
+    /// entry must then be sought from the beginning.
     async fn page(
         &self,
         worker: &StateWorker,
         reader: PageReader<'_>,
+        parent: &InstancePath,
+    ) -> Result<GrowingPage, FailedProvider> {
+        let (schema, list) = (&*worker.schema, self.node());
+        let mut page = GrowingPage::new(self.request.clone(), reader.rights.cloned());
+        let after = match &self.request.after {
+            None => None,
+            Some(PageStart::Cursor(json)) => {
+                Some(EntryCursor { json: json.clone(), is_plain: false })
+            }
+            Some(PageStart::Keys(values)) => {
+                if !self.has_own_cursors() {
+                    let after = Some(EntryCursor::of_keys(schema, list, values));
+                    let plain = GrowingPage::new(self.request.clone(), reader.rights.cloned());
+                    let result = self.fill(worker, reader, (parent, after), plain).await;
+                    if result.as_ref().is_ok_and(|page| page.seen == 0) {
+                        self.learn_spelling(worker, reader, parent).await?;
+                    }
+                    if !self.has_own_cursors() {
+                        return result;
+                    }
+                }
+
+                page.sought = Some(schema.list_key(list, values));
+                None
+            }
+        };
+        self.fill(worker, reader, (parent, after), page).await
+    }
+
+    /// Reads the beginning of the list, if the provider has sent no entry yet. An empty page could
+    /// otherwise be the answer to keys that it does not understand.
+    async fn learn_spelling(
+        &self,
+        worker: &StateWorker,
+        reader: PageReader<'_>,
+        parent: &InstancePath,
+    ) -> Result<(), FailedProvider> {
+        if !self.provider.has_sent_entries.load(Ordering::Relaxed) {
+            let request =
+                PageRequest { limit: PROVIDER_PIECE_ENTRIES_MAX - 1, ..PageRequest::default() };
+            self.fill(worker, reader, (parent, None), GrowingPage::new(request, None)).await?;
+        }
+        Ok(())
+    }
+
+    fn has_own_cursors(&self) -> bool {
+        self.provider.has_own_cursors.load(Ordering::Relaxed)
+    }
+
+    /// Asks for pieces until the page is full and a further readable entry is known, or the list ends.
+    async fn fill(
+        &self,
+        worker: &StateWorker,
+        reader: PageReader<'_>,
+        (parent, mut after): (&InstancePath, Option<EntryCursor>),
+        mut page: GrowingPage,
     ) -> Result<GrowingPage, FailedProvider> {
         let provider = &self.provider;
-        let mut page = GrowingPage::new(worker, self.request.clone(), reader.rights.cloned());
-        let mut after = self.request.after.clone();
-        let mut cursors = BTreeSet::from([after.clone()]);
+        let mut cursors = BTreeSet::from_iter(after.iter().map(|it| it.json.clone()));
         let mut received = 0;
+        let mut limit_min = 0;
 
         for _ in 0..PROVIDER_PIECES_MAX {
-            let limit = page.next_limit(received);
-            let piece = ListPiece { list: self.node(), parent: self.parent.clone(), after, limit };
-            let question = ProviderQuestion { keys: self.keys.clone(), piece: Some(piece.clone()) };
+            let limit = page.next_limit(received).max(limit_min);
+            let piece = ListPiece { list: self.node(), parent: parent.clone(), after, limit };
+            let part = ListPart::Piece(piece.clone());
+            let question = ProviderQuestion { keys: self.keys.clone(), part };
             let state = provider.read(Arc::clone(reader.user), question).await?;
 
-            let extent = state.extent.clone();
-            let is_stuck = extent.last.is_none() || !cursors.insert(extent.last.clone());
+            if state.extent.may_be_cut(limit) {
+                if limit == PROVIDER_PIECE_ENTRIES_MAX {
+                    return Err(provider.failure(&ReadError::OtherInstances));
+                }
+                (after, limit_min) = (piece.after, PROVIDER_PIECE_ENTRIES_MAX);
+                continue;
+            }
+
+            let (count, last) = (state.extent.count, state.extent.last.clone());
+            provider.has_sent_entries.fetch_or(count > 0, Ordering::Relaxed);
+            if state.extent.cursors.values().any(|cursor| !cursor.is_plain) {
+                provider.has_own_cursors.store(true, Ordering::Relaxed);
+            }
+            let is_stuck = last.as_ref().is_none_or(|last| !cursors.insert(last.json.clone()));
+
             let seed = worker.seed;
             let add = move |schema: &Schema| {
                 let tree = Tree { root: state.report.root.clone(), seed };
-                page.add(schema, &piece, tree).map(|()| page.with_notes(&piece, state))
+                page.add(schema, &piece, tree, &state.extent)?;
+                Ok(page.with_notes(&piece, state))
             };
-            let added = worker.run(reader.user, extent.count * BYTES_PER_ENTRY, add).await;
+            let added = worker.run(reader.user, count * BYTES_PER_ENTRY, add).await;
             page = added.map_err(|error| provider.failure(&error))?;
 
-            if page.has_more || extent.count < limit {
-                return Ok(page);
+            if page.has_more || count < limit {
+                return match page.sought {
+                    Some(_) => Err(provider.error(&ReadError::NoSuchEntry)),
+                    None => Ok(page),
+                };
             }
             if is_stuck {
                 return Err(provider.failure(&ReadError::Stuck));
             }
-            received += extent.count;
-            after = extent.last;
+            received += count;
+            after = last;
         }
         Err(provider.failure(&ReadError::TooManyPieces))
     }
@@ -233,117 +314,28 @@ impl PagedList {
     fn finish(
         &self,
         worker: &StateWorker,
+        parent: &InstancePath,
         page: GrowingPage,
     ) -> Result<(ProvidedState, Option<PageEnd>), FailedProvider> {
         let GrowingPage { request, entries, marks, loss, seen, last, has_more, .. } = page;
         let mut root = Container::default();
-        if !entries.is_empty() {
-            let list = Child::List(entries);
-            root = rooted(&worker.schema, worker.seed, &self.parent.0, self.node(), list);
+        if let Some(list) = entries {
+            root = rooted(&worker.schema, worker.seed, &parent.0, self.node(), list);
         } else if let Some(reason) = loss {
             return Err(self.provider.failure(&ReadError::Invalid(reason)));
         }
 
+        let start_after = |(selector, cursor): (Selector, EntryCursor)| match selector {
+            Selector::Keys(values) if !self.has_own_cursors() => PageStart::Keys(values),
+            _ => PageStart::Cursor(cursor.json),
+        };
         let end = PageEnd {
-            next_after: last.filter(|_| has_more),
+            next_after: last.filter(|_| has_more).map(start_after),
             count: (!has_more && request.after.is_none()).then_some(seen),
         };
         let report = DeviceReport { root, marks, nodes: vec![self.node()] };
         Ok((ProvidedState { report, loss, extent: PieceExtent::default() }, Some(end)))
     }
-}
-
-impl GrowingPage {
-    fn new(worker: &StateWorker, request: PageRequest, rights: Option<Arc<Rights>>) -> Self {
-        Self {
-            request,
-            rights,
-            entries: Entries::new(OrderedBy::User, worker.seed),
-            marks: DeviceMarks::default(),
-            loss: None,
-            bytes: 0,
-            seen: 0,
-            last: None,
-            has_more: false,
-        }
-    }
-
-    /// Returns the size of the next piece, after the provider has sent so many entries.
-    fn next_limit(&self, received: usize) -> usize {
-        // Some entries were hidden or invalid, and many more may be.
-        if received > self.seen {
-            return PROVIDER_PIECE_ENTRIES_MAX;
-        }
-
-        // One more entry shows whether there is a next page.
-        let needed = self.request.offset.saturating_add(self.request.limit).saturating_add(1);
-        needed.saturating_sub(self.seen).min(PROVIDER_PIECE_ENTRIES_MAX)
-    }
-
-    /// Adds the readable entries of the answer to `piece`.
-    fn add(&mut self, schema: &Schema, piece: &ListPiece, mut tree: Tree) -> Result<(), ReadError> {
-        if let Some(after) = &piece.after
-            && let Some(sent) = entries_at(schema, tree.root.as_ref(), &piece.parent, piece.list)
-            && sent.get(&schema.list_key(piece.list, after)).is_some()
-        {
-            return Err(ReadError::Stuck);
-        }
-
-        if let Some(rights) = &self.rights {
-            let readable = Readable::new(rights, &tree, None, &Steps::only(u64::MAX));
-            tree = readable.map(|readable| readable.tree).unwrap_or_default();
-        }
-        let readable = entries_at(schema, tree.root.as_ref(), &piece.parent, piece.list);
-        let Some(readable) = readable else { return Ok(()) };
-
-        let mut last = None;
-        for (key, entry) in readable.iter() {
-            if self.entries.get(key).is_some() {
-                return Err(ReadError::Stuck);
-            }
-            if self.entries.len() == self.request.limit {
-                self.has_more = true;
-                break;
-            }
-
-            self.seen += 1;
-            if self.seen > self.request.offset {
-                self.bytes += size(ChildRef::Container(entry));
-                self.entries.insert(key.clone(), entry.to_owned());
-                last = Some(entry);
-            }
-        }
-
-        if let Some(Selector::Keys(keys)) = last.map(|entry| schema.selector_of(piece.list, entry))
-        {
-            self.last = Some(keys);
-        }
-        if self.bytes > memory::shares().state() {
-            return Err(ReadError::TooLong(ReadError::SMALLER_PAGES));
-        }
-        Ok(())
-    }
-
-    /// Adds the fault of an answer, and the marks of those of its entries that are in the page.
-    fn with_notes(mut self, piece: &ListPiece, state: ProvidedState) -> Self {
-        for (path, mark) in &state.report.marks {
-            let key = path.0.get(piece.parent.0.len()).and_then(|(_, key)| key.as_ref());
-            if key.is_some_and(|key| self.entries.get(key).is_some()) {
-                self.marks.insert(path.clone(), *mark);
-            }
-        }
-        self.loss = self.loss.or(state.loss);
-        self
-    }
-}
-
-fn entries_at<'a>(
-    schema: &Schema,
-    root: ContainerRef<'a>,
-    parent: &InstancePath,
-    list: NodeId,
-) -> Option<ListRef<'a>> {
-    content_at(schema, root, &parent.0)?.list(list)
 }
 
 /// Returns the instance above `list`, if `keys` has all keys on the way to it.

@@ -44,6 +44,10 @@ pub(super) struct Provider {
     /// The reads that the application may have open. The users take turns.
     turns: FairQueue,
     is_gone: AtomicBool,
+    /// True once a piece has had entries.
+    pub(super) has_sent_entries: AtomicBool,
+    /// True once it has sent a cursor, or a key in another form than the canonical one.
+    pub(super) has_own_cursors: AtomicBool,
     open: Mutex<BTreeMap<ProviderQuestion, Weak<SharedAnswer>>>,
     cache: Mutex<Option<CachedAnswer>>,
     log: Mutex<RareLine>,
@@ -53,8 +57,16 @@ pub(super) struct Provider {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ProviderQuestion {
     pub(super) keys: KeyValues,
-    /// `None` stands for all entries with these keys.
-    pub(super) piece: Option<ListPiece>,
+    pub(super) part: ListPart,
+}
+
+/// The entries with those keys that are wanted.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ListPart {
+    Whole,
+    Piece(ListPiece),
+    /// So many entries of each instance of the list are enough.
+    Beginnings(usize),
 }
 
 /// The last answer of a provider with `cache-ms`. Pieces are not cached.
@@ -80,6 +92,12 @@ pub(super) enum ReadError {
     TooLong(&'static str),
     #[error("it is ordered, but has not continued after the entry in `after`")]
     Stuck,
+    #[error(
+        "the entry in `after` no longer exists: begin with the first page, and follow the links"
+    )]
+    NoSuchEntry,
+    #[error("other instances of its list have filled its answer: it must heed `keys`")]
+    OtherInstances,
     #[error("the page is not complete after {PROVIDER_PIECES_MAX} reads")]
     TooManyPieces,
     /// The application has answered with this error.
@@ -104,6 +122,8 @@ impl Provider {
             worker,
             turns,
             is_gone: AtomicBool::new(false),
+            has_sent_entries: AtomicBool::new(false),
+            has_own_cursors: AtomicBool::new(false),
             open: Mutex::default(),
             cache: Mutex::default(),
             log: Mutex::new(RareLine::up_to(PROVIDER_FAILURES_LOGGED)),
@@ -168,12 +188,16 @@ impl Provider {
 
     /// Logs an error, and returns it in the form for a reply.
     pub(super) fn failure(&self, error: &ReadError) -> FailedProvider {
-        let reason = error.to_string();
-        self.note_failure(&reason);
+        self.note_failure(&error.to_string());
+        self.error(error)
+    }
+
+    /// Returns an error in the form for a reply.
+    pub(super) fn error(&self, error: &ReadError) -> FailedProvider {
         FailedProvider {
             path: self.offer.path.clone(),
             application: self.link.name().to_owned(),
-            reason,
+            reason: error.to_string(),
             is_too_large: matches!(error, ReadError::TooLong(_)),
         }
     }
@@ -181,13 +205,13 @@ impl Provider {
     /// Returns how to read less than the answer to `question`.
     fn advice(&self, question: &ProviderQuestion) -> &'static str {
         let (schema, node) = (&self.worker.schema, self.offer.path.node);
-        if question.piece.is_some() {
+        if matches!(question.part, ListPart::Piece(_)) {
             ReadError::SMALLER_PAGES
         } else if self.has_pages() {
             "read this list in pages, with `?limit=1000` in RESTCONF or as a table at the command \
              line, and name one entry of each list above it"
-        } else if schema.keys(node).is_empty() || schema.node(node).config {
-            "only a state list with keys and an `ordered` provider of its own can be read in pages"
+        } else if schema.node(node).list().is_none() || schema.node(node).config {
+            "only a state list with an `ordered` provider of its own can be read in pages"
         } else {
             "the application must declare this provider `ordered`, so that it can be read in pages"
         }
@@ -202,7 +226,7 @@ impl Provider {
 
     fn note_failure(&self, reason: &str) {
         let application = self.link.name();
-        let path = &self.offer.path.text;
+        let path = &self.worker.schema.masked_path_text(&self.offer.path.text);
 
         if self.is_connected() {
             self.link.note_error(&format!("could not provide {path}: {reason}"));
@@ -231,7 +255,10 @@ impl Provider {
     }
 
     fn cached(&self, question: &ProviderQuestion) -> Option<ProvidedState> {
-        let ProviderQuestion { keys, piece: None } = question else { return None };
+        let ProviderQuestion { keys, part: ListPart::Whole | ListPart::Beginnings(_) } = question
+        else {
+            return None;
+        };
         let cache = lock(&self.cache);
         let cached = cache.as_ref()?;
 
@@ -282,7 +309,7 @@ impl Provider {
         }
 
         let tree = self.ask(question, deadline, turn).await?;
-        if self.offer.cache_ms > 0 && question.piece.is_none() && self.is_connected() {
+        if self.offer.cache_ms > 0 && question.part == ListPart::Whole && self.is_connected() {
             let expires = Instant::now() + Duration::from_millis(self.offer.cache_ms);
             let cached = CachedAnswer { keys: question.keys.clone(), expires, state: tree.clone() };
             let old = lock(&self.cache).replace(cached);
@@ -302,15 +329,18 @@ impl Provider {
         let path = &self.offer.path;
 
         let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis().max(1);
-        let ProviderQuestion { keys, piece } = question;
-        let params = read_parameters(&worker.schema, path, keys, piece.as_ref(), left_ms);
+        let (paging, piece) = match &question.part {
+            ListPart::Whole => (String::new(), None),
+            ListPart::Piece(piece) => (piece.parameters(), Some(piece.clone())),
+            ListPart::Beginnings(limit) => (format!(",\"limit-each\":{limit}"), None),
+        };
+        let params = read_parameters(&worker.schema, path, &question.keys, &paging, left_ms);
         let mut asking = self.link.ask("read", params);
         // A cancelled read keeps its turn until it is answered, so a provider that hangs gets no
         // more of them.
         asking.keep(Arc::clone(turn));
 
-        let mut answer =
-            ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, piece.clone());
+        let mut answer = ProviderAnswer::new(path.node, path.keys.clone(), worker.seed, piece);
         let mut total_bytes = 0;
         let mut is_complete = false;
         while !is_complete {

@@ -20,8 +20,6 @@ pub(crate) const APPLICATION_DEADLINE_MS_MAX: u64 = 60_000;
 pub(crate) const APPLICATION_LINE_BYTES_MAX: usize = 4 << 20;
 /// Bytes of the id of a request of an application.
 pub(crate) const APPLICATION_ID_BYTES_MAX: usize = 256;
-/// Characters that are kept of an error text of an application.
-pub(crate) const APPLICATION_TEXT_CHARS_MAX: usize = 1024;
 /// Requests of one application without a response. Then the agent stops reading from it.
 pub(crate) const APPLICATION_REQUESTS_MAX: usize = 16;
 /// Bytes from which a message to an application is divided.
@@ -121,3 +119,5 @@ pub(crate) const REPORTED_PATHS_BYTES_MAX: usize = 32 << 10;
 pub(crate) const APPLICATIONS_REPORT_PAUSE_MS: u64 = 20;
 /// The revisions of a confirmed commit by which its confirmation is judged. With more, each failure counts.
 pub(crate) const CONFIRMED_REVISIONS_MAX: u64 = 16;
+/// Bytes of the cursor that an ordered provider gives to an entry, as JSON. A link must have room for it.
+pub(crate) const PROVIDER_CURSOR_BYTES_MAX: usize = 512;

@@ -31,3 +31,6 @@ pub(crate) const MONITOR_REQUEST_BYTES_MAX: usize = 8 << 10;
 pub(crate) const MONITOR_ALIVE_MS: u64 = 10_000;
 /// Bytes of the logo of a product.
 pub(crate) const LOGO_BYTES_MAX: usize = 256 << 10;
+/// Bytes of a header field with a warning, after its encoding. nginx has 4 KiB for all fields of a reply,
+/// and gRPC clients 8 KiB.
+pub(crate) const WARNING_FIELD_BYTES_MAX: usize = 1024;

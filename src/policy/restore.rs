@@ -11,7 +11,7 @@ use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::Stopped;
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
-use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
+use quorate_model::datastore::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue};
 use quorate_model::management::changes::{ChangeKind, TreeChange, changes};
 use quorate_model::management::editing::edit_between;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
@@ -22,7 +22,7 @@ use quorate_model::nacm::readable::Readable;
 use quorate_model::nacm::rights::{Rights, UserClass};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, Schema};
-use quorate_model::yang::tree::Tree;
+use quorate_model::yang::tree::{KeyPath, Tree};
 use std::sync::Arc;
 
 /// The facts about one replacement.
@@ -44,6 +44,28 @@ pub(crate) struct Restore {
 pub(crate) fn replaces(edit: &Edit) -> bool {
     edit.default_operation == DefaultOperation::Replace
         || edit.nodes.iter().any(|top| top.operation == EditOperation::Replace)
+}
+
+/// Returns the outermost containers and entries that an edit replaces.
+pub(crate) fn replaced_paths(edit: &Edit) -> Vec<KeyPath> {
+    let mut paths = Vec::new();
+    add_replaced(&edit.nodes, &KeyPath::default(), &mut paths);
+    paths
+}
+
+/// The recursion is as deep as the schema.
+fn add_replaced(edits: &[EditNode], parent: &KeyPath, paths: &mut Vec<KeyPath>) {
+    let has_children =
+        |edit: &&EditNode| matches!(edit.value, EditValue::Container(_) | EditValue::Entry(_));
+
+    for edit in edits.iter().filter(has_children) {
+        let path = parent.child(edit.node, edit.key());
+        if edit.operation == EditOperation::Replace {
+            paths.push(path);
+        } else {
+            add_replaced(edit.opened().children(), &path, paths);
+        }
+    }
 }
 
 impl Restore {

@@ -78,6 +78,13 @@ impl AlarmState {
     }
 }
 
+impl SessionService {
+    /// Returns the applications of this node as its alarms may show them.
+    pub(super) fn masked_applications(&self) -> Vec<ApplicationState> {
+        self.applications.shown_masked(&self.server.schema)
+    }
+}
+
 /// Returns the task that checks the alarms until the shutdown signal.
 pub(super) fn report_alarms(
     sessions: SessionService,
@@ -102,7 +109,7 @@ async fn tell_operators(sessions: &SessionService) {
         await_next_check(sessions).await;
 
         let cluster = sessions.cluster();
-        let present = sessions.alarms.present(&cluster, &sessions.applications.shown());
+        let present = sessions.alarms.present(&cluster, &sessions.masked_applications());
         let changes = lock(&sessions.alarms.tracker).observe(now(), cluster.phase, present);
 
         for (change, dated) in changes {
@@ -146,7 +153,7 @@ fn report_for_members(sessions: &SessionService) -> Option<Vec<ReportedAlarm>> {
         return None;
     }
 
-    let present = sessions.alarms.present(&cluster, &sessions.applications.shown());
+    let present = sessions.alarms.present(&cluster, &sessions.masked_applications());
     Some(lock(&sessions.alarms.tracker).report(now(), present))
 }
 

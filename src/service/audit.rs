@@ -11,13 +11,14 @@ use quorate_model::base::models::OnLoss;
 use quorate_model::datastore::layout::DataClass;
 use quorate_model::management::app_tag::ErrorClass;
 use quorate_model::management::audit::trace::TraceText;
-use quorate_model::management::audit::{AUDIT, MASK, TRACE, beginning, masked_path};
+use quorate_model::management::audit::{AUDIT, TRACE, beginning, masked_path};
 use quorate_model::management::call::Call;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::read::Read;
 use quorate_model::management::request::{
     ClusterRequest, ConfigSource, Datastore, Request, TransactionKind, UrlRequest,
 };
+use quorate_model::yang::secrets::MASK;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 

@@ -68,6 +68,8 @@ impl ClientSession {
         if may_have_clear_text || !self.service.password_rules().login_leafs(edit).is_empty() {
             *edit = Box::pin(self.with_hashes(std::mem::take(edit), checks)).await?;
         }
+
+        self.note_sent_secrets(edit).await;
         Ok(request)
     }
 

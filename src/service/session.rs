@@ -16,6 +16,7 @@ use quorate_model::management::error::{RequestError, not_ready};
 use quorate_model::management::view::Counters;
 use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::schema::Schema;
+use quorate_model::yang::secrets::values::SecretValues;
 use quorate_model::yang::tree::Seed;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -66,6 +67,8 @@ pub(crate) struct ClientSession {
     pub(super) progress: Mutex<Weak<Progress>>,
     /// The copies that the open request holds for its reply.
     pub(super) copies: Mutex<Option<Arc<CountedCopies>>>,
+    /// The secrets in the edits of this client.
+    pub(super) sent_secrets: Mutex<SecretValues>,
     counters: Arc<Counters>,
     stage: watch::Sender<Stage>,
 }
@@ -97,6 +100,7 @@ impl ClientSession {
             stale_reads: AtomicU32::new(0),
             access_watch: Mutex::default(),
             unwritten: Mutex::default(),
+            sent_secrets: Mutex::default(),
             progress: Mutex::default(),
             copies: Mutex::default(),
             counters: Arc::default(),

@@ -63,7 +63,7 @@ impl SessionService {
     async fn metrics_of_agent(&self, within: Duration) -> MetricsPage {
         self.agent.renew_view(within).await;
         let view = self.agent.view();
-        let alarms = self.alarms.dated(&view.cluster, &self.applications.shown());
+        let alarms = self.alarms.dated(&view.cluster, &self.masked_applications());
 
         let mut page = MetricsPage::default();
         add_state(&mut page, &view, &self.server, &self.web_requests, &alarms);

@@ -23,6 +23,8 @@ from bench_rows import TASK_TIMEOUT_S, Failed, Rows, free_port
 PAGES_ENTRIES = [1_000_000]
 PROVIDER = "/rib:ribs/rib[name='main']/route"
 LIST = "/restconf/data/rib:ribs/rib=main/route"
+KEYLESS_PROVIDER = "/rib:ribs/rib[name='main']/path"
+KEYLESS_LIST = "/restconf/data/rib:ribs/rib=main/path"
 FIRST_ADDRESS = 10 << 24
 FIRST_PAGE_MS, GROWTH_MIB = 50, 16
 
@@ -30,6 +32,10 @@ FIRST_PAGE_MS, GROWTH_MIB = 50, 16
 def route(number: int) -> dict[str, str | int]:
     address = socket.inet_ntoa((FIRST_ADDRESS + number).to_bytes(4))
     return {"prefix": f"{address}/32", "distance": 20, "next-hop": "192.0.2.1", "metric": number}
+
+
+def keyless_route(number: int) -> dict[str, str | int]:
+    return {"@cursor": number, "number": number, "note": route(number)["prefix"]}
 
 
 def provide(connection: socket.socket, entries: int) -> None:
@@ -40,10 +46,14 @@ def provide(connection: socket.socket, entries: int) -> None:
             continue
 
         read, start = message["params"], 0
-        if "after" in read:
+        if "@cursor" in read.get("after", {}):
+            start = read["after"]["@cursor"] + 1
+        elif "after" in read:
             address = socket.inet_aton(read["after"]["prefix"].partition("/")[0])
             start = int.from_bytes(address) - FIRST_ADDRESS + 1
-        data = [route(number) for number in range(start, min(start + read["limit"], entries))]
+
+        entry = route if read["path"].endswith("route") else keyless_route
+        data = [entry(number) for number in range(start, min(start + read["limit"], entries))]
         send(connection, {"id": message["id"], "result": {"data": data}})
 
 
@@ -101,8 +111,8 @@ class PagesBench(Rows):
             try:
                 agent.start()
                 connection.connect(str(agent.applications))
-                offer = {"path": PROVIDER, "ordered": True}
-                offers = {"protocol": 1, "application": "routes", "providers": [offer]}
+                lists = [{"path": path, "ordered": True} for path in (PROVIDER, KEYLESS_PROVIDER)]
+                offers = {"protocol": 1, "application": "routes", "providers": lists}
                 send(connection, {"id": 1, "method": "attach", "params": offers})
                 if b'"result"' not in (answer := connection.recv(1 << 16)):
                     raise Failed(f"attach: {answer!r}")
@@ -114,7 +124,9 @@ class PagesBench(Rows):
                 pathlib.Path(f"/proc/{agent.process.pid}/clear_refs").write_text("5")
                 before = agent.memory("VmHWM")
 
-                self.first_page(agent, entries)
+                self.first_page(agent, entries, f"{LIST}?limit=100", "100 routes")
+                self.first_page(agent, entries, f"{LIST}?limit=10", "10 routes")
+                self.first_page(agent, entries, f"{KEYLESS_LIST}?limit=10", "10 without keys")
                 for name, count_all in (("RESTCONF", count_pages), ("a table", count_rows)):
                     began = time.monotonic()
                     if (count := count_all(agent)) != entries:
@@ -126,14 +138,14 @@ class PagesBench(Rows):
             finally:
                 agent.stop(signal.SIGKILL)
 
-    def first_page(self, agent: RoutingAgent, entries: int) -> None:
+    def first_page(self, agent: RoutingAgent, entries: int, url: str, size: str) -> None:
         times_ms = []
         for _ in range(self.options.reps):
             began = time.perf_counter()
-            agent.get(f"{LIST}?limit=100")
+            agent.get(url)
             times_ms.append(1e3 * (time.perf_counter() - began))
 
-        what, note = "the first page of 100 routes, p50", f"the very first: {times_ms[0]:.1f} ms"
+        what, note = f"the first page of {size}, p50", f"the very first: {times_ms[0]:.1f} ms"
         self.row(entries, what, statistics.median(times_ms), "ms", FIRST_PAGE_MS, note=note)
 
 

@@ -14,6 +14,7 @@ use quorate_model::management::alarms::{
     APPLICATION_AWAITED, APPLICATION_MISSING, APPLICATION_ON_TRIAL, UNATTENDED,
 };
 use quorate_model::management::successor::{DeviceGap, DeviceLacks, Lack, Shortfall, compare};
+use quorate_model::yang::secrets::MASK;
 use serde_json::json;
 use std::time::Duration;
 
@@ -174,9 +175,13 @@ fn is_behind(status: &ClusterStatus, application: &ApplicationStatus, own: &Clus
 }
 
 fn unapplied_path(row: &UnappliedStatus) -> Option<UnappliedPath> {
+    // A path with a masked key can stand for other entries on each member.
+    let path = row.get("path")?.clone();
+    let change = if path.contains(MASK) { "unknown" } else { row.get("change")? };
+
     Some(UnappliedPath {
-        path: row.get("path")?.clone(),
-        change: serde_json::from_value(json!(row.get("change")?)).ok()?,
+        path,
+        change: serde_json::from_value(json!(change)).ok()?,
         cause: serde_json::from_value(json!(row.get("cause")?)).ok()?,
         revision: Revision::default(),
         reason: row.get("reason").cloned(),

@@ -23,6 +23,7 @@ use quorate_model::base::ids::{LogIndex, Term};
 use quorate_model::base::time::{Now, Timestamp, WallTime};
 use quorate_model::management::error::RequestError;
 use quorate_model::yang::schema::Schema;
+use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::tree::Tree;
 use quorate_model::yang::validate::Index;
 use std::collections::{BTreeMap, VecDeque};
@@ -185,12 +186,23 @@ impl Context {
         self.effects.fatal.get_or_insert(why);
     }
 
-    /// Returns the first of these errors as a text for people, with its path.
-    pub(super) fn first_error(&self, errors: &[RequestError]) -> String {
+    /// Returns the first of these errors as a text for people, with its path. The text of a veto loses
+    /// the secrets of running, and those in the `changed` data.
+    pub(super) fn first_error(&self, errors: &[RequestError], changed: &[&Tree]) -> String {
         let Some(first) = errors.first() else { return String::new() };
-        let path = first.path.as_ref();
-        let path = path.map(|path| quorate_model::yang::path_text::print(&self.schema, path));
-        path.map_or_else(|| first.message.clone(), |path| format!("{path}: {}", first.message))
+
+        let mut message = first.message.clone();
+        if first.vetoed_by().is_some() {
+            let running = self.state.running.view(self.own_name());
+            let trees = changed.iter().copied().chain([&running]);
+            let data = Vec::from_iter(trees.map(|tree| tree.root.as_ref()));
+            message = self.schema.without_secrets_of(&data, &message);
+        }
+
+        match &first.path {
+            Some(path) => format!("{}: {message}", self.schema.masked_path(path, Secrecy::Message)),
+            None => message,
+        }
     }
 
     /// Returns the `generation` of the pending confirmed commit, and the milliseconds since this

@@ -6,6 +6,7 @@ use crate::service::product::{Logo, Product};
 use anyhow::{Context, anyhow, bail, ensure};
 use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_protocols::shell::own_commands::OwnCommands;
 use serde::Deserialize;
 use std::fs::File;
@@ -101,7 +102,7 @@ fn single_leaf(schema: &Schema, path: &str) -> anyhow::Result<NodeId> {
         "it is no leaf of the configuration"
     );
     ensure!(schema.ancestors(id).all(|it| schema.node(it).elements().is_none()), "it is in a list");
-    ensure!(!schema.is_shown_on_request(id), "it is a secret");
+    ensure!(!schema.is_secret(id, Secrecy::Screen), "it is a secret");
     Ok(id)
 }
 

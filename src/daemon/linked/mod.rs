@@ -3,11 +3,10 @@
 
 pub(super) mod server;
 
-use crate::limits::{
-    APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX, APPLICATION_TEXT_CHARS_MAX,
-};
+use crate::limits::{APPLICATION_LINE_BYTES_MAX, APPLICATION_REQUESTS_MAX};
 use anyhow::Context;
 use quorate_client::{LinkedAgent, limits};
+use quorate_model::base::limits::REASON_CHARS_MAX;
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -18,7 +17,7 @@ pub use quorate_client::Application;
 // The library does not depend on the agent, and so repeats these limits.
 const _: () = {
     assert!(limits::LINE_BYTES_MAX == APPLICATION_LINE_BYTES_MAX);
-    assert!(limits::ERROR_CHARS_MAX == APPLICATION_TEXT_CHARS_MAX);
+    assert!(limits::ERROR_CHARS_MAX == REASON_CHARS_MAX);
     assert!(limits::OPEN_REQUESTS_MAX < APPLICATION_REQUESTS_MAX);
 };
 

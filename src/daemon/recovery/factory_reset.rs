@@ -1,11 +1,10 @@
 //! Deletes everything that an agent has stored in its data directory.
 
-use super::next_start;
+use super::{next_start, saved_files};
 use crate::daemon::configuration::Settings;
 use crate::runtime::disk::RealDisk;
 use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::storage::{Disk, Reserve};
-use std::path::Path;
 
 /// The beginnings of the names of the agent's files. Other files are not ours to delete.
 const OWN_FILES: &[&str] = &[
@@ -54,12 +53,13 @@ const OWN_FILES: &[&str] = &[
 ///
 /// # Errors
 /// If the directory is in use, or if the disk fails.
-pub(crate) fn reset(directory: &Path) -> anyhow::Result<Vec<String>> {
+pub(crate) fn reset(settings: &Settings) -> anyhow::Result<Vec<String>> {
+    let directory = &settings.data_dir;
     let disk = RealDisk::open(directory)?;
     Reserve::release(&disk)?;
     next_start::write(&disk, &NextStart::FactoryReset)?;
     super::takeover::give_to_owner(directory)?;
-    erase(&disk)
+    erase(&disk, settings)
 }
 
 /// Deletes the data if an earlier process has promised that.
@@ -71,13 +71,22 @@ pub(in crate::daemon) fn complete(settings: &Settings) -> anyhow::Result<()> {
     // The key need not fit the data: a reset is the way out after its loss.
     let disk = RealDisk::open(directory)?.with_cipher(settings.storage_keys.cipher()?.clone());
     if next_start::read(&disk)? == Some(NextStart::FactoryReset) {
-        let left = erase(&disk)?.join(" ");
+        let left = erase(&disk, settings)?.join(" ");
         tracing::warn!(left, "factory reset: deleted all files of the agent in the data directory");
+        if let Some(advice) =
+            saved_files::warning(directory, settings.datastores.url_dir.as_deref())
+        {
+            tracing::warn!(advice, "factory reset: kept the files in url-dir");
+        }
     }
     Ok(())
 }
 
-fn erase(disk: &dyn Disk) -> anyhow::Result<Vec<String>> {
+fn erase(disk: &dyn Disk, settings: &Settings) -> anyhow::Result<Vec<String>> {
+    if let Some(url_dir) = &settings.datastores.url_dir {
+        saved_files::erase(&settings.data_dir, url_dir)?;
+    }
+
     for file in disk.list()?.iter().filter(|file| is_own(file)) {
         disk.remove(file)?;
     }

@@ -5,5 +5,6 @@ pub(super) mod diverged;
 pub(crate) mod factory_reset;
 pub(super) mod next_start;
 pub(super) mod rejoin;
+pub(crate) mod saved_files;
 pub(crate) mod takeover;
 pub(crate) mod verify;

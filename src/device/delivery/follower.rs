@@ -2,6 +2,7 @@
 
 use super::enrolment::Enrolment;
 use super::history::RunningHistory;
+use super::masking::ReasonMask;
 use super::requests::{ChangeSubject, RequestSender, SentChange};
 use super::roles::RoleTeller;
 use crate::application::attach::ChangePhase;
@@ -9,6 +10,7 @@ use crate::application::delivery::{
     Action, CommitAnswer, Event, HookRequest, PrintedChange, Reservation,
 };
 use crate::application::message::{self, ApplicationError, ResponsePiece};
+use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Asking, Disconnected};
 use crate::limits::COMMIT_SLOW_MS;
 use quorate_cluster::agent::input::Input;
@@ -159,13 +161,18 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     /// Waits for the answer to a request, and returns it as an event.
     async fn answer_to(&self, request: SentChange) -> Result<Event, Disconnected> {
-        let SentChange { subject, asking, printed } = request;
+        let SentChange { subject, asking, printed, given } = request;
         if let ChangeSubject::Vote(phase, _) = subject {
             let answer = self.unless_standby(response_to(asking).await?);
-            return Ok(self.vote_of(phase, answer, printed).await);
+            return Ok(self.vote_of(phase, answer, printed, given).await);
         }
 
-        let answer = self.unless_standby(self.applying(response_to(asking)).await??);
+        let mut answer = self.unless_standby(self.applying(response_to(asking)).await??);
+        if let ChangeAnswer::Failed(error) = answer {
+            let mask = self.mask();
+            answer = ChangeAnswer::Failed(self.applying(Box::pin(mask.error(given, error))).await?);
+        }
+
         self.resume_votes().await?;
         self.note_outcome(subject, &answer);
         Ok(Event::Answered(match answer {
@@ -175,6 +182,11 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 CommitAnswer::Failed { reason, named }
             }
         }))
+    }
+
+    fn mask(&self) -> ReasonMask<'_> {
+        let RunningHistory { schema, computations, .. } = self.history;
+        ReasonMask { record: &self.enrolment.record, schema, computations }
     }
 
     /// The libraries break a request off when their member becomes standby, which is no failure.
@@ -233,38 +245,41 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         phase: ChangePhase,
         answer: ChangeAnswer,
         printed: Option<PrintedChange>,
+        given: GivenData,
     ) -> Event {
         let (answer, reservation) = match answer {
             ChangeAnswer::Accepted(_, result) if phase == ChangePhase::Amend => {
-                (Box::pin(self.amendment(result)).await, None)
+                (Box::pin(self.amendment(result, given)).await, None)
             }
             ChangeAnswer::Accepted(question, _) => {
                 (HookAnswer::Yes, Some(Reservation { question, printed }))
             }
             ChangeAnswer::NotAsked => (HookAnswer::Yes, None),
-            ChangeAnswer::Failed(error) => (self.refusal(error), None),
+            ChangeAnswer::Failed(error) => (Box::pin(self.refusal(error, given)).await, None),
         };
         Event::Voted { answer, reservation }
     }
 
-    fn refusal(&self, error: ApplicationError) -> HookAnswer {
+    /// The veto keeps its whole reason. If it lost the stored secrets, a writer could test guesses.
+    async fn refusal(&self, error: ApplicationError, given: GivenData) -> HookAnswer {
         let ApplicationError { message: reason, tag, app_tag, path, .. } = error;
         let ignored = tag.as_ref().filter(|it| ErrorTag::of_application(it).as_str() != *it);
         let ignored = ignored.map(|it| format!(" (applications cannot use the tag {it})"));
-        let note = format!("refused a change: {reason}{}", ignored.unwrap_or_default());
+        let masked = self.mask().reason(given, reason.clone()).await;
+        let note = format!("refused a change: {masked}{}", ignored.unwrap_or_default());
         self.enrolment.record.note_error(&note);
 
         let path = path.and_then(|path| path_text::parse(&self.history.schema, &path));
         HookAnswer::Refuses { reason, tag, app_tag, path }
     }
 
-    async fn amendment(&self, result: String) -> HookAnswer {
+    async fn amendment(&self, result: String, given: GivenData) -> HookAnswer {
         match self.amendments.read_amendment(result).await {
             Ok(edit) => edit.map_or(HookAnswer::Yes, HookAnswer::Amend),
             Err(error) => {
                 let reason =
                     format!("its amendment is not valid: {}", message::printable(&error.message));
-                self.enrolment.record.note_error(&reason);
+                self.enrolment.record.note_error(&self.mask().reason(given, reason.clone()).await);
                 HookAnswer::Refuses { reason, tag: None, app_tag: None, path: error.path }
             }
         }

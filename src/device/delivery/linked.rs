@@ -9,6 +9,7 @@ use crate::application::delivery::{
     WholeContent, WholeRequest,
 };
 use crate::application::message::printable;
+use crate::application::reasons::GivenData;
 use crate::limits::PARTICIPANT_STOP_TIMEOUT_S;
 use crate::runtime::clock;
 use quorate_cluster::agent::input::Input;
@@ -205,27 +206,31 @@ impl Worker {
 
     fn apply_whole(&self, WholeRequest { content, is_repair, .. }: WholeRequest) -> Event {
         let WholeContent { revision, tree, is_stale } = content;
-        let configuration = self.configuration(tree, revision);
+        let configuration = self.configuration(tree.clone(), revision);
         let configuration = if is_stale { marked_stale(configuration) } else { configuration };
 
         if is_repair {
             let done = self.guarded("repair", |participant| participant.repair(&configuration));
-            return self.outcome(revision, done);
+            return self.outcome(revision, self.masked(done, &[&tree]));
         }
         let done = self.guarded("start", |participant| participant.try_start(&configuration));
+        let done = self.masked(done, &[&tree]);
         self.log_failure(revision, done.as_ref());
         self.outcome(revision, done)
     }
 
     fn commit(&self, NewRevision { revision, change, .. }: &NewRevision) -> Event {
+        let sides = [&change.before, &change.after];
         let change = self.change(change, *revision);
         let done = self.guarded("commit", |participant| participant.commit(&change));
+        let done = self.masked(done, &sides);
         self.log_failure(*revision, done.as_ref());
         self.outcome(*revision, done)
     }
 
     /// Even a `prepare` that refuses ends with a `commit` or an `abort`, so each vote has a reservation.
     fn vote(&self, phase: ChangePhase, change: &Proposed) -> Event {
+        let sides = [&change.before, &change.after];
         let change = self.change(change, Revision(0));
         let answer = match phase {
             ChangePhase::Amend => self.amendment(self.guarded("rewrite", |it| it.rewrite(&change))),
@@ -234,7 +239,25 @@ impl Worker {
                 yes_or_no(self.guarded("prepare", |it| it.prepare(&change)))
             }
         };
+
+        if let HookAnswer::No(reason) = &answer {
+            self.record.note_error(&format!("refused a change: {}", self.mask(reason, &sides)));
+        }
         Event::Voted { answer, reservation: Some(Reservation::default()) }
+    }
+
+    /// Removes the secrets in the `given` data from the reason of a failure.
+    fn masked(
+        &self,
+        done: Option<Result<(), Alarm>>,
+        given: &[&Tree],
+    ) -> Option<Result<(), Alarm>> {
+        done.map(|result| result.map_err(|Alarm(reason)| Alarm(self.mask(&reason, given))))
+    }
+
+    fn mask(&self, reason: &str, given: &[&Tree]) -> String {
+        let trees = given.iter().copied().cloned().collect();
+        self.record.masked_here(&self.schema, &GivenData { trees, deletions: Vec::new() }, reason)
     }
 
     fn log_failure(&self, revision: Revision, done: Option<&Result<(), Alarm>>) {
@@ -296,8 +319,8 @@ impl Worker {
     }
 
     fn answer(&self, id: CallId, answer: HookAnswer) {
-        if let HookAnswer::No(reason) = &answer {
-            self.record.note_refusal(reason);
+        if let HookAnswer::No(_) = &answer {
+            self.record.update(|shown| shown.refusals += 1);
         }
         // If the agent's thread has stopped, the process is stopping, too.
         drop(self.answers.blocking_send(Input::Participant(id, answer)));

@@ -9,6 +9,7 @@ pub(crate) mod follower;
 pub(crate) mod history;
 pub(crate) mod linked;
 pub(crate) mod mailbox;
+pub(crate) mod masking;
 mod order;
 pub(crate) mod receipts;
 pub(crate) mod record;

@@ -3,6 +3,7 @@
 
 use crate::application::delivery::{Action, Convergence, Delivery, Event, Remark};
 use crate::application::message::printable;
+use crate::application::reasons::QuotedSecrets;
 use crate::runtime::clock;
 use crate::runtime::lock;
 use quorate_model::base::ids::Revision;
@@ -23,6 +24,7 @@ pub(crate) struct ApplicationRecord {
     thread: Condvar,
     /// Wakes the task that tells an active-only application its role.
     pub(super) role: Notify,
+    pub(super) quoted: Mutex<QuotedSecrets>,
 }
 
 struct RecordState {
@@ -57,6 +59,7 @@ impl ApplicationRecord {
             task: Notify::new(),
             thread: Condvar::new(),
             role: Notify::new(),
+            quoted: Mutex::default(),
         }
     }
 
@@ -170,12 +173,6 @@ impl ApplicationRecord {
     /// Notes an error. The text may come from the application.
     pub(crate) fn note_error(&self, text: &str) {
         self.update(|shown| shown.last_error = Some((clock::wall(), printable(text))));
-    }
-
-    /// Notes that the application has refused a change.
-    pub(crate) fn note_refusal(&self, reason: &str) {
-        self.update(|shown| shown.refusals += 1);
-        self.note_error(&format!("refused a change: {reason}"));
     }
 
     /// Counts a missed deadline.

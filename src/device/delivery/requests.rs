@@ -8,6 +8,7 @@ use crate::application::changes::{ChangeRequest, PieceSink, WholeAdditions, last
 use crate::application::delivery::{
     HookRequest, NewRevision, PrintedChange, Reservation, WholeContent, WholeRequest,
 };
+use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenQuestion};
 use crate::device::output::{Printed, Printing};
 use quorate_model::api::hook::{CallId, Proposed};
@@ -36,6 +37,13 @@ pub(super) struct SentChange {
     /// `None` if the application need not be asked.
     pub(super) asking: Option<Asking>,
     pub(super) printed: Option<PrintedChange>,
+    pub(super) given: GivenData,
+}
+
+impl SentChange {
+    fn not_asked(subject: ChangeSubject) -> Self {
+        Self { subject, asking: None, printed: None, given: GivenData::default() }
+    }
 }
 
 /// The purpose of a request with a change.
@@ -99,7 +107,7 @@ impl<'a> RequestSender<'a> {
             true | false => ChangeSubject::Revision(revision),
         };
         if !self.enrolment.attach.has(ChangePhase::Commit) {
-            return Ok(SentChange { subject, asking: None, printed: None });
+            return Ok(SentChange::not_asked(subject));
         }
 
         let lost = &additions.lost;
@@ -143,9 +151,10 @@ impl<'a> RequestSender<'a> {
             return self.ask(subject, members, sides, if_empty).await;
         };
         let asking = self.link.expect_response();
+        let given = given_data(&sides, None);
         self.link.add_question(OpenQuestion { id: asking.id(), vote: None, sides });
         self.link.send(last_line(asking.id(), "commit", &members, &changes)).await?;
-        Ok(SentChange { subject, asking: Some(asking), printed: None })
+        Ok(SentChange { subject, asking: Some(asking), printed: None, given })
     }
 
     async fn vote(
@@ -155,11 +164,7 @@ impl<'a> RequestSender<'a> {
         change: Proposed,
     ) -> Result<SentChange, Disconnected> {
         if !self.enrolment.attach.has(phase) {
-            return Ok(SentChange {
-                subject: ChangeSubject::Vote(phase, call),
-                asking: None,
-                printed: None,
-            });
+            return Ok(SentChange::not_asked(ChangeSubject::Vote(phase, call)));
         }
 
         let deadline_ms = self.enrolment.attach.deadline_ms;
@@ -186,6 +191,7 @@ impl<'a> RequestSender<'a> {
         let repeated = members.clone();
         let may_skip = matches!(if_empty, IfEmpty::Skip);
         let whole = if let IfEmpty::SendAsFirst(missed) = if_empty { Some(missed) } else { None };
+        let given = given_data(&sides, whole.as_ref());
         let mut printing = Printing::start(move |steps: &Steps<'_>, sink: PieceSink<'_>| {
             let (schema, attach, method) = (&*schema, &*attach, phase.name());
             let (members, before, after, whole) = (&repeated, &before, &after, whole.as_ref());
@@ -206,17 +212,25 @@ impl<'a> RequestSender<'a> {
                 && roles.sync().await?
             {
                 self.link.remove_question(id);
-                return Ok(SentChange { subject, asking: None, printed: None });
+                return Ok(SentChange::not_asked(subject));
             }
         };
         if changes.is_empty() && may_skip {
             self.link.remove_question(id);
-            return Ok(SentChange { subject, asking: None, printed: None });
+            return Ok(SentChange::not_asked(subject));
         }
         self.link.send(last_line(id, phase.name(), &members, &changes)).await?;
         let is_whole = matches!(printing, Printing::Short(_));
         let printed = is_whole.then_some(PrintedChange { sides, changes });
-        Ok(SentChange { subject, asking: Some(asking), printed })
+        Ok(SentChange { subject, asking: Some(asking), printed, given })
+    }
+}
+
+fn given_data(sides: &[Tree; 2], whole: Option<&WholeAdditions>) -> GivenData {
+    let earlier = whole.into_iter().flat_map(|it| &it.of_versions);
+    GivenData {
+        trees: sides.iter().chain(earlier).cloned().collect(),
+        deletions: whole.map(|it| it.repeated.clone()).unwrap_or_default(),
     }
 }
 

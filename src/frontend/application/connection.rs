@@ -349,7 +349,7 @@ impl ApplicationConnection<'_> {
                     return Parting::Closed;
                 }
             } else if matches!(&*request.method, "applied" | "lost") {
-                let response = report_of_device(user, enrolment.as_ref(), &request);
+                let response = Box::pin(report_of_device(user, enrolment.as_ref(), &request)).await;
                 if self.outbox.send(QueuedMessage::Line(response)).await.is_err() {
                     return Parting::Closed;
                 }

@@ -97,7 +97,7 @@ struct LaterOutcome {
 }
 
 /// Takes the requests `applied` and `lost`, which tell of the device. Returns the response.
-pub(super) fn report_of_device(
+pub(super) async fn report_of_device(
     user: &ApplicationUser,
     enrolment: Option<&Enrolment>,
     ApplicationRequest { id, method, params }: &ApplicationRequest,
@@ -107,9 +107,13 @@ pub(super) fn report_of_device(
         Some(enrolment) if method == "lost" => {
             enrolment.note_loss(&user.server_of_changes().schema, params)
         }
-        Some(enrolment) => parameters(params).map(|LaterOutcome { revision, error }| {
-            enrolment.record.restate(Revision(revision), error);
-        }),
+        Some(enrolment) => match parameters(params) {
+            Ok(LaterOutcome { revision, error }) => {
+                user.session.restate(&enrolment.record, Revision(revision), error).await;
+                Ok(())
+            }
+            Err(error) => Err(error),
+        },
         None => Err(invalid("this application has attached without subscriptions")),
     };
     noted

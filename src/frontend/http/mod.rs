@@ -4,6 +4,7 @@ mod body;
 mod cookies;
 mod exchange;
 mod excluded;
+mod field_text;
 #[cfg(feature = "gnmi")]
 mod grpc;
 mod load;

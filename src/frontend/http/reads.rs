@@ -3,12 +3,15 @@
 use super::exchange::{Exchange, reply_encoding};
 use super::preconditions::Preconditions;
 use super::reply::HttpReply;
-use crate::device::pages::{PageEnd, PageRequest, WantedPages};
+use crate::device::pages::{PageEnd, PageRequest, PageStart, WantedPages};
+use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::limits::{MEMORY_OF_LISTED_ENTRY, SHORT_FILTER_ELEMENTS};
 use quorate_model::document::patch::resource_path;
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::compare::provenance_at;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::instances::{content_at, instance_steps, part_of};
 use quorate_model::management::path_edit::{key_of, key_path};
 use quorate_model::management::read::{DataSource, ReadOutput};
@@ -27,6 +30,12 @@ use quorate_protocols::restconf::search::search_values;
 use quorate_protocols::restconf::selection::DataSelection;
 use quorate_protocols::restconf::uri::{DataResource, last_node, whole_list};
 use std::sync::Arc;
+
+/// The parameters that a key or a cursor replaces. An ordered provider has only one order.
+const PLACES_IN_ORDER: [&str; 4] = ["after=", "cursor=", "offset=", "order="];
+
+const WRONG_CURSOR: &str =
+    "the cursor is not one of this list on this member: begin with the first page";
 
 /// The result of one read.
 struct FoundData {
@@ -99,7 +108,9 @@ impl Exchange<'_> {
         let content = if let Some(node) = node {
             let target = match found.target {
                 Some(target) => target,
-                None => Box::pin(self.empty_target(&selection, &scope, node)).await?,
+                None => Box::pin(self.empty_target(&selection, &scope, node))
+                    .await
+                    .map_err(|fault| unless_incomplete(fault, &found.incomplete))?,
             };
             BodyPieces::of_node(schema, encoding, node, target, found.shown)?
         } else if is_partial {
@@ -169,7 +180,7 @@ impl Exchange<'_> {
         entries: Option<Vec<InstanceStep>>,
     ) -> Result<FoundData, HttpFault> {
         let schema = self.session.schema();
-        let options = self.read_options(selection, scope);
+        let options = self.read_options(selection, scope)?;
         let read = match entries {
             // The filter names each entry, so building it can take long.
             Some(entries) => {
@@ -207,7 +218,11 @@ impl Exchange<'_> {
         })
     }
 
-    fn read_options(&self, selection: &DataSelection, scope: &ViewScope) -> ReadOptions {
+    fn read_options(
+        &self,
+        selection: &DataSelection,
+        scope: &ViewScope,
+    ) -> Result<ReadOptions, HttpFault> {
         let schema = self.session.schema();
         let path = &selection.path;
 
@@ -222,15 +237,15 @@ impl Exchange<'_> {
             && whole_list(schema, path).is_none()
             && !matches!(selection.source, DataSource::Operational(_));
 
-        ReadOptions {
+        Ok(ReadOptions {
             consistency: selection.consistency,
             scope: scope.clone(),
             // Only state contains URLs of this server, such as those of the streams.
             web_origin: if is_configuration { None } else { Some(self.origin()) },
             resource: has_version.then(|| key_path(schema, path)),
-            pages: wanted_pages(selection),
+            pages: wanted_pages(self.session, selection)?,
             ..ReadOptions::default()
-        }
+        })
     }
 
     /// Returns an empty container for a target in which nothing was found, if it exists all the
@@ -273,7 +288,10 @@ impl Exchange<'_> {
         let first = whole_entries.as_ref().filter(|_| !has_pages).unwrap_or(selection);
         let mut found = self.find(first, scope, None).await?;
         if let Some(end) = found.page_end.take() {
-            return Ok(self.provided_page(found, &page, node, end));
+            return Ok(self.provided_page(found, (&selection.path, &page), end));
+        }
+        if page.cursor.is_some() {
+            return Err(HttpFault::invalid(WRONG_CURSOR));
         }
 
         // The list has other sources beside its ordered provider, so the page is cut here.
@@ -327,8 +345,7 @@ impl Exchange<'_> {
     fn provided_page(
         &self,
         mut found: FoundData,
-        page: &ListPage,
-        node: NodeId,
+        (list, page): (&InstancePath, &ListPage),
         PageEnd { next_after, count }: PageEnd,
     ) -> FoundData {
         // A list that exists can have an empty page.
@@ -336,51 +353,80 @@ impl Exchange<'_> {
             found.target = Some(Child::List(Entries::new(OrderedBy::User, Seed::default())));
         }
 
-        let last = next_after.map(|keys| InstanceStep { node, selector: Selector::Keys(keys) });
-        let next_page = last.map(|last| self.next_page(Some(&last), page.end()));
+        let next_page = next_after.zip(last_node(list)).and_then(|(start, node)| match start {
+            PageStart::Keys(keys) => {
+                let last = InstanceStep { node, selector: Selector::Keys(keys) };
+                Some(self.next_page(Some(&last), page.end()))
+            }
+            PageStart::Cursor(json) => {
+                let cursor = self.session.sealed_cursor(list, &json)?;
+                Some(self.link(&format!("cursor={cursor}"), &PLACES_IN_ORDER))
+            }
+        });
         FoundData { next_page, entry_count: count, ..found }
     }
 
     /// Returns the link to the page that begins at position `end`, after the entry `last`.
     fn next_page(&self, last: Option<&InstanceStep>, end: usize) -> String {
         let schema = self.session.schema();
-        let uri = &self.head.uri;
-        let mut parameters: Vec<_> = uri.query().unwrap_or_default().split('&').collect();
-        parameters.retain(|parameter| !parameter.starts_with("offset="));
 
         // Unlike an offset, a key stays right when entries are added or deleted.
         let last = last.filter(|last| !schema.keys(last.node).is_empty());
         let step = resource_path(schema, &InstancePath(Vec::from_iter(last.cloned())));
-        let start = match step.split_once('=') {
+        match step.split_once('=') {
+            // The value is decoded twice: as a parameter, and then key by key.
             Some((_, keys)) => {
-                // An ordered provider has only one order, and `after` excludes that parameter.
-                parameters.retain(|it| !it.starts_with("after=") && !it.starts_with("order="));
-                // The value is decoded twice: as a parameter, and then key by key.
-                format!("after={}", keys.replace('%', "%25"))
+                self.link(&format!("after={}", keys.replace('%', "%25")), &PLACES_IN_ORDER)
             }
-            None => format!("offset={end}"),
-        };
+            None => self.link(&format!("offset={end}"), &["offset="]),
+        }
+    }
+
+    /// Returns a link to the same request, with the parameter `start` instead of the `replaced` ones.
+    fn link(&self, start: &str, replaced: &[&str]) -> String {
+        let uri = &self.head.uri;
+        let mut parameters: Vec<_> = uri.query().unwrap_or_default().split('&').collect();
+        parameters.retain(|parameter| !replaced.iter().any(|name| parameter.starts_with(name)));
 
         format!("<{}?{}&{start}>; rel=\"next\"", uri.path(), parameters.join("&"))
     }
 }
 
 /// Returns the parts of lists that the reply needs. A search needs all entries.
-fn wanted_pages(selection: &DataSelection) -> WantedPages {
+fn wanted_pages(
+    session: &ClientSession,
+    selection: &DataSelection,
+) -> Result<WantedPages, HttpFault> {
     if selection.search.is_some() {
-        return WantedPages::default();
+        return Ok(WantedPages::default());
     }
 
-    let request = |page: &ListPage| PageRequest {
-        after: page.after_keys.clone(),
-        offset: page.offset,
-        limit: page.limit,
-    };
-    let list = last_node(&selection.path);
-    WantedPages {
-        target: list.map(|list| (list, selection.page.as_ref().map(request))),
-        sublist_limit: selection.sublist_limit,
+    let mut request = None;
+    if let Some(page) = &selection.page {
+        let mut after = page.after_keys.clone().map(PageStart::Keys);
+        if let Some(text) = &page.cursor {
+            let json = session.opened_cursor(&selection.path, text);
+            after = Some(PageStart::Cursor(json.ok_or_else(|| HttpFault::invalid(WRONG_CURSOR))?));
+        }
+        request = Some(PageRequest { after, offset: page.offset, limit: page.limit });
     }
+
+    let target = last_node(&selection.path).map(|list| (list, request));
+    Ok(WantedPages { target, sublist_limit: selection.sublist_limit })
+}
+
+/// Replaces the error for a missing resource, if that may be among the state that is missing.
+fn unless_incomplete(fault: HttpFault, incomplete: &[String]) -> HttpFault {
+    if fault.status != 404 || incomplete.is_empty() {
+        return fault;
+    }
+
+    let message = format!(
+        "the resource may exist, because applications have not provided all state at {}",
+        incomplete.join(" ")
+    );
+    let error = RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message);
+    error.tagged(AppTag::ProviderFailed).into()
 }
 
 /// Returns whether the reply can contain more than the stored configuration.

@@ -1,18 +1,17 @@
 //! The reply to a request, before it is sent.
 
 use super::exchange::reply_encoding;
+use super::field_text::{encoded, encoded_warning};
 use super::subscriptions::WebSubscription;
 use crate::service::write::requests::Accepted;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
-use percent_encoding::{CONTROLS, utf8_percent_encode};
 use quorate_model::management::notification::Subscribe;
 use quorate_model::yang::schema::Schema;
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
 use quorate_protocols::restconf::print::BodyPieces;
-use std::borrow::Cow;
 
 /// A reply that is not sent yet.
 pub(super) struct HttpReply {
@@ -85,9 +84,7 @@ impl HttpReply {
 
     /// Adds a header field. Characters that a field cannot have are percent-encoded.
     pub(super) fn with(mut self, name: &'static str, value: impl ToString) -> Self {
-        let text = value.to_string();
-        let encoded = Cow::from(utf8_percent_encode(&text, CONTROLS));
-        if let Ok(value) = HeaderValue::from_str(&encoded) {
+        if let Ok(value) = HeaderValue::from_str(&encoded(&value.to_string())) {
             self.headers.insert(name, value);
         }
         self
@@ -105,7 +102,7 @@ impl HttpReply {
     pub(super) fn with_commit(self, accepted: Accepted) -> Self {
         let fields = accepted.warning_fields().into_iter();
         let reply = self.with_some("quorate-revision", accepted.revision);
-        fields.fold(reply, |reply, (name, value)| reply.with(name, value))
+        fields.fold(reply, |reply, (name, value)| reply.with(name, encoded_warning(&value)))
     }
 
     /// Adds the header field that names the missing parts of the state, if there are any.
@@ -113,6 +110,6 @@ impl HttpReply {
         if incomplete.is_empty() {
             return self;
         }
-        self.with("quorate-incomplete", incomplete.join(" "))
+        self.with("quorate-incomplete", encoded_warning(&incomplete.join(" ")))
     }
 }

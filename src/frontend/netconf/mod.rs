@@ -19,6 +19,7 @@ use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
 use crate::service::subscription::Subscription;
 use crate::service::write::candidate::{Extent, PrivateCandidate};
+use crate::service::write::requests::MAY_BE_DELETED;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
@@ -255,6 +256,9 @@ impl Conversation<'_> {
         }
         if let Ok(Accepted { unchecked_by: Some(validators), .. }) = &result {
             self.machine.not_checked_by(validators);
+        }
+        if let Ok(Accepted { may_delete_hidden: true, .. }) = &result {
+            self.machine.mark_hidden_data(MAY_BE_DELETED);
         }
         let reply = match result {
             Ok(Accepted { is_provisional: true, .. }) => self.machine.answered_provisionally(),

@@ -1,14 +1,14 @@
 //! The table of a list with an ordered provider. Its pages are read while the table is printed.
 
 use super::{ShellResult, ShellSession};
-use crate::device::pages::{PageRequest, WantedPages};
+use crate::device::pages::{PageRequest, PageStart, WantedPages};
 use crate::limits::{PROVIDER_PIECE_ENTRIES_MAX, PROVIDER_PIECES_MAX};
 use crate::service::read::reads::ReadOptions;
 use quorate_model::management::read::{DataSource, Read};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};
-use quorate_model::yang::tree::{Container, Text};
+use quorate_model::yang::tree::Container;
 use quorate_model::yang::xpath::{Narrowing, Origins, RetrievalMode};
 use quorate_protocols::limits::RELAYED_REPLY_BYTES_MAX;
 use quorate_protocols::shell::ShellFault;
@@ -30,7 +30,7 @@ pub(super) struct PagedTable {
     screen_columns: usize,
     /// The first page decides it.
     layout: Option<Table>,
-    after: Option<Vec<Text>>,
+    after: Option<PageStart>,
     pages: usize,
     has_ended: bool,
 }
@@ -44,11 +44,13 @@ impl PagedTable {
             let layout = Table::new(schema, &self.list, &rows, &self.wanted, self.screen_columns);
             lines.push(layout.heading());
             self.layout = Some(layout);
+        } else if let Some(layout) = &mut self.layout {
+            layout.note_further_columns(self.node, &rows, &self.wanted);
         }
 
         if let Some(layout) = &self.layout {
             lines.extend(rows.iter().map(|row| layout.line(row)));
-            lines.extend(layout.note.clone().filter(|_| self.has_ended));
+            lines.extend(layout.note().filter(|_| self.has_ended));
         }
         lines
     }

@@ -299,3 +299,10 @@ pub(crate) const SHARED_UPDATES_BYTES_MAX: usize = 32 << 20;
 
 /// Milliseconds by which two clocks can differ without an alarm.
 pub const CLOCK_DIFFERENCE_MS_MAX: u64 = 5_000;
+
+/// Characters of a text of an application. The rest is cut off.
+pub const REASON_CHARS_MAX: usize = 1024;
+/// Bytes of the secret values that a session or an application remembers, to remove them from texts.
+pub(crate) const KNOWN_SECRETS_BYTES_MAX: usize = 256 << 10;
+/// Bytes of one such value.
+pub(crate) const SECRET_BYTES_MAX: usize = 16 << 10;

@@ -8,6 +8,7 @@ use crate::base::limits::{ENTRIES_PACKED_TOGETHER, MEMORY_OF_NODE};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::path::Selector;
 use crate::yang::schema::{NodeId, Schema};
+use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tree::{ChildRef, Container, ContainerRef, Key, Text};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -120,6 +121,20 @@ impl Edit {
             }
         }
         bytes
+    }
+
+    /// Visits the values of its secret leafs that no message may repeat.
+    pub fn each_secret(&self, schema: &Schema, visit: &mut dyn FnMut(&str)) {
+        let mut test = |node, value: &str| {
+            if schema.has_secret_text(node, Secrecy::Message) {
+                visit(value);
+            }
+            false
+        };
+
+        for node in &self.nodes {
+            node.any_value(&mut test);
+        }
     }
 
     /// Subtracts from `steps` the computing steps that this edit takes.

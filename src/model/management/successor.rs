@@ -4,6 +4,7 @@ use super::view::{ApplicationPresence, ApplicationState};
 use crate::base::unapplied::{
     ApplicationReport, Fitness, UnappliedCause, UnappliedChange, UnappliedPath,
 };
+use crate::yang::schema::Schema;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The entries that a member may lack under load, and still count as caught up.
@@ -114,6 +115,12 @@ impl DeviceGap {
     /// Returns the same without its paths, which can contain data.
     pub fn concealed(self) -> Self {
         Self { paths: Vec::new(), ..self }
+    }
+
+    /// Returns the same without secret keys.
+    pub fn masked(self, schema: &Schema) -> Self {
+        let paths = self.paths.iter().map(|path| schema.masked_path_text(path)).collect();
+        Self { paths, ..self }
     }
 
     /// Returns a clause about the `member` that has the gap.

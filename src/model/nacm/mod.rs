@@ -8,6 +8,7 @@ mod actions;
 pub mod classes;
 pub mod configuration;
 pub mod grants;
+mod hidden;
 mod notifications;
 #[cfg(test)]
 mod oracle;

@@ -5,6 +5,7 @@ use super::rights::Rights;
 use super::rule::{Access, Permission, Ruling};
 use crate::yang::path::InstancePath;
 use crate::yang::schema::{NacmExtension, NodeId};
+use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tree::Text;
 
 impl Rights {
@@ -33,8 +34,8 @@ impl Rights {
         let ruling = named.map_or(otherwise, |named| otherwise.min(*named));
         let hides = move |inner: NodeId| {
             let (own, facts) = (place.ruling(Access::Read, inner), schema.node(inner));
-            let is_protected =
-                facts.nacm == NacmExtension::DefaultDenyAll || schema.is_secret(inner);
+            let is_protected = facts.nacm == NacmExtension::DefaultDenyAll
+                || schema.is_secret(inner, Secrecy::Read);
             !own.permits() && (is_protected || own != as_data)
         };
         self.always.unwrap_or(ruling.permits()).then_some(hides)

@@ -9,6 +9,7 @@ use crate::yang::path::InstancePath;
 use crate::yang::schema::{
     ModuleId, NacmExtension, NodeFacts, NodeId, NodeKind, SUBSCRIPTIONS, Schema,
 };
+use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tree::{Container, ContainerRef, Text};
 use crate::yang::xpath::ReadSet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -346,7 +347,7 @@ fn own_rights(nacm: Nacm<'_>, access: Access, first: &FirstRules) -> Vec<NodeRig
             NacmExtension::DefaultDenyAll => true,
         };
         // The models let everybody read keys, and hashes from which passwords could be guessed.
-        let is_secret = access == Access::Read && schema.is_secret(id);
+        let is_secret = access == Access::Read && schema.is_secret(id, Secrecy::Read);
         found.push((at(Some(id)).chain(inherited).min(), is_protected || protects || is_secret));
     }
     let rights = |(rule, is_protected): (Option<Ruling>, bool)| {

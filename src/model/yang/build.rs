@@ -82,6 +82,11 @@ impl ParsedNode {
         self.rows.len()
     }
 
+    /// Returns the key of the entry at this position.
+    pub fn key_at(&self, position: usize) -> Option<&Key> {
+        self.rows.get(position).map(|(key, _)| key)
+    }
+
     /// Removes all entries of a list except the first `len`.
     pub(crate) fn truncate(&mut self, len: usize) {
         self.rows.truncate(len);

@@ -2,6 +2,8 @@
 //! `rpc-error`.
 
 use super::path::InstancePath;
+use super::schema::Schema;
+use super::secrets::degrees::Secrecy;
 use super::types::ValueError;
 use crate::base::growth::NoMemory;
 
@@ -130,6 +132,16 @@ impl DataError {
             _ => NOT_VALID,
         };
         self.quote.removed_from(&self.message, instead)
+    }
+
+    /// Returns the error without the value at its path, if that is a secret.
+    pub(crate) fn without_secret(self, schema: &Schema) -> Self {
+        let step = self.path.as_ref().and_then(|path| path.0.last());
+        if !step.is_some_and(|step| schema.is_secret(step.node, Secrecy::Message)) {
+            return self;
+        }
+
+        Self { message: self.without_values(), quote: Quote::Nothing, ..self }
     }
 
     /// Returns the error for state data in a configuration.

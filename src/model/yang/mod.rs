@@ -20,7 +20,7 @@ pub mod prefixes;
 pub mod print;
 mod rows;
 pub mod schema;
-pub(crate) mod secrets;
+pub mod secrets;
 pub mod tolerances;
 pub mod tree;
 pub mod types;

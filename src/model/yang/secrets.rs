@@ -1,15 +1,21 @@
-//! Finds the nodes whose values are secrets. A user needs a rule to read them.
+//! Finds the nodes whose values are secrets. `degrees.rs` says from which output each is kept.
 
-use crate::base::steps::{Steps, Stopped};
-use std::sync::atomic::{AtomicU32, Ordering};
+pub mod degrees;
+pub mod paths;
 mod suspects;
+pub mod values;
 
 use super::hashes::{is_hash, respelled};
 use super::path_text::parse_schema_path;
 use super::schema::{NodeId, NodeKind, Schema, StringForm, Type, TypeId};
 use super::tree::{ChildRef, ContainerRef, Tree};
+use crate::base::steps::{Steps, Stopped};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// Stands for a secret in a text.
+pub const MASK: &str = "***";
 
 /// The module of `HASHED_VALUE`.
 pub(super) const OPENCONFIG_EXTENSIONS: &str = "openconfig-extensions";
@@ -143,14 +149,6 @@ impl Schema {
         self.secrets.foreign_password.store(leaf.map_or(0, |leaf| leaf.0 + 1), Ordering::Relaxed);
     }
 
-    /// Returns whether a node is a password, a secret of OpenConfig or ConfD, or at or below a path of
-    /// the setting `secret-paths`. The extensions of RFC 8341 do not count.
-    pub(crate) fn is_secret(&self, node: NodeId) -> bool {
-        self.secrets.all.contains(&node)
-            || self.foreign_password() == Some(node)
-            || self.type_of(node).is_some_and(|id| self.may_hold_passwords(id))
-    }
-
     /// Returns whether a configuration has a password hash. Each list entry on the way is a step.
     ///
     /// # Errors
@@ -165,28 +163,10 @@ impl Schema {
         }
         Ok(false)
     }
-
-    /// Returns whether users type a secret into this leaf as it is. That does not follow from a secret
-    /// parent, which also has ordinary leafs.
-    pub fn takes_secret_text(&self, node: NodeId) -> bool {
-        let all = &self.secrets.all;
-        let has_secret_parent = self.node(node).parent.is_some_and(|parent| all.contains(&parent));
-        all.contains(&node)
-            && holds_text(self, node)
-            && (!has_secret_parent || is_secret_in_model(self, node))
-    }
-
-    /// Returns whether what a user types into this leaf must not appear on the screen.
-    pub fn is_typed_unseen(&self, node: NodeId) -> bool {
-        let is_named_so =
-            has_ending(&self.node(node).name, &SECRET_ENDINGS) && holds_text(self, node);
-        let is_password = self.type_of(node).is_some_and(|it| self.may_hold_passwords(it));
-        self.takes_secret_text(node) || is_password || is_named_so && !self.node(node).is_key()
-    }
 }
 
 /// Returns whether a node exists below `content`. `upwards` has the node and then its ancestors.
-fn has_instance(
+pub(crate) fn has_instance(
     content: ContainerRef<'_>,
     upwards: &[NodeId],
     steps: &Steps<'_>,

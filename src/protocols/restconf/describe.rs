@@ -6,6 +6,7 @@ use quorate_model::yang::excluded::has_when;
 use quorate_model::yang::schema::{
     CaseOf, IdentityId, NodeId, NodeKind, OrderedBy, Schema, SchemaNode, Type, TypeId,
 };
+use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::types::words::type_text;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -167,7 +168,7 @@ fn type_facts(schema: &Schema, node: NodeId, id: TypeId) -> Value {
         "name": schema.type_names.get(&id),
         "text": type_text(schema, id),
         "leafref": leafref,
-        "secret": schema.is_shown_on_request(node),
+        "secret": schema.is_secret(node, Secrecy::Screen),
         "members": members(schema, id),
     })
 }

@@ -1,4 +1,4 @@
-//! Pages of a list: the parameters `after`, `offset`, `limit`, `order` and `sublist-limit`.
+//! Pages of a list: the parameters `after`, `cursor`, `offset`, `limit`, `order` and `sublist-limit`.
 
 use super::fault::HttpFault;
 use super::query::Query;
@@ -20,6 +20,8 @@ pub struct ListPage {
     after: Option<Key>,
     /// The values of the keys in `after`, if the entries have keys.
     pub after_keys: Option<Vec<Text>>,
+    /// The place in the list of an ordered provider, from the link of the previous page.
+    pub cursor: Option<String>,
     pub offset: usize,
     pub limit: usize,
     /// True if numbers inside keys are sorted by their value.
@@ -50,6 +52,11 @@ impl ListPage {
         let after_keys =
             if let Selector::Keys(values) = step.selector { Some(values) } else { None };
 
+        let cursor = query.text("cursor");
+        if cursor.is_some() && after.is_some() {
+            return Err(HttpFault::invalid("cursor cannot be used with after"));
+        }
+
         let offset = query.number::<usize>("offset")?;
         let limit = query.number("limit")?.map(NonZero::<usize>::get);
 
@@ -57,12 +64,20 @@ impl ListPage {
         if is_natural && after.is_some() {
             return Err(HttpFault::invalid("with order, use offset instead of after"));
         }
-        if after.is_none() && offset.is_none() && limit.is_none() && !is_natural {
+        if after.is_none() && cursor.is_none() && offset.is_none() && limit.is_none() && !is_natural
+        {
             return Ok(None);
         }
 
         let offset = offset.unwrap_or(0);
-        Ok(Some(Self { after, after_keys, offset, limit: limit.unwrap_or(usize::MAX), is_natural }))
+        Ok(Some(Self {
+            after,
+            after_keys,
+            cursor,
+            offset,
+            limit: limit.unwrap_or(usize::MAX),
+            is_natural,
+        }))
     }
 
     /// Returns the offset of the next page.

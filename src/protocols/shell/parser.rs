@@ -12,6 +12,7 @@ use quorate_model::yang::build::add_value;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::SUBSCRIPTIONS;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type};
+use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::tree::{Child, Seed, Text};
 use quorate_model::yang::types::short_values::parse_value;
 use quorate_model::yang::types::words::type_text;
@@ -222,7 +223,7 @@ impl<'a> WordParser<'a> {
     /// Takes the next word, which has this text for a value of `node`.
     fn value_in_word(&mut self, node: NodeId, text: &str) -> WordResult<Text> {
         let schema = self.schema;
-        if let Some(word) = self.words.first().filter(|_| schema.is_typed_unseen(node)) {
+        if let Some(word) = self.words.first().filter(|_| schema.is_secret(node, Secrecy::Typing)) {
             self.secrets.push(word.start..word.end);
         }
 
@@ -378,7 +379,7 @@ impl<'a> WordParser<'a> {
             };
 
             let schema_node = self.schema.node(node);
-            follows_password = self.schema.is_typed_unseen(node);
+            follows_password = self.schema.is_secret(node, Secrecy::Typing);
             ends_with_value = schema_node.list().is_none()
                 && !matches!(schema_node.kind, NodeKind::Container { .. });
             if ends_with_value {

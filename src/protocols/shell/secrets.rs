@@ -7,6 +7,7 @@ use super::words::{Word, split_unfinished};
 use quorate_model::management::path_edit::PathEdit;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema};
+use quorate_model::yang::secrets::degrees::Secrecy;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -46,7 +47,7 @@ fn likely_secrets(schema: &Schema, words: &[Word]) -> Vec<Range<usize>> {
     let names = BTreeSet::from_iter(pairs().map(|(name, _)| without_module(name)));
     let mut of_secrets = BTreeSet::new();
     for (number, node) in (0..).zip(&schema.nodes) {
-        if names.contains(&*node.name) && schema.is_typed_unseen(NodeId(number)) {
+        if names.contains(&*node.name) && schema.is_secret(NodeId(number), Secrecy::Typing) {
             of_secrets.insert(&*node.name);
         }
     }
@@ -69,6 +70,8 @@ pub fn missing_secrets(schema: &Schema, operation: NodeId, input: &[PathEdit]) -
     };
     let needed = schema.node(operation).children.iter().copied().filter(is_needed);
     needed
-        .filter(|id| schema.is_typed_unseen(*id) && input.iter().all(|it| it.target.node != *id))
+        .filter(|id| {
+            schema.is_secret(*id, Secrecy::Typing) && input.iter().all(|it| it.target.node != *id)
+        })
         .collect()
 }

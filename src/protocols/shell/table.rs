@@ -12,7 +12,7 @@ use quorate_model::yang::types::short_values::short_value;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// The number of entries from which the columns and their widths follow.
+/// The number of entries from which the widths of the columns follow.
 const SAMPLE_ENTRIES: usize = 1000;
 
 /// The number of entries of an inner list that a cell names.
@@ -25,8 +25,8 @@ pub struct Table {
     schema: Arc<Schema>,
     /// Invariant: those for the keys of outer lists come first.
     columns: Vec<Column>,
-    /// The last line, if columns are left out.
-    pub note: Option<String>,
+    /// The columns with data that are not shown.
+    left_out: Vec<Column>,
 }
 
 /// An entry of the list.
@@ -34,6 +34,14 @@ pub struct TableRow {
     /// The cells for the keys that are `*` in the path.
     outer: Vec<String>,
     entry: Container,
+}
+
+impl TableRow {
+    fn has(&self, path: &[NodeId]) -> bool {
+        let Some((node, above)) = path.split_last() else { return false };
+        let parent = above.iter().try_fold(self.entry.as_ref(), |it, node| it.container(*node));
+        parent.is_some_and(|parent| parent.get(*node).is_some())
+    }
 }
 
 /// A leaf, leaf-list or list in the entries, or a key of an outer list.
@@ -71,7 +79,7 @@ pub fn table_lines(
 
     let table = Table::new(schema, &list, &rows, wanted, screen_columns);
     let heading = table.heading();
-    let note = table.note.clone();
+    let note = table.note();
     let lines = rows.into_iter().map(move |row| table.line(&row));
     Box::new(std::iter::once(heading).chain(lines).chain(note))
 }
@@ -148,7 +156,7 @@ fn collect_rows(
 }
 
 impl Table {
-    /// Chooses the columns for the list at `list` from its first rows.
+    /// Chooses the columns for the list at `list` from its rows so far.
     pub fn new(
         schema: &Arc<Schema>,
         list: &InstancePath,
@@ -157,23 +165,39 @@ impl Table {
         screen_columns: usize,
     ) -> Self {
         let Some((last, above)) = list.0.split_last() else { unreachable!("a list has a path") };
-        let rows = rows.get(..SAMPLE_ENTRIES).unwrap_or(rows);
-        let sample: Vec<Container> = rows.iter().map(|row| row.entry.clone()).collect();
+        let first_rows = rows.get(..SAMPLE_ENTRIES).unwrap_or(rows);
 
         let keys = schema.keys(last.node);
-        let mut columns = outer_columns(schema, above, rows);
+        let mut columns = outer_columns(schema, above, first_rows);
         let key_columns = columns.len() + keys.len().max(1);
-        columns.extend(measured(schema, chosen_paths(schema, last.node, &sample, wanted), &sample));
+        columns.extend(measured(schema, chosen_paths(schema, last.node, rows, wanted), rows));
 
-        let mut note = None;
+        let mut left_out = Vec::new();
         if wanted.is_empty() {
             let kept = fitting(&columns, screen_columns).max(key_columns).min(columns.len());
-            let left_out = columns.split_off(kept);
-            let names: Vec<&str> = left_out.iter().map(|column| &*column.heading).collect();
-            note = (!names.is_empty())
-                .then(|| format!("# More with `| display table LEAF...`: {}", names.join(" ")));
+            left_out = columns.split_off(kept);
         }
-        Self { schema: Arc::clone(schema), columns, note }
+        Self { schema: Arc::clone(schema), columns, left_out }
+    }
+
+    /// Notes the data in a later page of `list` for which the table has no column.
+    pub fn note_further_columns(&mut self, list: NodeId, rows: &[TableRow], wanted: &[String]) {
+        let schema = &*self.schema;
+        for column in measured(schema, chosen_paths(schema, list, rows, wanted), rows) {
+            let mut known = self.columns.iter().chain(&self.left_out);
+            let is_new = known.all(|other| other.path != column.path);
+
+            if is_new && rows.iter().any(|row| row.has(&column.path)) {
+                self.left_out.push(column);
+            }
+        }
+    }
+
+    /// Returns the last line, if columns are left out.
+    pub fn note(&self) -> Option<String> {
+        let names = Vec::from_iter(self.left_out.iter().map(|column| &*column.heading));
+        (!names.is_empty())
+            .then(|| format!("# More with `| display table LEAF...`: {}", names.join(" ")))
     }
 
     /// Returns the first line.
@@ -210,12 +234,12 @@ fn outer_columns(schema: &Schema, above: &[InstanceStep], sample: &[TableRow]) -
 fn chosen_paths(
     schema: &Schema,
     list: NodeId,
-    sample: &[Container],
+    rows: &[TableRow],
     wanted: &[String],
 ) -> Vec<Vec<NodeId>> {
     let mut with_data = BTreeSet::new();
-    for entry in sample {
-        collect_paths(entry.as_ref(), &mut Vec::new(), &mut with_data);
+    for row in rows {
+        collect_paths(row.entry.as_ref(), &mut Vec::new(), &mut with_data);
     }
 
     let mut paths: Vec<Vec<NodeId>> = schema.keys(list).iter().map(|key| vec![*key]).collect();
@@ -242,7 +266,7 @@ fn chosen_paths(
     for path in &candidates {
         let is_copy_of = |other: &Vec<NodeId>| {
             name_of(other) == name_of(path)
-                && sample.iter().all(|entry| {
+                && rows.iter().all(|TableRow { entry, .. }| {
                     cell(schema, entry.as_ref(), other) == cell(schema, entry.as_ref(), path)
                 })
         };
@@ -294,7 +318,7 @@ fn collect_paths(
 }
 
 /// Gives each column the shortest heading that tells it from the others, and its width.
-fn measured(schema: &Schema, paths: Vec<Vec<NodeId>>, sample: &[Container]) -> Vec<Column> {
+fn measured(schema: &Schema, paths: Vec<Vec<NodeId>>, rows: &[TableRow]) -> Vec<Column> {
     let ending = |path: &[NodeId], steps: usize| {
         text_of(schema, path.get(path.len().saturating_sub(steps)..).unwrap_or_default())
     };
@@ -305,7 +329,8 @@ fn measured(schema: &Schema, paths: Vec<Vec<NodeId>>, sample: &[Container]) -> V
             paths.iter().all(|other| other == path || ending(other, *steps) != ending(path, *steps))
         };
         let heading = ending(path, (1..path.len()).find(is_unique).unwrap_or(path.len()));
-        let cells = sample.iter().map(|entry| width(&cell(schema, entry.as_ref(), path)));
+        let sample = rows.iter().filter(|row| row.has(path)).take(SAMPLE_ENTRIES);
+        let cells = sample.map(|row| width(&cell(schema, row.entry.as_ref(), path)));
         let width = cells.fold(heading.len(), usize::max);
         columns.push(Column { path: path.clone(), heading, width });
     }

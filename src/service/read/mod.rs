@@ -3,6 +3,9 @@
 pub(crate) mod compare;
 pub(super) mod consistency;
 pub(super) mod copies;
+#[cfg(feature = "http")]
+mod cursors;
+mod device_state;
 mod excluded;
 pub(super) mod get_changes;
 mod history;

@@ -26,7 +26,7 @@ impl SessionService {
         if cluster::state_node(&server.schema).is_some_and(wanted)
             || ietf_alarms::node(&server.schema).is_some_and(wanted)
         {
-            supplied.applications = self.applications.shown();
+            supplied.applications = self.masked_applications();
             supplied.home_targets = self.home_targets.shown();
             supplied.clocks = self.alarms.clock_offsets();
             supplied.alarms = self.alarms.dated(&view.cluster, &supplied.applications);

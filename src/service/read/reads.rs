@@ -1,27 +1,25 @@
 //! Reads: of the newest data, as far as the user may read them, with the state of the device.
 
 use crate::application::requests::ChangeSide;
-use crate::application::state::FailedProvider;
 use crate::device::link::ApplicationLink;
-use crate::device::pages::{PageEnd, PageReader, WantedPages};
+use crate::device::pages::{PageEnd, WantedPages};
 use crate::runtime::computations::filter_failed;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::consistency::ReadView;
 use crate::service::read::copies::copied_bytes;
+use crate::service::read::device_state::StateGaps;
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::ages::ClientEtags;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::etags::{ConditionalRead, UNCHANGED};
-use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::management::operational::device::DeviceReport;
 use quorate_model::management::read::{Consistency, Read, ReadOutput, Reading};
 use quorate_model::management::request::{Datastore, ViewScope};
 use quorate_model::management::server::Server;
 use quorate_model::management::view::{ClusterView, View};
 use quorate_model::nacm::configuration::nacm_node;
-use quorate_model::nacm::rights::Rights;
 use quorate_model::yang::origin::Provenance;
 use quorate_model::yang::print::LateDefaults;
 use quorate_model::yang::schema::NodeId;
@@ -302,12 +300,10 @@ impl ClientSession {
             rights: access.rights().cloned(),
             device: Vec::new(),
         };
-        let mut incomplete = Vec::new();
-        let mut page_end = None;
+        let mut gaps = StateGaps::default();
         if reading.read.has_state() && self.service.device.has_state() {
             // Other reads do not pay for the size of this future.
-            (reading, incomplete, page_end) =
-                Box::pin(self.with_device_state(reading, pages)).await?;
+            (reading, gaps) = Box::pin(self.with_device_state(reading, pages)).await?;
         }
 
         if reading.read.is_operational() {
@@ -317,7 +313,9 @@ impl ClientSession {
                 .extend((!marks.is_empty()).then(|| DeviceReport { marks, ..Default::default() }));
         }
 
-        Ok(Answered { incomplete, page_end, ..self.evaluate(reading).await? })
+        let answered = self.evaluate(reading).await?;
+        gaps.check(self.schema(), &answered.output)?;
+        Ok(Answered { incomplete: gaps.incomplete, page_end: gaps.page_end, ..answered })
     }
 
     /// Applies the filter of a read that has all its sources.
@@ -363,75 +361,4 @@ impl ClientSession {
         let result = self.service.computations.filter(&self.user, is_short, evaluate).await;
         result.map_err(filter_failed)?
     }
-
-    /// Adds the state of the device. Also returns the paths of the providers whose state is
-    /// missing, and the end of the page.
-    async fn with_device_state(
-        &self,
-        reading: Reading,
-        pages: &WantedPages,
-    ) -> Result<(Reading, Vec<String>, Option<PageEnd>), RequestError> {
-        let schema = &*self.service.server.schema;
-        let is_short = reading.is_short();
-        let analyse = move || (reading.demand(), reading);
-        let (demand, mut reading) = if is_short { analyse() } else { self.work(analyse).await };
-
-        let rights = reading.rights.as_ref();
-        let omits_state = match &reading.read {
-            Read::GetData { narrowing, .. } => narrowing.config == Some(true),
-            _ => false,
-        };
-        let is_wanted = |node| {
-            rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
-                && (schema.node(node).config || !omits_state)
-                && (reading.read.is_operational() || schema.has_state(node))
-        };
-        let reader = PageReader { user: &self.user, rights };
-        let state = self.service.device.gather_pages(reader, &demand, is_wanted, pages).await;
-
-        // A read fails only if it asks for nothing but the state of failed providers.
-        let missing: Vec<_> = state
-            .failed
-            .iter()
-            .map(|failed| failed.path.node)
-            .filter(|node| !state.answered.contains(node))
-            .collect();
-        if demand.is_confined_to(schema, &missing) {
-            self.check_providers(&state.failed, rights)?;
-        }
-
-        let mut incomplete = Vec::new();
-        for path in state.failed.iter().map(|failed| &failed.path).chain(&state.partial) {
-            if hides_data(rights, path) {
-                // The keys in the path are data, too.
-                incomplete.push(schema.path_names(path.node));
-            } else {
-                incomplete.push(path.text.clone());
-            }
-        }
-        incomplete.dedup();
-
-        reading.device = state.reports;
-        Ok((reading, incomplete, state.page_end))
-    }
-
-    /// Returns the error of the first failed provider. Its reason can contain data.
-    pub(in crate::service) fn check_providers(
-        &self,
-        failed: &[FailedProvider],
-        rights: Option<&Arc<Rights>>,
-    ) -> Result<(), RequestError> {
-        let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
-        if hides_data(rights, &failed.path) {
-            failed.path = KeyedPath::of(self.schema(), failed.path.node);
-            if !failed.is_too_large {
-                "`quorate applications` shows the reason".clone_into(&mut failed.reason);
-            }
-        }
-        Err(failed.error(&self.service.server.schema))
-    }
-}
-
-fn hides_data(rights: Option<&Arc<Rights>>, path: &KeyedPath) -> bool {
-    rights.is_some_and(|rights| rights.may_read_all_of(path.node) != Some(true))
 }

@@ -1,6 +1,7 @@
 //! The operation `get-support-archive`, and the recent log.
 
 mod archive;
+mod masking;
 mod own_files;
 
 use self::archive::SupportArchive;

@@ -1,6 +1,7 @@
 //! The files in the folder of this member. A part that cannot be read has the reason in its place.
 
 use super::MemberFiles;
+use super::masking::masked;
 use crate::runtime::clock;
 use crate::runtime::{host, recent_log};
 use crate::service::ClientSession;
@@ -51,7 +52,8 @@ pub(super) async fn collect(session: &ClientSession) -> MemberFiles {
     ];
 
     let or_reason = |reason| format!("This part cannot be read: {reason}\n");
-    files.map(|(name, content)| (name.to_owned(), content.unwrap_or_else(or_reason))).into()
+    let files = files.map(|(name, content)| (name.to_owned(), content.unwrap_or_else(or_reason)));
+    masked(session, files.into()).await
 }
 
 fn text(lines: impl IntoIterator<Item = String>) -> String {

@@ -62,6 +62,8 @@ pub(crate) struct PrivateCandidate<'a> {
     pub(crate) bytes_max: usize,
     /// The size of the last rollback. The memory budget lets it pass, so that a deletion can be undone.
     rollback_bytes: usize,
+    /// The number of its edits that may have deleted data that the user cannot read.
+    risky_edits: u64,
     /// True after a `<lock>`, which keeps nobody out.
     is_locked: bool,
     /// The view of running that it follows.
@@ -85,6 +87,7 @@ impl ClientSession {
             bytes: 0,
             bytes_max,
             rollback_bytes: 0,
+            risky_edits: 0,
             is_locked: false,
             scope: ViewScope::default(),
             lifetime: Lifetime::Request,
@@ -154,6 +157,7 @@ impl PrivateCandidate<'_> {
     pub(crate) fn discard(&mut self) {
         self.candidate = Candidate::default();
         self.bytes = 0;
+        self.risky_edits = 0;
         self.unconfirmed = None;
     }
 
@@ -381,7 +385,11 @@ impl PrivateCandidate<'_> {
     ) -> Result<Request, RequestError> {
         self.begin(transaction.kind.operation()).await?;
 
-        let transaction = Transaction { candidate: self.candidate.clone(), ..transaction };
+        let transaction = Transaction {
+            candidate: self.candidate.clone(),
+            may_delete_hidden: self.risky_edits > 0,
+            ..transaction
+        };
         Ok(Request::Transact(Box::new(transaction)))
     }
 
@@ -426,9 +434,13 @@ impl PrivateCandidate<'_> {
         edit: Edit,
         earlier_bytes: usize,
     ) -> Result<(), RequestError> {
-        let edit = self.session.hashed(edit).await?;
+        let mut edit = self.session.hashed(edit).await?;
+        let is_risky = self.session.may_delete_hidden(&access, &mut edit).await;
+
         let before = SizedCandidate { candidate: self.candidate.clone(), bytes: earlier_bytes };
-        self.apply(access, before, edit, Candidate::edit).await
+        self.apply(access, before, edit, Candidate::edit).await?;
+        self.risky_edits += u64::from(is_risky);
+        Ok(())
     }
 
     /// Keeps the result of an edit, if the user may make it and it does not take too many bytes.

@@ -53,7 +53,7 @@ impl SiteFlip<'_> {
     fn lack(&self, plan: &FlipPlan, cluster: &ClusterState, site: &str) -> Option<String> {
         let service = &self.session.service;
         let applications = service.applications.shown();
-        let alarms = service.alarms.dated(cluster, &applications);
+        let alarms = service.alarms.dated(cluster, &service.masked_applications());
         if let Some(lack) = plan.lack(cluster, site, &alarms) {
             return Some(lack);
         }
@@ -62,8 +62,9 @@ impl SiteFlip<'_> {
             .session
             .may_read_all(&self.access, "/quorate-cluster:cluster-state/unapplied/path");
         let gaps = plan.gaps(cluster, &DeviceLacks::of_states(&applications))?.into_iter();
-        let texts =
-            gaps.map(|(member, gap)| if may_read { gap } else { gap.concealed() }.text(&member));
+        let texts = gaps.map(|(member, gap)| {
+            if may_read { gap.masked(self.session.schema()) } else { gap.concealed() }.text(&member)
+        });
         Some(format!(
             "no member at {site} has applied what the leader has ({})",
             Vec::from_iter(texts).join("; ")

@@ -5,6 +5,7 @@ pub(crate) mod candidate;
 pub(crate) mod commit;
 mod files;
 mod flip;
+mod hidden;
 mod partial_lock;
 pub(crate) mod requests;
 pub(crate) mod resources;

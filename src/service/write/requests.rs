@@ -29,6 +29,11 @@ use quorate_model::yang::path_text::parse_schema_path;
 use std::io;
 use std::sync::Arc;
 
+/// The value of the attribute and of the header field for `Accepted::may_delete_hidden`.
+pub(crate) const MAY_BE_DELETED: &str = "may-be-deleted";
+#[cfg(feature = "gnmi")]
+const HIDDEN_DATA_WARNING: &str = "it may have deleted data that this user cannot read";
+
 /// The properties of a request beside its content.
 #[derive(Clone)]
 pub(crate) struct RequestOptions {
@@ -74,6 +79,8 @@ pub(crate) struct Accepted {
     pub(crate) unapplied: Option<Unapplied>,
     /// The validators that no member could ask about it, separated by spaces.
     pub(crate) unchecked_by: Option<String>,
+    /// True if the rules let it delete data that the user cannot read. The data do not decide this.
+    pub(crate) may_delete_hidden: bool,
 }
 
 /// The reason why a request has no ok.
@@ -87,20 +94,24 @@ pub(crate) enum NotAccepted {
 }
 
 impl Accepted {
-    /// Returns the header fields of RESTCONF and gNMI about the applications.
+    /// Returns the header fields of RESTCONF and gNMI with its warnings.
     #[cfg(feature = "http")]
     pub(crate) fn warning_fields(&self) -> Vec<(&'static str, String)> {
         let unchecked = self.unchecked_by.clone().map(|names| ("quorate-unchecked", names));
-        self.unapplied.iter().flat_map(Unapplied::header_fields).chain(unchecked).collect()
+        let hidden = self.may_delete_hidden.then(|| ("quorate-hidden-data", MAY_BE_DELETED.into()));
+
+        let unapplied = self.unapplied.iter().flat_map(Unapplied::header_fields);
+        unapplied.chain(unchecked).chain(hidden).collect()
     }
 
     /// Returns the same in one sentence.
     #[cfg(feature = "gnmi")]
     pub(crate) fn warning(&self) -> Option<String> {
         let unchecked = self.unchecked_by.as_ref().map(|names| format!("not checked by {names}"));
-        let facts = Vec::from_iter(
-            unchecked.into_iter().chain(self.unapplied.as_ref().map(Unapplied::summary)),
-        );
+        let unapplied = self.unapplied.as_ref().map(Unapplied::summary);
+        let hidden = self.may_delete_hidden.then(|| HIDDEN_DATA_WARNING.to_owned());
+
+        let facts = Vec::from_iter([unchecked, unapplied, hidden].into_iter().flatten());
         (!facts.is_empty()).then(|| format!("committed, but {}", facts.join(", and ")))
     }
 }
@@ -174,13 +185,15 @@ impl ClientSession {
         if request.changes_running() {
             self.ensure_startup().await?;
         }
-        let request = self.hash_passwords(request).await?;
+        let mut request = self.hash_passwords(request).await?;
         self.check_subscriptions(&access, &request).await?;
+        let may_delete_hidden = self.puts_hidden_at_risk(&access, &mut request).await;
 
         let RequestOptions { save, message_id, transaction, scope, conditions, memory } = options;
         let event =
             SessionEvent::Request { session, message_id, request, transaction, scope, conditions };
-        self.submit(access, event, save, memory).await
+        let accepted = self.submit(access, event, save, memory).await?;
+        Ok(Accepted { may_delete_hidden, ..accepted })
     }
 
     /// Returns the etags of running, as far as this node knows it.
@@ -302,6 +315,7 @@ impl ClientSession {
             Some(Answer::Errors(mut errors)) => {
                 self.name_operation(&access, &mut errors);
                 self.note(&access, &errors);
+                self.mask_vetoes(&mut errors);
                 if let [error] = &mut *errors
                     && error.is(AppTag::ConfirmedCommitPending)
                     && let Some(pending) = &self.service.cluster().confirmed

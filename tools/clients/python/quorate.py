@@ -273,7 +273,9 @@ class Application:
 
         With `ordered`, the agent can read a long list in pieces. `function(after, limit)` then returns or
         yields the entries in the order of their keys. It begins behind the keys in the dict `after`, and is
-        stopped after `limit` entries. Each of the two can be None.
+        stopped after `limit` entries. Each of the two can be None. An entry can have its place in the
+        member "@cursor", which `after` then has, too. A list without keys needs that. Inside of lists,
+        let each "value" be a generator, so that only the wanted entries are made.
         """
         settings = _members(path=path, deadline_ms=deadline_ms, parallel=parallel, cache_ms=cache_ms,
                             ordered=bool(ordered) or None)
@@ -616,9 +618,10 @@ class Application:
 
         # [None] is the value of a leaf of the type empty.
         is_single = isinstance(data, (dict, str, bytes)) or data == [None]
-        if isinstance(data, collections.abc.Iterable) and not is_single:
-            return connection.stream(id, itertools.islice(data, limit))
-        return data
+        if not isinstance(data, collections.abc.Iterable) or is_single:
+            return data
+        rows = _wanted_rows(data, request) if "ordered" in settings else iter(data)
+        return connection.stream(id, rows)
 
     def _operate(self, connection: "_Connection", id: int, request: dict) -> object:
         """Calls the function of an operation, and returns its output."""
@@ -629,6 +632,35 @@ class Application:
             return function(request.get("keys", {}), request.get("input", {}))
         finally:
             call._end()
+
+
+def _wanted_rows(rows: collections.abc.Iterable, request: dict) -> collections.abc.Iterator:
+    """Yields what a read wants of an ordered provider. Inside of lists, a row is a part of one instance."""
+    limit = request.get("limit", request.get("limit-each"))
+    wanted_keys = request.get("keys", {})
+    counts: "dict[str, int]" = {}
+
+    for number, row in enumerate(rows, 1):
+        if not isinstance(row, dict) or row.keys() != {"keys", "value"} or not isinstance(row["keys"], dict):
+            yield row
+            if number == request.get("limit"):
+                return
+            continue
+
+        entries = row["value"]
+        if not isinstance(entries, collections.abc.Iterable) or isinstance(entries, (dict, str)):
+            yield row
+            continue
+
+        instance = repr(row["keys"])
+        room = None if limit is None else limit - counts.get(instance, 0)
+        wanted = itertools.islice(entries, room)
+        while batch := list(itertools.islice(wanted, _PART_ROWS)):
+            counts[instance] = counts.get(instance, 0) + len(batch)
+            yield {"keys": row["keys"], "value": batch}
+
+        if "limit" in request and row["keys"] == wanted_keys and counts.get(instance) == limit:
+            return
 
 
 class _Losses:

@@ -132,7 +132,7 @@ impl MemberRole {
         let read = |bytes: Vec<u8>| {
             let tree = decode_tree(&bytes, &around.schema, around.state.running.shared.seed)?;
             match check_values(&around.schema, tree.root.as_ref(), &Steps::only(u64::MAX)) {
-                Ok(Err(error)) => Err(around.first_error(&fault::of_data(vec![error]))),
+                Ok(Err(error)) => Err(around.first_error(&fault::of_data(vec![error]), &[])),
                 Ok(Ok(())) | Err(Stopped) => Ok(tree),
             }
         };
@@ -380,7 +380,7 @@ impl MemberRole {
         outcome: &Outcome,
     ) {
         let error = if let Outcome::Errors(errors) = outcome {
-            Some(around.first_error(errors))
+            Some(around.first_error(errors, &[]))
         } else {
             None
         };
@@ -469,7 +469,8 @@ impl MemberRole {
             (_, Err(mut errors)) => {
                 let conflicts = errors.iter_mut().filter(|it| is_conflict(it));
                 conflicts.for_each(|it| CHANGED_BY_OTHERS.clone_into(&mut it.message));
-                self.end_provisional(around, Some(around.first_error(&errors)));
+                let reason = around.first_error(&errors, &provisional.change.sides().each_ref());
+                self.end_provisional(around, Some(reason));
             }
         }
     }

@@ -10,7 +10,7 @@ use crate::replication::entry::Body;
 use crate::replication::history_marks;
 use quorate_model::base::advice::shell_operand;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, TxId};
-use quorate_model::base::steps::Steps;
+use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::running::Running;
 use quorate_model::management::audit::AUDIT;
 use quorate_model::management::audit::paths::changed_paths;
@@ -19,6 +19,17 @@ use quorate_model::nacm::rule::locks_everybody_out;
 use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
 use std::collections::VecDeque;
+
+/// The fate of hidden data in a change that is too large to be searched at once.
+const NOT_KNOWN: &str = "unknown";
+
+/// The facts about a change that only its own step knows.
+#[derive(Clone, Copy)]
+struct AuditedChange<'a> {
+    /// The shared data before it. The history lacks them after a very large change.
+    before: &'a Tree,
+    hidden_data: Option<&'static str>,
+}
 
 impl SessionRole {
     /// Logs the new revision, if this member is its origin. The leader logs it if there is no origin, or
@@ -50,12 +61,11 @@ impl SessionRole {
             return self.audit_for(around, txid.incarnation, UNLOGGED_CHANGES_MAX);
         }
 
-        self.log_commit_after(
-            around,
-            matches!(body, Body::Decision(_)).then_some(&before.shared),
-            revision,
-            txid,
-        );
+        let change = matches!(body, Body::Decision(_)).then(|| AuditedChange {
+            before: &before.shared,
+            hidden_data: txid.and_then(|txid| self.fate_of_hidden_data(around, txid, before)),
+        });
+        self.log_commit_after(around, change, revision, txid);
         if let Body::Level { .. } = body {
             logging::warn!(
                 "access control is in force now: users without `admin = true` can read, but cannot \
@@ -98,11 +108,42 @@ impl SessionRole {
         self.log_commit_after(around, None, revision, txid);
     }
 
-    /// `before` has the shared data before the change. The history lacks them after a very large one.
+    /// Says whether the newest change has deleted data that its user may not read. Only its origin knows
+    /// the user's groups.
+    fn fate_of_hidden_data(
+        &self,
+        around: &mut Surroundings,
+        txid: TxId,
+        before: &Running,
+    ) -> Option<&'static str> {
+        let asked = &self.pending.get(&txid)?.asked;
+        let identity = asked.session().map(|_| &asked.identity)?;
+        let requester = around.rights.requester(&around.state, identity)?;
+
+        let steps = Steps::only(around.parameters.steps_at_once);
+        let Ok(rights) = requester.rights(&around.schema, &before.shared, &steps) else {
+            return Some(NOT_KNOWN);
+        };
+        let bytes_max = around.parameters.memory.rights();
+        around.context.rights.keep(identity, rights.as_ref(), bytes_max);
+        let rights = rights.filter(|rights| !rights.may_read_everything())?;
+
+        let after = &around.state.running;
+        let local = before.owners().map(|name| [before.local(name), after.local(name)]);
+        for [old, new] in local.chain([[before.shared.clone(), after.shared.clone()]]) {
+            match rights.deletes_hidden([&old, &new], &steps) {
+                Ok(false) => {}
+                Ok(true) => return Some("deleted"),
+                Err(Stopped) => return Some(NOT_KNOWN),
+            }
+        }
+        None
+    }
+
     fn log_commit_after(
         &self,
         around: &Surroundings,
-        before: Option<&Tree>,
+        change: Option<AuditedChange<'_>>,
         revision: Revision,
         txid: Option<TxId>,
     ) {
@@ -112,7 +153,8 @@ impl SessionRole {
             if let Some(before) = around.state.running_at(Revision(revision.0.checked_sub(1)?)) {
                 return Some(changed_paths(schema, before, after));
             }
-            let [before, after] = [before?, &after.shared].map(|tree| Running::from(tree.clone()));
+            let [before, after] =
+                [change?.before, &after.shared].map(|tree| Running::from(tree.clone()));
             Some(changed_paths(schema, &before, &after))
         };
 
@@ -131,6 +173,7 @@ impl SessionRole {
             comment,
             result = "ok",
             paths = paths(),
+            hidden_data = change.and_then(|change| change.hidden_data),
             unchecked_by = history_marks::unchecked(stored),
             "change committed"
         );

@@ -18,7 +18,9 @@ use crate::replication::state::LockTarget;
 use crate::rules::Rule;
 use quorate_model::base::ids::{LogIndex, SessionKey, Term, TxId};
 use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::apply::tree_of;
 use quorate_model::management::error::RequestError;
+use quorate_model::yang::tree::Seed;
 
 /// A request of this node that is not finished.
 #[derive(Debug)]
@@ -257,17 +259,18 @@ impl SessionRole {
         if pending.asked.head.author.is_provisional() {
             return around.notices.push(Notice::ProvisionalDecided(Err(errors)));
         }
-        if let (Some(RequestedChange::Initial(_)), None) =
+        if let (Some(RequestedChange::Initial(edit)), None) =
             (pending.asked.content.change(), pending.reply)
         {
-            let why = around.first_error(&errors);
+            let initial = tree_of(&around.schema, Seed::default(), edit).unwrap_or_default();
+            let why = around.first_error(&errors, &[&initial]);
             return around.give_up(format!("the initial configuration was refused: {why}"));
         }
-        if let (Some(RequestedChange::Replace(..)), None) =
+        if let (Some(RequestedChange::Replace(startup, _)), None) =
             (pending.asked.content.change(), pending.reply)
         {
             return logging::error!(
-                error = around.first_error(&errors),
+                error = around.first_error(&errors, &[startup]),
                 "startup is not valid, so running stays as it was"
             );
         }
@@ -276,7 +279,7 @@ impl SessionRole {
         } else {
             logging::warn!(
                 %txid,
-                error = around.first_error(&errors),
+                error = around.first_error(&errors, &[]),
                 "a request that this node made by itself was refused"
             );
         }

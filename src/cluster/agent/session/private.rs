@@ -26,7 +26,7 @@ impl SessionRole {
         from: Sender,
         transaction: Transaction,
     ) {
-        let Transaction { candidate, kind, comment, persist, may_end, commit } = transaction;
+        let Transaction { candidate, kind, comment, persist, may_end, commit, .. } = transaction;
         if kind == TransactionKind::Validate {
             let content =
                 ValidatedContent::Tree(candidate.tree().clone(), candidate.stated().clone());

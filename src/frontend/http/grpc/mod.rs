@@ -8,6 +8,7 @@ mod unary;
 
 use self::responses::ResponseSender;
 use super::WebClient;
+use super::field_text::encoded_warning;
 use super::sessions::SessionLease;
 use crate::limits::HTTP_HEAD_BYTES_MAX;
 use crate::runtime::admission::MemoryAccount;
@@ -17,7 +18,6 @@ use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
-use percent_encoding::{CONTROLS, utf8_percent_encode};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::yang::schema::Schema;
@@ -160,7 +160,7 @@ struct GnmiCall {
     responses: ResponseSender,
     /// True if the call has read data that may lack acknowledged changes.
     is_stale: AtomicBool,
-    /// The applications that have not applied a Set.
+    /// The trailers about a Set, or about missing state.
     warnings: Mutex<Vec<(&'static str, String)>>,
 }
 
@@ -192,7 +192,7 @@ impl GnmiCall {
         };
 
         for (name, text) in std::mem::take(&mut *lock(&self.warnings)) {
-            if let Ok(value) = utf8_percent_encode(&text, CONTROLS).to_string().parse() {
+            if let Ok(value) = encoded_warning(&text).parse() {
                 status.metadata_mut().insert(name, value);
             }
         }

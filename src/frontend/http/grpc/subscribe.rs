@@ -1,6 +1,7 @@
 //! Subscribe of gNMI.
 
 use super::GnmiCall;
+use crate::runtime::lock;
 use crate::service::publisher::places::{Place, PlaceEnd};
 use crate::service::publisher::ready_ones;
 use crate::service::publisher::sample::PermittedSelection;
@@ -55,6 +56,9 @@ impl GnmiCall {
         let sample = self.counted_sample(query).await;
         match &sample {
             Ok(update) => {
+                if update.data.is_incomplete {
+                    *lock(&self.warnings) = vec![("quorate-incomplete", true.to_string())];
+                }
                 record.with_reply(|text| text.data(update.data.after.root.as_ref())).end("ok")
             }
             Err(_) => record.end("failed"),
@@ -182,6 +186,14 @@ impl GnmiCall {
                 self.permit(query).await?;
             } else {
                 let sample = self.sample_to_send(query).await?;
+
+                // Only the end of a call can report a failure, and a poller must be able to go on.
+                let DataUpdate { is_incomplete, after, .. } = &*sample.data;
+                let is_only_path = list.mode == Mode::Once && list.all.len() == 1;
+                if is_only_path && *is_incomplete && after.root.is_empty() {
+                    return Err(query.not_found(true));
+                }
+
                 self.notify(query, sample, EVERYTHING).await?;
                 drop(self.session.take_copies());
             }

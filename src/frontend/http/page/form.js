@@ -11,7 +11,7 @@ import { stepsOf } from "./path.js";
 import { poll } from "./polling.js";
 import { qualified } from "./schema.js";
 import { inputText, parseValue } from "./values.js";
-import { errorNotice } from "./widgets.js";
+import { errorNotice, incompleteBadge } from "./widgets.js";
 
 /**
  * Throws if the agent refuses a value. Other errors can depend on later edits, so the commit reports them.
@@ -84,7 +84,8 @@ export async function stateValues(path, leafs) {
   const outcome = div("outcome");
 
   async function refresh() {
-    const [values] = [(await readOperational(path, { fields: fieldsOf(leafs) })).value ?? {}].flat();
+    const { value = {}, incomplete } = await readOperational(path, { fields: fieldsOf(leafs) });
+    const [values] = [value].flat();
     const time = performance.now();
     const items = leafs
       .filter((leaf) => Object.hasOwn(values, leaf.step))
@@ -98,8 +99,9 @@ export async function stateValues(path, leafs) {
         );
       });
 
-    const content =
+    const found =
       items.length > 0 ? html("dl", { class: "padded" }, items) : div("padded muted nothing", "The device reports no values here.");
+    const content = incomplete ? div("", found, div("padded", incompleteBadge())) : found;
     // An unchanged view keeps the selected text.
     if (!content.isEqualNode(body.firstChild)) fill(body, content);
   }

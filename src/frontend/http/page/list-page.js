@@ -18,16 +18,16 @@ export function valueAt({ path, data }, column) {
   return edit ? Object.values(edit.value ?? {})[0] : stepsOf(column).reduce((parent, step) => parent?.[step], data);
 }
 
-/** @type {(list: string, node: SchemaNode, offset: number) => Promise<{entries: Entry[], count: number, revision?: string}>} */
+/** @type {(list: string, node: SchemaNode, offset: number) => Promise<{entries: Entry[], count: number, revision?: string, incomplete?: boolean}>} */
 export async function readPage(list, node, offset) {
   const order = node.keys.length > 0 && !node.orderedByUser ? "natural" : undefined;
   const query = { limit: PAGE_SIZE, offset: offset || undefined, order, "sublist-limit": NAMED_ENTRIES_MAX + 1 };
   const found = isOperational() || !node.config ? readOperational(list, query) : read(list, { ...query, content: "config" });
-  const { value = [], count = 0, revision } = await found;
+  const { value = [], count = 0, revision, incomplete } = await found;
   /** @type {(data: any) => Entry} */
   const entry = (data) => ({ path: entryOf(list, node.kind === "list" ? node.keys.map((key) => data[key]) : [data]), data });
   // A list that the device reads in pieces has a count only on its last page.
-  return { entries: value.map(entry), count: count || (value.length && Infinity), revision };
+  return { entries: value.map(entry), count: count || (value.length && Infinity), revision, incomplete };
 }
 
 /**

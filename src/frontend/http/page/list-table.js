@@ -11,7 +11,7 @@ import { NAMED_ENTRIES_MAX, PAGE_SIZE, readPage, valueAt, withDraft } from "./li
 import { isOperational, keysOf, linkTo } from "./path.js";
 import { poll } from "./polling.js";
 import { valueText } from "./values.js";
-import { badge, button, card, emptyState, errorNotice, table } from "./widgets.js";
+import { badge, button, card, emptyState, errorNotice, incompleteBadge, table } from "./widgets.js";
 
 /**
  * Names the first entries of an inner list. Without keys, their content does that.
@@ -100,7 +100,7 @@ export class ListTable {
     const { entries, count } = page;
     const end = offset + entries.length;
     const total = count < Infinity ? ` of ${count.toLocaleString()}` : "";
-    fill(this.#range, entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`);
+    fill(this.#range, entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`, page.incomplete && incompleteBadge());
     this.#previous.disabled = offset === 0;
     this.#next.disabled = end >= count;
     this.#show();

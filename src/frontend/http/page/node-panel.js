@@ -18,7 +18,7 @@ import { isOperational, keysOf, linkTo, listOf, nameOf, parentOf, prefixesOf } f
 import { childrenWithData, markData, withoutObsolete } from "./presence.js";
 import { describe, hasEntries, isField, isWrapper, qualified } from "./schema.js";
 import { valueText } from "./values.js";
-import { badge, button, card, deferred, emptyState, heading, notice } from "./widgets.js";
+import { badge, button, card, deferred, emptyState, heading, incompleteBadge, notice } from "./widgets.js";
 
 /** The text of a subtree has this many entries of each list. */
 const TEXT_ENTRIES_MAX = 100;
@@ -27,9 +27,11 @@ const TEXT_ENTRIES_MAX = 100;
 function showAsText(path, node) {
   async function load() {
     const isList = node && hasEntries(node) && keysOf(path).length === 0;
-    const { value } = await readShown(path, { "sublist-limit": TEXT_ENTRIES_MAX, limit: isList ? TEXT_ENTRIES_MAX : undefined });
+    const query = { "sublist-limit": TEXT_ENTRIES_MAX, limit: isList ? TEXT_ENTRIES_MAX : undefined };
+    const { value, incomplete } = await readShown(path, query);
     const text = dataText(await dataLines(parentOf(path), node ? { [qualified(node)]: value ?? [] } : (value ?? {})));
-    return [div("muted small", `Each list shows its first ${TEXT_ENTRIES_MAX} entries. Pending changes are not included.`), text];
+    const note = `Each list shows its first ${TEXT_ENTRIES_MAX} entries. Pending changes are not included.`;
+    return [div("muted small", note, incomplete && incompleteBadge()), text];
   }
   inform([node?.name ?? "All data", ...keysOf(path)].join(" "), deferred(load, "stack"));
 }

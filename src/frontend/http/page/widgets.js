@@ -29,6 +29,9 @@ export const labelled = (text, control) => html("label", { class: "labelled" }, 
 /** @type {(text?: string) => string} */
 export const localTime = (text) => (text ? new Date(text).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" }) : "");
 
+/** Marks state of which applications have not provided all. */
+export const incompleteBadge = () => badge("incomplete", "warning");
+
 export const spinner = () => html("div", { class: "loading muted", role: "status" }, "Loading…");
 
 /** @param {unknown} error */

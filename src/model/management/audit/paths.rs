@@ -1,6 +1,5 @@
 //! The paths in the line of a commit. Their cost is limited, however large the commit is.
 
-use super::masked_step;
 use crate::base::limits::{AUDIT_DIFF_STEPS_MAX, AUDIT_TEXT_BYTES_MAX};
 use crate::base::steps::Steps;
 use crate::datastore::running::Running;
@@ -8,6 +7,7 @@ use crate::yang::changes::{ChangedContent, Effect, Unchanged};
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::path_text;
 use crate::yang::schema::{NodeId, NodeKind, Schema};
+use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tree::diff::diff_within;
 use crate::yang::tree::{ChildRef, ContainerRef, Tree};
 use std::collections::BTreeSet;
@@ -67,7 +67,8 @@ impl<'a> AuditWalk<'a> {
 
             let is_implied = facts.is_non_presence_container();
             for instance in content.instances(node, Unchanged::Skipped) {
-                self.parent.0.push(masked_step(self.schema, instance.step(self.schema)));
+                let step = instance.step(self.schema);
+                self.parent.0.push(self.schema.masked_step(step, Secrecy::Log));
                 if is_implied || instance.effect() == Effect::Kept {
                     self.instances(instance.content)?;
                 } else {

@@ -1,7 +1,7 @@
 //! The requests and replies in a trace. They are printed from their parsed form, because only the
 //! schema says which values are secrets.
 
-use super::{MASK, beginning, is_masked, masked_path};
+use super::{beginning, masked_path};
 use crate::base::limits::{SHORT_FILTER_ELEMENTS, TRACE_BYTES_MAX};
 use crate::datastore::edit::{Edit, EditNode, EditOperation, EditValue};
 use crate::management::error::{ErrorTag, RequestError};
@@ -10,6 +10,8 @@ use crate::management::passwords::CLEAR;
 use crate::management::read::Read;
 use crate::yang::path::{InstancePath, InstanceStep, Selector};
 use crate::yang::schema::{NodeId, Schema};
+use crate::yang::secrets::MASK;
+use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tree::{ChildRef, ContainerRef};
 
 /// Text of the form `shop { name='a' item(delete) { id='b' } }`.
@@ -104,7 +106,8 @@ impl<'a> TraceText<'a> {
             let text = masked_path(schema, path);
             self.plain(&[" at ", &text])?;
 
-            let is_open_leaf = |node| schema.type_of(node).is_some() && !is_masked(schema, node);
+            let is_open_leaf =
+                |node| schema.type_of(node).is_some() && !schema.is_secret(node, Secrecy::Log);
             is_harmless =
                 !text.contains(MASK) && path.0.last().is_some_and(|step| is_open_leaf(step.node));
         }
@@ -152,7 +155,7 @@ impl<'a> TraceText<'a> {
     }
 
     fn value(&mut self, node: NodeId, value: &str) -> Option<()> {
-        if is_masked(self.schema, node) || value.starts_with(CLEAR) {
+        if self.schema.is_secret(node, Secrecy::Log) || value.starts_with(CLEAR) {
             return self.plain(&["=", MASK]);
         }
         self.plain(&["='", value, "'"])

@@ -1,9 +1,14 @@
 //! The parts of the operational datastore that a request can need (APPLICATIONS P13).
 
+use crate::base::steps::Steps;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
+use crate::yang::secrets::has_instance;
 use crate::yang::tree::{Child, ChildRef, Container, ContainerRef, Entries, Seed, Text};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A result with more entries is an answer in any case.
+const SEARCH_STEPS_MAX: u64 = 1024;
 
 /// Key leafs with their values.
 pub type KeyValues = BTreeMap<NodeId, Text>;
@@ -80,6 +85,30 @@ impl Demand {
         let mut selected =
             self.selected.iter().filter(|id| !id.is_some_and(|id| schema.node(id).is_key()));
         selected.clone().next().is_some() && selected.all(|id| id.is_some_and(is_lost))
+    }
+
+    /// Returns whether the request looks for single entries, or for data inside these nodes, and its
+    /// `result` has none of them. That must not pass for their absence if the nodes have no answer.
+    pub fn is_unanswered(
+        &self,
+        schema: &Schema,
+        nodes: &[NodeId],
+        result: ContainerRef<'_>,
+    ) -> bool {
+        let is_narrow = |id: NodeId| {
+            nodes.iter().any(|node| is_inside(schema, id, *node))
+                || !self.keys_at(schema, id).is_empty()
+        };
+        let is_missing = |id: NodeId| {
+            let upwards = Vec::from_iter([id].into_iter().chain(schema.ancestors(id)));
+            has_instance(result, &upwards, &Steps::only(SEARCH_STEPS_MAX)) == Ok(false)
+        };
+
+        let is_key = |id: &&Option<NodeId>| id.is_some_and(|id| schema.node(id).is_key());
+        let has_only_keys = self.selected.iter().all(|id| is_key(&id));
+        let mut selected = self.selected.iter().filter(|id| has_only_keys || !is_key(id));
+        !self.selected.is_empty()
+            && selected.all(|id| id.is_some_and(|id| is_narrow(id) && is_missing(id)))
     }
 
     /// Returns `data` without the nodes and list entries that are certainly not needed. So a read of

@@ -2,6 +2,7 @@
 
 use super::grow::Grow;
 use crate::management::view::{ApplicationPresence, ApplicationState, ClusterState};
+use crate::yang::schema::Schema;
 use serde::Serialize;
 
 /// A manager that an application wants this node to call.
@@ -76,7 +77,12 @@ pub(super) fn application(entry: &mut Grow<'_>, state: &ApplicationState) {
 }
 
 /// Adds the list `unapplied`, with the paths of this member and of the connected ones.
-pub(super) fn add_unapplied(top: &mut Grow<'_>, cluster: &ClusterState, own: &[ApplicationState]) {
+pub(super) fn add_unapplied(
+    top: &mut Grow<'_>,
+    schema: &Schema,
+    cluster: &ClusterState,
+    own: &[ApplicationState],
+) {
     let own = own.iter().map(|it| (&cluster.node_name, &it.name, &it.unapplied));
     let others = cluster.member_applications.iter();
     let others = others.map(|(member, it)| (member, &it.name, &it.unapplied));
@@ -87,7 +93,7 @@ pub(super) fn add_unapplied(top: &mut Grow<'_>, cluster: &ClusterState, own: &[A
 
     top.list("unapplied", &all, |entry, (member, application, it)| {
         entry.leaf("member", member).leaf("application", application);
-        entry.leaf("cause", it.cause.name()).leaf("path", &it.path);
+        entry.leaf("cause", it.cause.name()).leaf("path", schema.masked_path_text(&it.path));
         entry.leaf("change", it.change.name()).leaf("revision", it.revision.0.to_string());
         entry.leaf_if("reason", it.reason.as_deref());
     });

@@ -70,7 +70,7 @@ pub(crate) fn add_current(
             top.container("pair", |entry| pair(entry, cards));
         }
         top.list("application", &supplied.applications, application);
-        add_unapplied(&mut top, cluster, &supplied.applications);
+        add_unapplied(&mut top, schema, cluster, &supplied.applications);
         top.list("call-home-target", &supplied.home_targets, home_target);
         super::alarms::add(&mut top, &supplied.alarms);
         super::alarms::add_of_members(&mut top, &cluster.member_alarms);

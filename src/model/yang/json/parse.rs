@@ -32,6 +32,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 use value::Value;
 
+/// The member with which an ordered provider states the place of a list entry. It is no data.
+pub const CURSOR: &str = "@cursor";
+
 /// The errors in the members of a text, each with the address of its place.
 pub(crate) type SkippedMembers = RefCell<Vec<(usize, DataError)>>;
 
@@ -309,6 +312,10 @@ impl Object<'_, '_> {
             }
             if parser.is_file && name.starts_with('@') {
                 tagged.extend(self.tagged(&name, map.next_value()?));
+                continue;
+            }
+            if name == CURSOR && parent.is_some_and(|it| !it.config && it.list().is_some()) {
+                map.next_value::<de::IgnoredAny>()?;
                 continue;
             }
             if let Some(target) = name.strip_prefix('@').filter(|_| content == ParsedContent::State)

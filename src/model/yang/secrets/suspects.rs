@@ -1,7 +1,8 @@
 //! Finds the nodes that look like secrets, for diagnostic output. Ordinary reads show them.
 
+use super::degrees::Secrecy;
 use super::{SECRET_ENDINGS, has_ending, holds_text, hyphenated, node_ids};
-use crate::yang::schema::{ACCESS_CONTROL, NacmExtension, NodeId, NodeKind, Schema, Type};
+use crate::yang::schema::{NacmExtension, NodeId, NodeKind, Schema, Type};
 use crate::yang::tree::{Child, Container, Text};
 use std::collections::BTreeSet;
 
@@ -68,49 +69,15 @@ const CONTENT_WORDS: [&str; 8] =
     ["ascii", "clear", "cleartext", "encrypted", "hex", "string", "text", "value"];
 
 impl Schema {
-    /// Returns whether diagnostic output must hide a node: it is a secret, its name suggests one, or
-    /// it is data with the extension `default-deny-all`.
-    pub fn is_confidential(&self, id: NodeId) -> bool {
-        let is_denied = |id: NodeId| {
-            let node = self.node(id);
-            node.nacm == NacmExtension::DefaultDenyAll
-                && !matches!(node.kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
-        };
+    /// Returns whether the name of any kind of node suggests a secret.
+    pub(super) fn has_suspect_name(&self, id: NodeId) -> bool {
         let name = &self.node(id).name;
+
         // BGP has communities too, so `readable_secrets` does not warn of this name.
-        let is_suspect = has_ending(name, &SECRET_ENDINGS)
+        has_ending(name, &SECRET_ENDINGS)
             || has_ending(name, &SUSPECT_ENDINGS)
             || **name == *"community"
-            || self.looks_secret(id);
-
-        self.is_secret(id) || is_suspect || self.ancestors(id).chain([id]).any(is_denied)
-    }
-
-    /// Returns whether a screen shows the value of a node only on request. Unlike `is_confidential`,
-    /// it spares keys, references, the access rules, and most names that merely suggest a secret.
-    pub fn is_shown_on_request(&self, id: NodeId) -> bool {
-        let upwards = std::iter::successors(Some(id), |id| self.node(*id).parent);
-        let denied = upwards.filter(|id| self.node(*id).nacm == NacmExtension::DefaultDenyAll);
-        // The parameters of an operation inherit its extension, which only says who may call it.
-        let is_denied = denied.last().is_some_and(|outermost| {
-            !matches!(self.node(outermost).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. })
-                && *self.module_of(outermost).name != *ACCESS_CONTROL
-        });
-
-        let node = self.node(id);
-        let is_name_or_flag = matches!(
-            node.type_id().map(|id| self.type_facts(id)),
-            Some(
-                Type::Boolean
-                    | Type::Empty
-                    | Type::Enumeration(_)
-                    | Type::Identityref(_)
-                    | Type::Leafref { .. }
-            )
-        );
-
-        self.is_typed_unseen(id)
-            || (self.is_secret(id) || is_denied) && !node.is_key() && !is_name_or_flag
+            || self.looks_secret(id)
     }
 
     /// Returns whether the name and the type of a leaf suggest a secret.
@@ -147,7 +114,7 @@ impl Schema {
         has_suspect_word(&node.name) || is_content_of_secret
     }
 
-    /// Masks the leafs for which `is_confidential` holds, and removes other such nodes. Adds both
+    /// Masks the leafs that are secret in diagnostics, and removes other such nodes. Adds both
     /// to `masked`. The recursion is as deep as the schema.
     pub fn with_secrets_masked(
         &self,
@@ -158,8 +125,10 @@ impl Schema {
             content.iter().map(|(node, _)| node).filter(|node| self.has_confidential(*node));
 
         for node in Vec::from_iter(concerned) {
-            let is_hidden =
-                [node].iter().chain(self.keys(node)).any(|id| self.is_confidential(*id));
+            let is_hidden = [node]
+                .iter()
+                .chain(self.keys(node))
+                .any(|id| self.is_secret(*id, Secrecy::Diagnostics));
 
             match content.remove(node) {
                 Some(Child::Container(inner)) if !is_hidden => {
@@ -188,7 +157,7 @@ impl Schema {
 
     fn has_confidential(&self, id: NodeId) -> bool {
         let node = self.node(id);
-        self.is_confidential(id)
+        self.is_secret(id, Secrecy::Diagnostics)
             || matches!(node.kind, NodeKind::Anydata { .. } | NodeKind::Anyxml { .. })
             || node.children.iter().any(|child| self.has_confidential(*child))
     }
@@ -202,7 +171,7 @@ impl Schema {
         };
         node_ids(self).filter(move |id| {
             self.looks_secret(*id)
-                && !self.is_secret(*id)
+                && !self.is_secret(*id, Secrecy::Read)
                 && !self.ancestors(*id).chain([*id]).any(blocks_reading)
         })
     }
@@ -222,6 +191,7 @@ fn has_suspect_word(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::Secrecy;
     use crate::yang::libyang::compile_for_test;
 
     /// Checks whether the last leaf in these statements is masked and reported.
@@ -234,9 +204,9 @@ mod tests {
             .last()
             .unwrap();
 
-        assert_eq!(schema.is_confidential(leaf), is_suspect, "{statements}");
+        assert_eq!(schema.is_secret(leaf, Secrecy::Diagnostics), is_suspect, "{statements}");
         assert_eq!(schema.readable_secrets().any(|id| id == leaf), is_suspect, "{statements}");
-        assert!(!schema.is_secret(leaf));
+        assert!(!schema.is_secret(leaf, Secrecy::Read));
     }
 
     #[test]

@@ -27,6 +27,7 @@ pub use xpath_names::rename_prefixes;
 use super::error::{Cause, NOT_VALID, Quote};
 use super::libyang::TypeHandle;
 use super::schema::{ForeignText, ModuleId, NodeId, Pattern, Restriction, Schema, Type, TypeId};
+use super::secrets::degrees::Secrecy;
 use super::tree::Text;
 use std::fmt;
 
@@ -199,7 +200,7 @@ impl Schema {
 
     /// Removes the value of a secret from an error, because clients write errors to their logs.
     fn without_secret(&self, node: NodeId, error: ValueError) -> ValueError {
-        if !self.is_secret(node) {
+        if !self.is_secret(node, Secrecy::Message) {
             return error;
         }
 

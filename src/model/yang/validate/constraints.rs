@@ -8,8 +8,8 @@ use super::rules::{RuleId, RuleKind};
 use crate::base::limits::{VALIDATION_STEPS_MAX, XPATH_STEPS_MAX};
 use crate::yang::error::{DataError, DataErrorKind};
 use crate::yang::path::{InstancePath, Selector};
-use crate::yang::path_text;
 use crate::yang::schema::{CaseOf, ChoiceId, Must, NodeId, Schema, Type, TypeId};
+use crate::yang::secrets::degrees::Secrecy;
 use crate::yang::tolerances::is_unavoidable;
 use crate::yang::tree::{ChildRef, ContainerRef, Key, Text};
 use crate::yang::xpath::{EvaluationError, Evaluator, XpathNode};
@@ -113,7 +113,7 @@ impl<'a> Checker<'_, 'a> {
                 let message = format!("the instance that \"{value}\" refers to does not exist");
                 DataError::new(DataErrorKind::DataMissing, message).tagged("instance-required")
             };
-            self.report(error.at(evaluator.path_of(node)));
+            self.report(error.at(evaluator.path_of(node)).without_secret(self.schema));
         }
         Ok(())
     }
@@ -364,7 +364,7 @@ impl<'a> Checker<'_, 'a> {
                     let below = |path: InstancePath, id| path.child(id, Selector::None);
                     path_below(*leaf).into_iter().fold(path.clone(), below)
                 }));
-                entries.push(path_text::print(schema, &path));
+                entries.push(schema.masked_path(&path, Secrecy::Message));
                 Ok(true)
             })?;
         }

@@ -167,7 +167,8 @@ impl<'a> ParameterChecker<'a> {
             if !evaluator.refers_to_something(node, type_id)? {
                 let message = format!("the instance that \"{value}\" refers to does not exist");
                 let error = DataError::new(DataErrorKind::DataMissing, message);
-                return Err(error.tagged("instance-required").at(evaluator.path_of(node)));
+                let error = error.tagged("instance-required").at(evaluator.path_of(node));
+                return Err(error.without_secret(self.schema));
             }
             if facts.elements().is_some() {
                 return add_value(schema, self.seed, id, child, Text::new(value));

@@ -4,9 +4,9 @@ use super::PrivateCandidate;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use quorate_model::base::text::decode;
 use quorate_model::document::confd;
+use quorate_model::management::editing::edit_of;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::export_mark::ExportMarks;
-use quorate_model::management::path_edit::combined;
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
@@ -59,10 +59,13 @@ impl PrivateCandidate<'_> {
         };
 
         match loaded {
-            Loaded::Sequence(edits) if mode == LoadMode::Replace && partial.is_some() => {
+            Loaded::Sequence(edits) if mode == LoadMode::Replace => {
                 let schema = Arc::clone(self.session.schema());
-                let content = self.session.work(move || combined(&schema, edits)).await?;
-                self.edit_admitted(Admitted { content, partial }).await?;
+                self.begin("edit-config").await?;
+                let existing = self.candidate.tree().clone();
+
+                let content = self.session.work(move || edit_of(&schema, &existing, edits)).await?;
+                self.edit_readable(Admitted { content, partial }).await?;
             }
             Loaded::Sequence(edits) => self.change(edits).await?,
             Loaded::Edit(content) if part == LoadedPart::Nothing => {
@@ -72,7 +75,7 @@ impl PrivateCandidate<'_> {
             Loaded::Edit(content) if mode == LoadMode::Override => {
                 self.replace_admitted(Admitted { content, partial }).await?;
             }
-            Loaded::Edit(content) => self.edit_admitted(Admitted { content, partial }).await?,
+            Loaded::Edit(content) => self.edit_readable(Admitted { content, partial }).await?,
         }
 
         if part == LoadedPart::Shared {

@@ -60,20 +60,21 @@ impl World {
     pub(super) fn flush_when_deposed(&mut self, leader: usize) -> Result<(), Violation> {
         let follower = self.node_after(leader);
         let other = self.node_after(follower);
+        let long_us = 8 * DELAY_US;
         for member in [follower, other] {
-            self.delay_bulk(leader, member, self.time + 3 * DELAY_US);
+            self.delay_bulk(leader, member, self.time + long_us);
         }
 
         self.propose_edit(0, Spot::Leaf(1), follower, leader)?;
         self.run_until(self.time + FLUSH_US)?;
-        let usual_us = std::mem::replace(&mut self.nodes[leader].flush_us, DELAY_US);
+        let usual_us = std::mem::replace(&mut self.nodes[leader].flush_us, long_us);
         self.propose_edit(1, SPOT, other, leader)?;
 
         let links = [(leader, follower), (leader, other), (follower, leader), (other, leader)];
-        self.cut(&links, 3 * DELAY_US, false);
-        self.run_until(self.time + 3 * DELAY_US)?;
+        self.cut(&links, long_us, false);
+        self.run_until(self.time + EXCHANGE_US)?;
         self.nodes[leader].flush_us = usual_us;
-        Ok(())
+        self.run_until(self.time + long_us)
     }
 
     /// Lets a client edit at a member, and waits until the leader has a further entry.

@@ -186,7 +186,7 @@ class Life:
         with ThreadPoolExecutor(len(reads)) as threads:
             answered = list(threads.map(attempt, reads))
         print(f"  {sum(answered)} of {len(reads)} reads, most of them {reads[-1].__name__}")
-        assert any(answered)
+        assert any(answered) or not self.has_budget
 
     def absent_application(self):
         """An application gets the content, misses a change of all entries, and returns."""

@@ -16,6 +16,7 @@ use quorate_model::yang::json::print::{JsonPrinter, push_string, push_value};
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::{NodeId, Schema};
+use quorate_model::yang::tree::diff_for_deletions;
 use quorate_model::yang::tree::{Container, Diff, EntriesRef, Tree, diff_within};
 use quorate_model::yang::xpath::{
     Baseline, DefaultSearch, EvaluationError, Influences, ReportedTree, RetrievalMode, XpathNode,
@@ -100,13 +101,9 @@ impl ChangeRequest<'_> {
     /// # Errors
     /// The steps are used up, or `sink` has failed.
     pub(crate) fn write(&self, steps: &Steps<'_>, sink: PieceSink<'_>) -> Result<Vec<u8>, Stopped> {
-        let compare = |tree| {
-            diff_within(tree, self.after, steps)
-                .map(|difference| ComparedVersion { tree, difference })
-        };
-        let change = compare(self.before)?;
-        let missed = self.whole.iter().flat_map(|it| &it.of_versions).map(compare);
-        let missed = missed.collect::<Result<Vec<_>, _>>()?;
+        let difference = diff_within(self.before, self.after, steps)?;
+        let change = ComparedVersion { tree: self.before, difference };
+        let missed = self.missed_versions(steps)?;
         let deleting = if self.whole.is_some() { &*missed } else { std::slice::from_ref(&change) };
 
         let may_repeat = self.whole.is_some_and(|it| missed.len() + it.repeated.len() > 1);
@@ -123,6 +120,32 @@ impl ChangeRequest<'_> {
         }
         parts.close();
         Ok(parts.text)
+    }
+
+    /// Compares the versions whose deletions come with the whole content. After a long absence, their whole
+    /// differences would take as much memory as running.
+    fn missed_versions(&self, steps: &Steps<'_>) -> Result<Vec<ComparedVersion<'_>>, Stopped> {
+        let Some(whole) = self.whole.filter(|it| !it.of_versions.is_empty()) else {
+            return Ok(Vec::new());
+        };
+
+        // A new value of such a leaf can put a default out of use.
+        let mut influential = BTreeSet::new();
+        let mut are_known = true;
+        for subscription in &self.attach.subscriptions {
+            match subscription.influences.anchors() {
+                Some(anchors) => influential.extend(anchors.map(|(node, _)| node)),
+                None => are_known = false,
+            }
+        }
+
+        let is_plain = |node| are_known && !influential.contains(&node);
+        let mut versions = Vec::new();
+        for tree in &whole.of_versions {
+            let difference = diff_for_deletions([tree, self.after], &is_plain, steps)?;
+            versions.push(ComparedVersion { tree, difference });
+        }
+        Ok(versions)
     }
 
     /// Returns the walks in their order, each with its subscription.

@@ -3,6 +3,7 @@
 //! Law: `diff(a, b).apply(a) == b`, and `diff(a, a)` is empty. Shared subtrees are never opened.
 
 use super::compare::RowOfBoth;
+use super::diff_scope::DiffScope;
 use super::{ChildRef, Container, ContainerRef, Entries, Key, LeafListRef, ListRef, Text, Tree};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::NodeId;
@@ -189,23 +190,37 @@ pub fn diff(old: &Tree, new: &Tree) -> Diff {
 /// # Errors
 /// `steps` are used up.
 pub fn diff_within(old: &Tree, new: &Tree, steps: &Steps<'_>) -> Result<Diff, Stopped> {
-    compare_containers([old.root.as_ref(), new.root.as_ref()], usize::MAX, steps)
+    compare_containers([old.root.as_ref(), new.root.as_ref()], DiffScope::ALL, steps)
+}
+
+/// Returns the changes like `diff_within`, without the list entries that only get values for leafs for which
+/// `is_plain` holds. The result cannot be applied, but it has all deletions, and is often much smaller.
+///
+/// # Errors
+/// `steps` are used up.
+pub fn diff_for_deletions(
+    [old, new]: [&Tree; 2],
+    is_plain: &dyn Fn(NodeId) -> bool,
+    steps: &Steps<'_>,
+) -> Result<Diff, Stopped> {
+    let scope = DiffScope { is_plain: Some(is_plain), ..DiffScope::ALL };
+    compare_containers([old.root.as_ref(), new.root.as_ref()], scope, steps)
 }
 
 /// Returns the changes like `diff`, but of a list with more than `entries_max` changed entries only
 /// enough to show that. The result cannot be applied.
 pub fn shortened_diff(old: &Tree, new: &Tree, entries_max: usize) -> Diff {
     let roots = [old.root.as_ref(), new.root.as_ref()];
-    compare_containers(roots, entries_max, &Steps::only(u64::MAX)).unwrap_or_default()
+    let scope = DiffScope { entries_max, ..DiffScope::ALL };
+    compare_containers(roots, scope, &Steps::only(u64::MAX)).unwrap_or_default()
 }
 
 pub(super) fn compare_containers(
     [old, new]: [ContainerRef<'_>; 2],
-    entries_max: usize,
+    scope: DiffScope<'_>,
     steps: &Steps<'_>,
 ) -> Result<Diff, Stopped> {
-    let mut comparison =
-        TreeComparison { pairs: VecDeque::new(), found: Vec::new(), entries_max, steps };
+    let mut comparison = TreeComparison { pairs: VecDeque::new(), found: Vec::new(), scope, steps };
     comparison.add(Some(old), Some(new));
     while let Some((old, new)) = comparison.pairs.pop_front() {
         let changes = comparison.compare(old, new)?;
@@ -220,7 +235,7 @@ pub(super) fn compare_containers(
 struct TreeComparison<'a> {
     pairs: VecDeque<(Option<ContainerRef<'a>>, Option<ContainerRef<'a>>)>,
     found: Vec<Vec<(NodeId, PendingChange)>>,
-    entries_max: usize,
+    scope: DiffScope<'a>,
     steps: &'a Steps<'a>,
 }
 
@@ -305,7 +320,7 @@ impl<'a> TreeComparison<'a> {
                 EntriesChange::Removed(Some(old.to_owned())),
             ))),
             (Some(ChildRef::LeafList(old)), Some(ChildRef::LeafList(new))) => {
-                compare_leaf_lists(old, new, self.entries_max, self.steps)?
+                compare_leaf_lists(old, new, self.scope.entries_max, self.steps)?
             }
             (None, Some(ChildRef::LeafList(new))) => Some(PendingChange::Plain(
                 NodeChange::LeafList(EntriesChange::Created(new.to_owned())),
@@ -324,7 +339,7 @@ impl<'a> TreeComparison<'a> {
         new: ListRef<'a>,
     ) -> Result<Option<PendingChange>, Stopped> {
         let (rows, placed) = old.difference(new, Container::same, self.steps)?;
-        let mut entries = Vec::with_capacity(rows.len().min(self.entries_max));
+        let mut entries = Vec::with_capacity(rows.len().min(self.scope.entries_max));
         let mut differing = 0;
         for (key, before, after) in rows {
             let entry = match (before, after) {
@@ -335,7 +350,8 @@ impl<'a> TreeComparison<'a> {
                 }
                 // The pending form of a change takes several times the memory of the finished one.
                 (Some(before), Some(after)) if after.whole().is_some_and(Container::is_packed) => {
-                    let inner = compare_containers([before, after], usize::MAX, self.steps)?;
+                    let scope = DiffScope { entries_max: usize::MAX, ..self.scope };
+                    let inner = compare_containers([before, after], scope, self.steps)?;
                     if inner.is_empty() {
                         continue;
                     }
@@ -353,9 +369,15 @@ impl<'a> TreeComparison<'a> {
                 (None, None) => continue,
             };
 
+            if let PendingEntryChange::Plain(EntryChange::Changed(inner)) = &entry
+                && self.scope.omits(inner)
+            {
+                continue;
+            }
+
             differing += usize::from(matches!(entry, PendingEntryChange::Plain(_)));
             entries.push((key.clone(), entry));
-            if differing > self.entries_max {
+            if differing > self.scope.entries_max {
                 break;
             }
         }

@@ -11,6 +11,7 @@ mod container_ref;
 pub(crate) mod decode;
 pub mod diff;
 mod diff_base;
+mod diff_scope;
 mod digest;
 pub(crate) mod encode;
 pub(crate) mod entries;
@@ -43,7 +44,7 @@ pub use container::{Child, ChildRef, Container};
 pub use container_ref::ContainerRef;
 pub use decode::{TreeDecoder, apply_encoded, apply_encoded_within, check_encoded, decode_diff};
 pub(crate) use diff::{ContainerExistence, EntriesChange, EntryChange, NodeChange};
-pub use diff::{Diff, diff, diff_within, shortened_diff};
+pub use diff::{Diff, diff, diff_for_deletions, diff_within, shortened_diff};
 pub use diff_base::DiffBase;
 pub use encode::{
     encode_diff, encode_diff_within, encode_difference, encode_difference_within, encode_tree,

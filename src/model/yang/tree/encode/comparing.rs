@@ -5,6 +5,7 @@ use super::{CHANGED, CONTAINER, END, KEPT, LEAF_LIST, LIST, RecordEncoder, encod
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::NodeId;
 use crate::yang::tree::diff::{Placed, compare_containers};
+use crate::yang::tree::diff_scope::DiffScope;
 use crate::yang::tree::{
     ChildRef, Container, ContainerRef, EntryChange, Key, LeafListRef, ListRef, NodeNames, Text,
     Tree,
@@ -88,7 +89,7 @@ impl<'a> EncodedComparison<'a, '_> {
         parent: Option<NodeId>,
         sides: [ContainerRef<'_>; 2],
     ) -> Result<(), Stopped> {
-        for (node, change) in &compare_containers(sides, usize::MAX, self.steps)?.changes {
+        for (node, change) in &compare_containers(sides, DiffScope::ALL, self.steps)?.changes {
             self.write_heads()?;
             if let Some(content) = self.encoder.change(parent, *node, change) {
                 self.encoder.content(content)?;

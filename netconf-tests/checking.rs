@@ -31,6 +31,7 @@ fn settings_models_and_data_are_checked_beside_a_running_agent() {
     write(agent.path("empty.json"), "{}").unwrap();
     check(&agent, "initial-config = 'empty.json'").fails_with("empty.json is not valid: Mandatory");
     check(&agent, "").ok();
+    check(&agent, "datastores.url-dir = './data'").fails_with("must not be the data directory");
     assert!(!agent.path("data").exists());
     agent.run();
     agent.session().edit("running", "<a>text</a>").ok();

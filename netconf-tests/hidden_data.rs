@@ -2,8 +2,8 @@
 
 use crate::gnmi;
 use crate::private_candidates::private;
-use crate::support::access::{People, xml};
-use crate::support::agent::{Agent, PASSWORD, Settings, Ssh};
+use crate::support::access::{self, People, xml};
+use crate::support::agent::{Agent, PASSWORD, Settings};
 use crate::support::cluster::Cluster;
 use crate::support::http;
 use crate::support::reply::Reply;
@@ -14,7 +14,7 @@ const MAY_DELETE: &str = "permit create,update,delete /a:box; write-default=perm
 const WITH_VAULT: &str = "box{name=a vault{x=1} inner{x=1}}";
 
 fn settings() -> Settings {
-    Settings { ssh: Ssh::On, ..http::settings() }
+    Settings { file: http::settings().file, ..access::settings() }
 }
 
 fn is_marked(reply: &Reply) -> bool {

@@ -52,8 +52,10 @@ fn attach_talker(agent: &Agent) {
     std::thread::spawn(move || {
         while let Some(request) = socket.next() {
             let text = request["params"]["changes"].to_string();
+            let code = if text.contains("veto-by-exception") { 2 } else { 1 };
             if request["method"] == "commit" || text.contains("veto") {
-                socket.fail(&request, json!({ "code": 1, "message": format!("failed: {text}") }));
+                socket
+                    .fail(&request, json!({ "code": code, "message": format!("failed: {text}") }));
             } else if request["id"] != Value::Null {
                 socket.answer(&request, json!({}));
             }
@@ -131,6 +133,7 @@ fn no_output_has_a_secret_although_hooks_repeat_it() {
     received += &ann.request("<get/>").raw;
     assert!(!received.contains(SECRET), "{received}");
 
+    assert!(agent.log().contains("change committed"));
     for node in &cluster.nodes {
         check_outputs(&node.agent);
     }
@@ -150,7 +153,7 @@ fn check_outputs(agent: &Agent) {
     let events = format!("{:?}", ann.notifications_before("replayComplete"));
 
     let log = agent.log();
-    assert!(log.contains("change committed") && log.contains("failed: "), "{log}");
+    assert!(log.contains("failed: "), "{log}");
     assert!(log.contains(GUESSED), "a guess from a name must not spread: {log}");
 
     let alarms = script(agent, "show alarms; show cluster | display json").ok();
@@ -166,6 +169,20 @@ fn check_outputs(agent: &Agent) {
         assert!(!text.contains(SECRET) && !text.contains(GUESSED), "{name}: {text}");
         assert!(!name.ends_with(".json") || serde_json::from_str::<Value>(&text).is_ok(), "{text}");
     }
+}
+
+#[test]
+fn an_exception_in_a_vote_gives_no_stored_secret_to_the_client() {
+    let agent = Agent::start_with(settings());
+    attach_talker(&agent);
+    agent.session().edit("running", &tunnel("a", "by-mark", SECRET)).ok();
+
+    let reply = agent.session().edit("running", &tunnel("a", "note", "veto-by-exception"));
+    assert!(reply.error().message.contains("`quorate applications` shows"), "{}", reply.raw);
+    assert!(!reply.raw.contains(SECRET), "{}", reply.raw);
+
+    let shown = format!("{:?}", quorate(&agent, "applications --json"));
+    assert!(shown.contains("veto-by-exception") && !shown.contains(SECRET), "{shown}");
 }
 
 #[test]

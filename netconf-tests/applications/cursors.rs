@@ -4,8 +4,9 @@ use super::clients::program::{Program, python};
 use super::device::{self, PORT, provider, set_rules};
 use super::pages::{agent, next_link, serve};
 use crate::gnmi;
-use crate::shell::script;
+use crate::shell::{quorate, script};
 use crate::support::access::People;
+use crate::support::agent::Agent;
 use crate::support::http::Client;
 use crate::support::{RandomNumbers, eventually};
 use serde_json::{Value, json};
@@ -42,6 +43,11 @@ fn with_cursor(mut entry: Value, number: u64, random: &mut RandomNumbers) -> Val
         _ => json!(format!("経路\n{number}")),
     };
     entry
+}
+
+fn restart(agent: &mut Agent) {
+    assert!(agent.terminate().success());
+    agent.run();
 }
 
 fn numbers(data: &Value) -> Vec<u64> {
@@ -112,7 +118,7 @@ fn canonical_keys_from_a_client_find_the_entry_of_such_a_provider() {
     // The agent does not know this provider yet.
     assert_eq!(numbers(&get("limit=2&after=aa:00:00:00:04:ff,::%252F0").json()), [1280, 1281]);
     let gone = get("limit=2&after=bb:00:00:00:00:00,::%252F0");
-    assert!(gone.status == 500 && gone.body.contains("no longer exists"), "{gone:?}");
+    assert!(gone.status == 400 && gone.body.contains("follow the links"), "{gone:?}");
 }
 
 #[test]
@@ -176,11 +182,14 @@ fn hidden_leafs_do_not_disturb_the_pages_of_a_list_without_keys() {
 
     let table =
         Vec::from_iter((0..25).map(|it| json!({ "number": it, "note": "n", "@cursor": it })));
-    let _reads = serve(&agent, PATHS, move |read| {
+    let reads = serve(&agent, PATHS, move |read| {
         vec![json!({ "keys": { "name": "main" }, "value": wanted(&table, read) })]
     });
 
     let ann = Client::at(&agent).user("ann");
+    ann.get("/restconf/data/rib:ribs?sublist-limit=2");
+    assert_eq!(reads.recv().unwrap()["limit-each"], 2);
+
     assert!(!ann.get(&format!("{PATHS_URL}?limit=10")).body.contains("note"));
     assert_eq!(follow_links(&ann, format!("{PATHS_URL}?limit=10")), Vec::from_iter(0..25));
 }
@@ -219,6 +228,29 @@ fn a_table_names_a_leaf_that_only_a_later_page_has() {
 
     let lines = script(&agent, "show operational ribs rib main path | display table").ok();
     assert!(lines.ends_with("# More with `| display table LEAF...`: note\n"), "{lines}");
+}
+
+#[test]
+fn a_provider_is_missed_after_a_restart_until_it_returns_or_is_forgotten() {
+    let mut agent = agent();
+    let url = &format!("/restconf/data{NEIGHBOURS}");
+    let _reads = serve(&agent, NEIGHBOURS, |_| Vec::new());
+
+    for _ in 0..2 {
+        restart(&mut agent);
+        let missed = Client::at(&agent).get(url);
+        assert!(missed.status == 500 && missed.body.contains("not connected"), "{missed:?}");
+        assert!(Client::at(&agent).get("/restconf/data").header("quorate-incomplete").is_some());
+    }
+
+    let _reads = serve(&agent, NEIGHBOURS, |_| Vec::new());
+    assert_eq!(Client::at(&agent).get(url).status, 404);
+
+    restart(&mut agent);
+    quorate(&agent, "applications --forget table").result().unwrap();
+    assert_eq!(Client::at(&agent).get(url).status, 404);
+    restart(&mut agent);
+    assert_eq!(Client::at(&agent).get(url).status, 404);
 }
 
 #[test]

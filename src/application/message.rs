@@ -54,6 +54,9 @@ pub(crate) enum ResponsePiece {
     Gone,
 }
 
+/// The error code of an application that has not rejected a request, but failed.
+pub(crate) const OWN_FAILURE: i64 = 2;
+
 /// An error that an application has sent. Its texts are short, and fit into XML and into the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ApplicationError {

@@ -64,6 +64,8 @@ pub(crate) struct FailedProvider {
     pub(crate) reason: String,
     /// True if the reason is the size of the answer. Then it contains no data.
     pub(crate) is_too_large: bool,
+    /// True if the provider is not to blame. Then the reason contains no data either.
+    pub(crate) is_wrong_request: bool,
 }
 
 #[derive(Deserialize)]
@@ -284,6 +286,10 @@ impl FailedProvider {
     /// Returns the error for a request that cannot do without this provider.
     pub(crate) fn error(&self, schema: &Schema) -> RequestError {
         let Self { path: KeyedPath { node, text: path, .. }, application, reason, .. } = self;
+        if self.is_wrong_request {
+            return RequestError::new(ErrorType::Protocol, ErrorTag::InvalidValue, reason.clone());
+        }
+
         let message = format!("the application {application} has not provided {path}: {reason}");
         let info = |element: &'static str, text: &String| ErrorInfo::Quorate {
             element: element.into(),

@@ -8,6 +8,7 @@ use crate::daemon::configuration::{Overrides, Settings};
 use crate::daemon::recovery::factory_reset::reset;
 use crate::daemon::recovery::saved_files;
 use crate::status::state::ClusterStatus;
+use anyhow::anyhow;
 use clap::Args;
 use std::io::{self, Write as _};
 use std::os::unix::net::UnixStream;
@@ -83,7 +84,8 @@ impl FactoryResetArguments {
 }
 
 fn with_agent(socket: &Path, yes: bool) -> anyhow::Result<String> {
-    let mut client = NetconfClient::connect(socket)?;
+    let mut client = NetconfClient::connect(socket)
+        .map_err(|error| anyhow!("{error:#}\nTo reset a stopped agent, add --data-dir DIR"))?;
     let before = status(&mut client)?;
     let warning = if has_other_models(&mut client, &before)? { OTHER_MODELS } else { "" };
     let result = reset_agent(client, socket, &before, yes)?;

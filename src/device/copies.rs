@@ -190,7 +190,7 @@ impl ReplicatedState {
                     path,
                     application: application.to_string(),
                     reason: "its replicated state does not fit into the memory of this member: raise memory-mib".to_owned(),
-                    is_too_large: false,
+                    is_too_large: false, is_wrong_request: false,
                 })),
             }
         }

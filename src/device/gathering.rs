@@ -83,6 +83,12 @@ impl Device {
             }
         }
 
+        for awaited in &lock(&self.table).awaited {
+            if needs(&awaited.path.node) && keys_for(schema, &awaited.path, demand).is_some() {
+                state.add_answer(awaited.path.clone(), Err(awaited.failure()));
+            }
+        }
+
         let is_asked = |provider: &Provider| needs(&provider.offer.path.node) && is_asked(provider);
         let (paths, reads): (Vec<_>, _) =
             self.provider_reads(user, demand, &is_asked).into_iter().unzip();

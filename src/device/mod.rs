@@ -2,6 +2,7 @@
 //! and the operations that they offer.
 
 mod adoption;
+mod awaited;
 mod copies;
 pub(crate) mod delivery;
 mod gathering;
@@ -21,6 +22,7 @@ pub(crate) use self::copies::UnconfirmedPush;
 pub(crate) use self::gathering::GatheredState;
 pub(crate) use self::offered::Offered;
 
+use self::awaited::AwaitedProvider;
 use self::copies::ReplicatedState;
 use self::handler::Handler;
 use self::link::ApplicationLink;
@@ -69,6 +71,7 @@ struct StateWorker {
 struct DeviceTable {
     /// A provider stays when its application goes, so that its state is reported as missing.
     providers: Vec<Arc<Provider>>,
+    awaited: Vec<AwaitedProvider>,
     handlers: Vec<Handler>,
     logins: Option<LoginChecker>,
     /// The pushed state by the name of its application.
@@ -136,6 +139,7 @@ impl Device {
         table.providers.retain(|provider| {
             provider.link.name() != name && !overlaps(&offers, &provider.offer.path)
         });
+        table.awaited.retain(|it| it.application != name && !overlaps(&offers, &it.path));
         for offer in &offers.providers {
             table.providers.retain(|provider| provider.offer.path != offer.path);
             let provider = Provider::new(offer.clone(), link.clone(), self.worker.clone());
@@ -165,13 +169,13 @@ impl Device {
     /// Returns whether any application has offered state.
     pub(crate) fn has_state(&self) -> bool {
         let table = lock(&self.table);
-        !table.providers.is_empty() || !table.pushed.is_empty() || !self.copies.is_empty()
+        table.provided().next().is_some() || !table.pushed.is_empty() || !self.copies.is_empty()
     }
 
     /// Returns whether data are provided or pushed at a node that `is_wanted`.
     pub(crate) fn has_source(&self, is_wanted: impl Fn(NodeId) -> bool) -> bool {
         let table = lock(&self.table);
-        let provided = table.providers.iter().map(|provider| &provider.offer.path.node);
+        let provided = table.provided().map(|(_, path)| &path.node);
         let pushed = table.pushed.values().flat_map(|state| &state.nodes);
         provided.chain(pushed).copied().any(is_wanted)
     }

@@ -149,8 +149,8 @@ impl Device {
 
             // Without an instance, the agent cannot ask for more entries in place of hidden ones.
             let is_target = wanted.target.as_ref().is_some_and(|(target, _)| *target == node);
-            let reads_all = reader.rights.is_none_or(|it| it.may_read_all_of(node) == Some(true));
-            let is_paged = parent.is_some() || !is_target && reads_all;
+            let hides_entries = reader.rights.is_some_and(|it| it.has_rules_for_entries_of(node));
+            let is_paged = parent.is_some() || !is_target && !hides_entries;
             is_paged.then(|| PagedList { provider: Arc::clone(provider), keys, parent, request })
         };
 

@@ -12,6 +12,7 @@ use crate::runtime::fair_queue::{FairQueue, QueuePermit};
 use crate::runtime::memory;
 use crate::runtime::rare_line::RareLine;
 use quorate_model::management::filter::demand::KeyValues;
+use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::schema::Schema;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -92,9 +93,7 @@ pub(super) enum ReadError {
     TooLong(&'static str),
     #[error("it is ordered, but has not continued after the entry in `after`")]
     Stuck,
-    #[error(
-        "the entry in `after` no longer exists: begin with the first page, and follow the links"
-    )]
+    #[error("the entry in `after` does not exist: begin with the first page, and follow the links")]
     NoSuchEntry,
     #[error("other instances of its list have filled its answer: it must heed `keys`")]
     OtherInstances,
@@ -111,6 +110,17 @@ pub(super) enum ReadError {
 impl ReadError {
     /// The advice for a page that is too large.
     pub(super) const SMALLER_PAGES: &str = "ask for fewer entries, with `?limit=100` in RESTCONF";
+
+    /// Returns the form for a reply.
+    pub(super) fn of(&self, application: &str, path: &KeyedPath) -> FailedProvider {
+        FailedProvider {
+            path: path.clone(),
+            application: application.to_owned(),
+            reason: self.to_string(),
+            is_too_large: matches!(self, Self::TooLong(_)),
+            is_wrong_request: matches!(self, Self::NoSuchEntry),
+        }
+    }
 }
 
 impl Provider {
@@ -194,12 +204,7 @@ impl Provider {
 
     /// Returns an error in the form for a reply.
     pub(super) fn error(&self, error: &ReadError) -> FailedProvider {
-        FailedProvider {
-            path: self.offer.path.clone(),
-            application: self.link.name().to_owned(),
-            reason: error.to_string(),
-            is_too_large: matches!(error, ReadError::TooLong(_)),
-        }
+        error.of(self.link.name(), &self.offer.path)
     }
 
     /// Returns how to read less than the answer to `question`.

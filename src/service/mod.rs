@@ -202,6 +202,7 @@ impl SessionService {
         let NodeParts { agent, server, accounts, events, .. } = parts;
         let computations = Computations::new(parts.threads, settings.filter_budget);
         let device = Device::new(Arc::clone(&server.schema), computations.clone(), agent.clone());
+        device.await_providers(&parts.applications.providers());
 
         accounts.include(SystemUsers::of(&server.schema, agent.clone(), accounts.policy()));
         events.announce(&server.capabilities);

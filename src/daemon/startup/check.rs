@@ -50,6 +50,7 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(settings.audit.check().err());
+    problems.extend(super::stores::check_url_dir(settings).err());
     problems.extend(settings.streams_in(&schema).err());
     problems.extend(settings.product_in(&schema).1);
     problems.extend(listeners::check_ssh(settings).err());

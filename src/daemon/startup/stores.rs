@@ -152,6 +152,17 @@ pub(super) fn key_leafs(settings: &Settings, schema: &Schema) -> KeyLeafs {
     if settings.netconf_server { KeyLeafs::of(schema) } else { KeyLeafs::default() }
 }
 
+/// Checks that `url-dir` is not the data directory. Neither has to exist.
+pub(super) fn check_url_dir(settings: &Settings) -> anyhow::Result<()> {
+    let resolved = |path: &Path| path.canonicalize().or_else(|_| std::path::absolute(path)).ok();
+    let url_dir = settings.datastores.url_dir.as_deref().and_then(resolved);
+    ensure!(
+        url_dir.is_none() || url_dir != resolved(&settings.data_dir),
+        "url-dir must not be the data directory, because clients can replace its files"
+    );
+    Ok(())
+}
+
 /// Returns the directory for `<url>`, and creates it if it is missing.
 pub(super) fn url_files(settings: &Settings) -> anyhow::Result<Option<PlainFiles>> {
     let Some(directory) = &settings.datastores.url_dir else { return Ok(None) };
@@ -159,10 +170,6 @@ pub(super) fn url_files(settings: &Settings) -> anyhow::Result<Option<PlainFiles
     let path = created
         .and_then(|()| directory.canonicalize())
         .with_context(|| format!("cannot use the url-dir {}", directory.display()))?;
-    let is_data = settings.data_dir.canonicalize().is_ok_and(|data| data == path);
-    ensure!(
-        !is_data,
-        "url-dir must not be the data directory, because clients can replace its files"
-    );
+    check_url_dir(settings)?;
     Ok(Some(PlainFiles(path)))
 }

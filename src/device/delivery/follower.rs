@@ -21,6 +21,7 @@ use quorate_model::management::view::ApplicationPresence;
 use quorate_model::yang::path_text;
 use std::collections::VecDeque;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -262,15 +263,30 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
 
     /// The veto keeps its whole reason. If it lost the stored secrets, a writer could test guesses.
     async fn refusal(&self, error: ApplicationError, given: GivenData) -> HookAnswer {
-        let ApplicationError { message: reason, tag, app_tag, path, .. } = error;
+        let ApplicationError { code, message: mut reason, tag, app_tag, path, .. } = error;
         let ignored = tag.as_ref().filter(|it| ErrorTag::of_application(it).as_str() != *it);
         let ignored = ignored.map(|it| format!(" (applications cannot use the tag {it})"));
         let masked = self.mask().reason(given, reason.clone()).await;
         let note = format!("refused a change: {masked}{}", ignored.unwrap_or_default());
         self.enrolment.record.note_error(&note);
 
+        // Nobody has written the text of an exception for a client. Only the models decide, for the same reason.
+        if code == message::OWN_FAILURE && self.may_get_secrets().await {
+            "its hook has failed, and `quorate applications` shows the reason"
+                .clone_into(&mut reason);
+        }
+
         let path = path.and_then(|path| path_text::parse(&self.history.schema, &path));
         HookAnswer::Refuses { reason, tag, app_tag, path }
+    }
+
+    async fn may_get_secrets(&self) -> bool {
+        let RunningHistory { schema, computations, .. } = self.history;
+        let (schema, attach) = (Arc::clone(schema), Arc::clone(&self.enrolment.attach));
+
+        let search =
+            move || attach.subscriptions.iter().any(|it| schema.may_have_secrets_at(&it.path));
+        computations.work(&Arc::from(&*self.enrolment.attach.name), search).await
     }
 
     async fn amendment(&self, result: String, given: GivenData) -> HookAnswer {

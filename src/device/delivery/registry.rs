@@ -7,6 +7,7 @@ use super::remembered::ApplicationsFile;
 use super::trial::{TrialCopy, TrialRecord};
 use crate::application::attach::Attach;
 use crate::application::delivery::{Delivery, Event, StoredConvergence, Terms, WholeContent};
+use crate::device::awaited::ProviderPaths;
 use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::lock;
 use quorate_cluster::agent::input::Input;
@@ -42,6 +43,8 @@ pub(super) struct RegistryState {
     pub(super) linked: BTreeMap<ParticipantId, (Arc<ApplicationRecord>, Option<Duration>)>,
     /// The failures of linked participants before the start of the agent, until these are linked.
     pub(super) linked_failures: BTreeMap<String, StoredConvergence>,
+    /// The providers of state, for the next start.
+    pub(super) providers: ProviderPaths,
     /// The nodes that linked participants follow. `None` is the root.
     followed_by_linked: BTreeSet<Option<NodeId>>,
     pub(super) connections_so_far: u32,

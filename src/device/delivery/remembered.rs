@@ -4,6 +4,8 @@ use super::record::ApplicationRecord;
 use super::registry::Registry;
 use crate::application::attach::Attach;
 use crate::application::delivery::{Delivery, Event, StoredConvergence};
+use crate::device::Device;
+use crate::device::awaited::ProviderPaths;
 use crate::runtime::lock;
 use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 use quorate_model::base::ids::{Lineage, Revision};
@@ -42,6 +44,8 @@ struct FileContent {
     /// The linked participants that have failed, by their names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     linked: BTreeMap<String, StoredConvergence>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    providers: ProviderPaths,
     /// True if the directory replaces other data. Nobody knows what an application that is not listed has applied.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_replaced_data: bool,
@@ -124,10 +128,28 @@ impl Registry {
         }
         lock(&self.state).linked_failures.clone_from(&content.linked);
 
+        // A listed application can be forgotten.
+        for name in content.providers.keys() {
+            lock(&self.state).know(name, &self.signals);
+        }
+        lock(&self.state).providers.clone_from(&content.providers);
+
         let has_replaced_data = content.has_replaced_data;
         let last_write = Mutex::new(LastWrite { content, ..LastWrite::default() });
         let file = ApplicationsFile { disk, lineage, incarnation, has_replaced_data, last_write };
         self.file = Some(Arc::new(file));
+    }
+
+    /// Returns the providers that the node remembers.
+    pub(crate) fn providers(&self) -> ProviderPaths {
+        lock(&self.state).providers.clone()
+    }
+
+    /// Remembers the providers that the device has now.
+    pub(crate) fn remember_providers(&self, device: &Device) {
+        let mut state = lock(&self.state);
+        state.providers = device.provider_paths();
+        self.signals.news.notify_one();
     }
 
     /// Does the same as `store`, unless the only news are commits that concern no application. After a crash,
@@ -206,6 +228,7 @@ impl Registry {
             incarnation: file.incarnation,
             applications,
             linked,
+            providers: lock(&self.state).providers.clone(),
             has_replaced_data: file.has_replaced_data,
         }
     }

@@ -249,6 +249,7 @@ impl ApplicationConnection<'_> {
         let offered = offered?;
         if let Some(enrolment) = &enrolment {
             enrolment.confirm();
+            sessions.applications().remember_providers(sessions.device());
             let (account, process) = (account.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }

@@ -229,6 +229,11 @@ impl Rights {
         self.always == Some(true)
     }
 
+    /// Returns whether a rule names single entries of this list.
+    pub fn has_rules_for_entries_of(&self, list: NodeId) -> bool {
+        self.entry_rules.contains_key(&list)
+    }
+
     /// Returns whether no data are hidden.
     pub fn may_read_everything(&self) -> bool {
         self.always.unwrap_or_else(|| {

@@ -1,6 +1,7 @@
 //! Finds the nodes whose values are secrets. `degrees.rs` says from which output each is kept.
 
 pub mod degrees;
+mod escapes;
 pub mod paths;
 mod suspects;
 pub mod values;

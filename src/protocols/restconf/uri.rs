@@ -360,6 +360,10 @@ pub(super) fn selector_of(
 
     // The text is split before it is decoded, so that a key can contain a comma.
     let keys = schema.keys(node);
+    if keys.is_empty() {
+        let advice = "for its pages, use `limit` and follow the header Link";
+        return Err(HttpFault::invalid(format!("{} has no keys: {advice}", definition.name)));
+    }
     if text.split(',').count() != keys.len() {
         return Err(HttpFault::invalid(format!(
             "the number of keys of {} is {}. A comma in a key is written %2C",

@@ -125,6 +125,8 @@ impl SessionService {
     }
 
     async fn forget_application(&self, name: &str) -> Result<(), RequestError> {
+        self.device.forget_providers(name);
+        self.applications.remember_providers(&self.device);
         self.applications.forget(name)?;
 
         let applications = self.applications.clone();

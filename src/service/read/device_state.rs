@@ -103,7 +103,7 @@ impl ClientSession {
         let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
         if hides_data(rights, &failed.path) {
             failed.path = KeyedPath::of(self.schema(), failed.path.node);
-            if !failed.is_too_large {
+            if !failed.is_too_large && !failed.is_wrong_request {
                 "`quorate applications` shows the reason".clone_into(&mut failed.reason);
             }
         }

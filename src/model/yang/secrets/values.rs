@@ -2,6 +2,7 @@
 
 use super::MASK;
 use super::degrees::Secrecy;
+use super::escapes::escaped_places;
 use crate::base::limits::{KNOWN_SECRETS_BYTES_MAX, REASON_CHARS_MAX, SECRET_BYTES_MAX};
 use crate::base::steps::{Steps, Stopped};
 use crate::yang::schema::{NodeId, Schema};
@@ -122,6 +123,16 @@ impl Schema {
         quoted.removed_from(text)
     }
 
+    /// Returns whether data at this schema path, or the keys on the way to them, can be secret.
+    pub fn may_have_secrets_at(&self, path: &[NodeId]) -> bool {
+        let mut keys = path.iter().flat_map(|list| self.keys(*list));
+        let tops = path.last().map_or(self.children(None), std::slice::from_ref);
+        let all = Steps::only(u64::MAX);
+
+        keys.any(|key| self.has_secret_text(*key, Secrecy::Message))
+            || tops.iter().any(|it| self.has_secrets(*it, Secrecy::Message, &all) != Ok(false))
+    }
+
     fn has_secrets(
         &self,
         node: NodeId,
@@ -175,7 +186,7 @@ fn places_of(value: &str, text: &str) -> Vec<Range<usize>> {
     let is_part = |part: &&str| (DISTINCT_BYTES_MIN..value.len()).contains(&part.len());
     let parts = value.split(is_escaped).filter(is_part);
 
-    let mut places = Vec::new();
+    let mut places = escaped_places(value, text);
     for part in parts.chain([value]) {
         if text.contains(part) {
             places.extend(matches(part));
@@ -227,8 +238,19 @@ mod tests {
 
     #[test]
     fn a_value_goes_although_it_is_escaped_or_has_lost_its_line_breaks() {
-        check(&[r"left\right"], r"'left\\right'", r"'***\\***'");
+        check(&[r"left\right"], r"'left\\right'", "'***'");
         check(&["first\nsecond\n"], "first second ", "*** *** ");
+    }
+
+    #[test]
+    fn a_value_goes_also_in_the_quoting_of_python_json_and_rust() {
+        check(&[r"ab\cd"], r"['ab\\cd']", "['***']");
+        check(&["a'b\"c"], r#"'a\'b"c' "a'b\"c" 'a\\\'b\\"c'"#, r#"'***' "***" '***'"#);
+        check(&["abc\tde"], r"'abc\tde' abctde", "'***' ***");
+        check(&["grün1"], r"gr\u00fcn1 gr\xfcn1 gr\xc3\xbcn1 gr\u{fc}n1", "*** *** *** ***");
+        check(&["k😀y"], r"k\ud83d\ude00y k\U0001f600y", "*** ***");
+        check(&["a/b+c"], r"a\/b+c", "***");
+        check(&[r"\\\\"], r"a\b", r"a\b");
     }
 
     #[test]

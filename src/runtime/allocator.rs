@@ -32,13 +32,24 @@ pub struct Allocator;
 pub(super) fn become_frugal() {
     MODE.store(FRUGAL, Ordering::Relaxed);
 
+    share_one_heap();
+
+    // Blocks in the fast bins are not merged with their free neighbours.
     #[cfg(target_env = "gnu")]
-    for (parameter, value) in
-        [(nix::libc::M_ARENA_MAX, 2), (nix::libc::M_MMAP_THRESHOLD, 128 << 10)]
-    {
+    for (parameter, value) in [(nix::libc::M_MXFAST, 0), (nix::libc::M_MMAP_THRESHOLD, 128 << 10)] {
         // SAFETY: It takes only numbers, and locks the allocator itself.
         unsafe { nix::libc::mallopt(parameter, value) };
     }
+}
+
+/// Lets each thread reuse the memory that another has freed. Threads that exist already keep their own
+/// arenas of glibc, so `Allocator` calls this before the budget is known.
+fn share_one_heap() {
+    // SAFETY: It takes only numbers, and does not allocate.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        nix::libc::mallopt(nix::libc::M_ARENA_MAX, 1)
+    };
 }
 
 /// Returns unused memory to the kernel. This can take some milliseconds.
@@ -81,6 +92,7 @@ fn is_frugal() -> bool {
         FRUGAL => true,
         UNUSED => {
             disable_huge_pages();
+            share_one_heap();
             MODE.compare_exchange(UNUSED, FAST, Ordering::Relaxed, Ordering::Relaxed) == Err(FRUGAL)
         }
         _ => after_collecting(),

@@ -38,6 +38,8 @@ pub(crate) struct RunningHistory {
 struct ComputedRevision {
     way: revisions::Recall,
     running: Running,
+    /// The memory of the process before the first revision of the walk.
+    size_at_start: u64,
 }
 
 impl RunningHistory {
@@ -149,24 +151,25 @@ impl RunningHistory {
         let answer =
             self.agent.ask(SessionEvent::Earlier(RevisionName::Number(revision.0))).await?;
         let Answer::Earlier(_, way) = answer else { return None };
+        let size_at_start = walk.as_ref().map_or_else(memory::size, |it| it.size_at_start);
         let rest = match walk.take() {
             Some(later) => way.shortened_by(&later.way, &later.running),
             None => way.clone(),
         };
 
-        let running = match self.compute(rest.clone(), application).await {
+        let running = match self.compute(rest.clone(), size_at_start, application).await {
             Ok(running) => running?,
             Err(Stopped) => {
                 // A large request may have held the memory.
                 sleep(PAUSE_FOR_MEMORY).await;
-                self.compute(rest, application).await.ok()??
+                self.compute(rest, size_at_start, application).await.ok()??
             }
         };
 
         let (own, member) = (running.clone(), self.agent.view().cluster.node_name.clone());
         let tree = self.computations.work(&Arc::from(application), move || own.view(&member)).await;
 
-        *walk = Some(ComputedRevision { way, running });
+        *walk = Some(ComputedRevision { way, running, size_at_start });
         Some(Version { revision, tree })
     }
 
@@ -175,12 +178,13 @@ impl RunningHistory {
     async fn compute(
         &self,
         way: revisions::Recall,
+        size_at_start: u64,
         application: &str,
     ) -> Result<Option<Running>, Stopped> {
         let schema = Arc::clone(&self.schema);
         let compute = move || {
-            let size = memory::size();
-            let grant = || if memory::is_exhausted_since(size) { 0 } else { STEPS_PER_LOOK };
+            let grant =
+                || if memory::is_exhausted_since(size_at_start) { 0 } else { STEPS_PER_LOOK };
             way.compute(&schema, &Steps::granted_by(&grant)).map(Result::ok)
         };
         self.computations.work(&Arc::from(application), compute).await

@@ -45,7 +45,7 @@ pub(crate) enum Startup {
 pub(crate) struct StartupFile {
     directory: PlainFiles,
     keys: StorageKeys,
-    /// `None` until it is first needed.
+    /// `None` until it is needed, and after memory has become tight.
     content: Mutex<Option<Tree>>,
     /// Held while the file is written, or a lock on it is requested.
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -167,6 +167,15 @@ impl StartupFile {
         Ok(tree)
     }
 
+    /// Gives up the content, if it is a further copy beside `running` while less than a quarter of a small budget is left.
+    fn release(&self, running: &Tree) -> Option<Tree> {
+        let budget = memory::budget().filter(|_| memory::is_frugal())?;
+        let is_in_the_way = |content: &mut Tree| {
+            !content.root.known_equal(&running.root) && memory::room() < budget / 4
+        };
+        lock(&self.content).take_if(is_in_the_way)
+    }
+
     /// Waits until nobody else writes the file, or requests a lock on it.
     pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
         Arc::clone(&self.turn).lock_owned().await
@@ -239,10 +248,15 @@ impl ClientSession {
         loaded.map(Some).map_err(|error| FileAction::Read.failed(STARTUP_FILE, &error))
     }
 
-    /// Makes sure that a node which has no startup yet saves running before its first change.
+    /// Makes sure that a node which has no startup yet saves running before its first change, and that
+    /// startup leaves memory for a change.
     pub(super) async fn ensure_startup(&self) -> Result<(), RequestError> {
         let Startup::Distinct(file) = &self.service.startup else { return Ok(()) };
         let view = self.service.agent.view();
+        if let Some(released) = file.release(&view.running) {
+            drop(self.service.computations.with_deferred_drop(released));
+        }
+
         if lock(&file.content).is_some() || !view.is_open || file.directory.has(STARTUP_FILE) {
             return Ok(());
         }

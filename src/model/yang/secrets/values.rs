@@ -30,7 +30,8 @@ pub struct SecretValues {
 impl SecretValues {
     /// Adds a value.
     pub fn insert(&mut self, value: &str) {
-        let value = value.get(..value.floor_char_boundary(SECRET_BYTES_MAX)).unwrap_or(value);
+        let mut ends = (0..=SECRET_BYTES_MAX.min(value.len())).rev();
+        let value = ends.find_map(|end| value.get(..end)).unwrap_or(value);
         if !self.newer.insert(Text::new(value)) {
             return;
         }

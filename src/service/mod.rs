@@ -22,7 +22,7 @@ pub(crate) mod publisher;
 pub(crate) mod read;
 pub(crate) mod relay;
 pub(crate) mod revocation;
-mod secrets;
+pub(crate) mod secrets;
 mod session;
 mod status;
 pub(crate) mod subscribers;

@@ -7,6 +7,7 @@ use crate::application::calls::{
 use crate::device::handler::{WaitingClient, no_handler};
 use crate::device::progress::Progress;
 use crate::runtime::lock;
+use crate::service::read::device_state::check_providers;
 use crate::service::read::get_changes;
 use crate::service::{own_password, support};
 use quorate_model::base::steps::{Steps, Stopped};
@@ -194,7 +195,7 @@ impl ClientSession {
         }
 
         // A provider that has failed may have the instance.
-        self.check_providers(&state.failed, rights)?;
+        check_providers(self, &state.failed, rights)?;
         Err(missing_instance(path))
     }
 
@@ -216,7 +217,7 @@ impl ClientSession {
         // The entries of a failed line card count as absent, so that the others go on working.
         let mut failed = state.failed;
         failed.retain(|provider| provider.path.keys.are_in(schema, &call.instance));
-        self.check_providers(&failed, rights)?;
+        check_providers(self, &failed, rights)?;
 
         Ok(self.with_state(view, state.reports, CheckedConfiguration::Running).await)
     }

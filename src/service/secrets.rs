@@ -15,63 +15,61 @@ use quorate_model::management::request::RevisionName;
 use quorate_model::yang::secrets::values::SecretValues;
 use std::sync::Arc;
 
-impl ClientSession {
-    /// Remembers the secrets in an edit, for the reply to a veto. That may come with a later commit.
-    pub(super) async fn note_sent_secrets(&self, edit: &mut Edit) {
-        if edit.count(&Steps::only(SHORT_FILTER_STEPS)).is_ok() {
-            let mut sent = lock(&self.sent_secrets);
-            return edit.each_secret(self.schema(), &mut |value| sent.insert(value));
-        }
-
-        let schema = Arc::clone(self.schema());
-        let long = std::mem::take(edit);
-        let search = move || {
-            let mut found = SecretValues::default();
-            long.each_secret(&schema, &mut |value| found.insert(value));
-            (long, found)
-        };
-
-        let found;
-        (*edit, found) = Box::pin(self.work(search)).await;
-        lock(&self.sent_secrets).extend(&found);
+/// Remembers the secrets in an edit, for the reply to a veto. That may come with a later commit.
+pub(super) async fn note_sent_secrets(session: &ClientSession, edit: &mut Edit) {
+    if edit.count(&Steps::only(SHORT_FILTER_STEPS)).is_ok() {
+        let mut sent = lock(&session.sent_secrets);
+        return edit.each_secret(session.schema(), &mut |value| sent.insert(value));
     }
 
-    /// Removes from each veto the secrets that this client has sent. Stored ones must stay: a mask
-    /// would tell a writer that a guess in another leaf is right.
-    pub(super) fn mask_vetoes(&self, errors: &mut [RequestError]) {
-        let sent = lock(&self.sent_secrets);
+    let schema = Arc::clone(session.schema());
+    let long = std::mem::take(edit);
+    let search = move || {
+        let mut found = SecretValues::default();
+        long.each_secret(&schema, &mut |value| found.insert(value));
+        (long, found)
+    };
 
-        for error in errors.iter_mut().filter(|error| error.vetoed_by().is_some()) {
-            error.message = sent.removed_from(&error.message);
-            for info in &mut error.info {
-                if let ErrorInfo::Quorate { element, text } = info
-                    && element == "reason"
-                {
-                    *text = sent.removed_from(text);
-                }
+    let found;
+    (*edit, found) = Box::pin(session.work(search)).await;
+    lock(&session.sent_secrets).extend(&found);
+}
+
+/// Removes from each veto the secrets that this client has sent. Stored ones must stay: a mask
+/// would tell a writer that a guess in another leaf is right.
+pub(super) fn mask_vetoes(session: &ClientSession, errors: &mut [RequestError]) {
+    let sent = lock(&session.sent_secrets);
+
+    for error in errors.iter_mut().filter(|error| error.vetoed_by().is_some()) {
+        error.message = sent.removed_from(&error.message);
+        for info in &mut error.info {
+            if let ErrorInfo::Quorate { element, text } = info
+                && element == "reason"
+            {
+                *text = sent.removed_from(text);
             }
         }
     }
+}
 
-    /// Takes the later outcome of a revision from the application of this session.
-    pub(crate) async fn restate(
-        &self,
-        record: &ApplicationRecord,
-        revision: Revision,
-        error: Option<String>,
-    ) {
-        let Some(reason) = error else { return record.restate(revision, None) };
+/// Takes the later outcome of a revision from the application of this session.
+pub(crate) async fn restate(
+    session: &ClientSession,
+    record: &ApplicationRecord,
+    revision: Revision,
+    error: Option<String>,
+) {
+    let Some(reason) = error else { return record.restate(revision, None) };
 
-        let member = self.service.cluster().node_name.clone();
-        let mut given = GivenData::default();
-        given.trees.push(self.service.agent.view().running.clone());
-        for number in [revision.0, revision.0.saturating_sub(1)] {
-            let earlier = self.running_at(RevisionName::Number(number)).await;
-            given.trees.extend(earlier.map(|(_, running)| running.view(&member)));
-        }
-
-        let computations = &self.service.computations;
-        let mask = ReasonMask { record, schema: self.schema(), computations };
-        record.restate(revision, Some(mask.reason(given, printable(&reason)).await));
+    let member = session.service.cluster().node_name.clone();
+    let mut given = GivenData::default();
+    given.trees.push(session.service.agent.view().running.clone());
+    for number in [revision.0, revision.0.saturating_sub(1)] {
+        let earlier = session.running_at(RevisionName::Number(number)).await;
+        given.trees.extend(earlier.map(|(_, running)| running.view(&member)));
     }
+
+    let computations = &session.service.computations;
+    let mask = ReasonMask { record, schema: session.schema(), computations };
+    record.restate(revision, Some(mask.reason(given, printable(&reason)).await));
 }

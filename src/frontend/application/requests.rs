@@ -18,6 +18,7 @@ use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
+use crate::service::secrets::restate;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::OWN_QUESTION_WAIT_MS;
@@ -109,7 +110,7 @@ pub(super) async fn report_of_device(
         }
         Some(enrolment) => match parameters(params) {
             Ok(LaterOutcome { revision, error }) => {
-                user.session.restate(&enrolment.record, Revision(revision), error).await;
+                restate(&user.session, &enrolment.record, Revision(revision), error).await;
                 Ok(())
             }
             Err(error) => Err(error),

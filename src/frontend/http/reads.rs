@@ -5,6 +5,7 @@ use super::preconditions::Preconditions;
 use super::reply::HttpReply;
 use crate::device::pages::{PageEnd, PageRequest, PageStart, WantedPages};
 use crate::service::ClientSession;
+use crate::service::read::cursors::CursorSeal;
 use crate::service::read::reads::{Answered, ReadOptions};
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::limits::{MEMORY_OF_LISTED_ENTRY, SHORT_FILTER_ELEMENTS};
@@ -359,7 +360,7 @@ impl Exchange<'_> {
                 Some(self.next_page(Some(&last), page.end()))
             }
             PageStart::Cursor(json) => {
-                let cursor = self.session.sealed_cursor(list, &json)?;
+                let cursor = CursorSeal::of(self.session, list)?.sealed(&json)?;
                 Some(self.link(&format!("cursor={cursor}"), &PLACES_IN_ORDER))
             }
         });
@@ -405,7 +406,7 @@ fn wanted_pages(
     if let Some(page) = &selection.page {
         let mut after = page.after_keys.clone().map(PageStart::Keys);
         if let Some(text) = &page.cursor {
-            let json = session.opened_cursor(&selection.path, text);
+            let json = CursorSeal::of(session, &selection.path).and_then(|seal| seal.opened(text));
             after = Some(PageStart::Cursor(json.ok_or_else(|| HttpFault::invalid(WRONG_CURSOR))?));
         }
         request = Some(PageRequest { after, offset: page.offset, limit: page.limit });

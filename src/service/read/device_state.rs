@@ -42,73 +42,71 @@ impl StateGaps {
     }
 }
 
-impl ClientSession {
-    /// Adds the state of the device.
-    ///
-    /// # Errors
-    /// The read asks for nothing but the state of failed providers.
-    pub(super) async fn with_device_state(
-        &self,
-        reading: Reading,
-        pages: &WantedPages,
-    ) -> Result<(Reading, StateGaps), RequestError> {
-        let schema = &*self.service.server.schema;
-        let is_short = reading.is_short();
-        let analyse = move || (reading.demand(), reading);
-        let (demand, mut reading) = if is_short { analyse() } else { self.work(analyse).await };
+/// Adds the state of the device.
+///
+/// # Errors
+/// The read asks for nothing but the state of failed providers.
+pub(super) async fn with_device_state(
+    session: &ClientSession,
+    reading: Reading,
+    pages: &WantedPages,
+) -> Result<(Reading, StateGaps), RequestError> {
+    let schema = &*session.service.server.schema;
+    let is_short = reading.is_short();
+    let analyse = move || (reading.demand(), reading);
+    let (demand, mut reading) = if is_short { analyse() } else { session.work(analyse).await };
 
-        let rights = reading.rights.as_ref();
-        let omits_state = match &reading.read {
-            Read::GetData { narrowing, .. } => narrowing.config == Some(true),
-            _ => false,
-        };
-        let is_wanted = |node| {
-            rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
-                && (schema.node(node).config || !omits_state)
-                && (reading.read.is_operational() || schema.has_state(node))
-        };
-        let reader = PageReader { user: &self.user, rights };
-        let state = self.service.device.gather_pages(reader, &demand, is_wanted, pages).await;
+    let rights = reading.rights.as_ref();
+    let omits_state = match &reading.read {
+        Read::GetData { narrowing, .. } => narrowing.config == Some(true),
+        _ => false,
+    };
+    let is_wanted = |node| {
+        rights.is_none_or(|rights| rights.may_read_all_of(node) != Some(false))
+            && (schema.node(node).config || !omits_state)
+            && (reading.read.is_operational() || schema.has_state(node))
+    };
+    let reader = PageReader { user: &session.user, rights };
+    let state = session.service.device.gather_pages(reader, &demand, is_wanted, pages).await;
 
-        let nodes = Vec::from_iter(state.failed.iter().map(|failed| failed.path.node));
-        let mut missing = nodes.clone();
-        missing.retain(|node| !state.answered.contains(node));
-        let failure = match self.check_providers(&state.failed, rights) {
-            Err(error) if demand.is_confined_to(schema, &missing) => return Err(error),
-            Err(error) => Some(Box::new(ProviderFailure { demand, nodes, error })),
-            Ok(()) => None,
-        };
+    let nodes = Vec::from_iter(state.failed.iter().map(|failed| failed.path.node));
+    let mut missing = nodes.clone();
+    missing.retain(|node| !state.answered.contains(node));
+    let failure = match check_providers(session, &state.failed, rights) {
+        Err(error) if demand.is_confined_to(schema, &missing) => return Err(error),
+        Err(error) => Some(Box::new(ProviderFailure { demand, nodes, error })),
+        Ok(()) => None,
+    };
 
-        let mut incomplete = Vec::new();
-        for path in state.failed.iter().map(|failed| &failed.path).chain(&state.partial) {
-            if hides_data(rights, path) {
-                // The keys in the path are data, too.
-                incomplete.push(schema.path_names(path.node));
-            } else {
-                incomplete.push(path.text.clone());
-            }
+    let mut incomplete = Vec::new();
+    for path in state.failed.iter().map(|failed| &failed.path).chain(&state.partial) {
+        if hides_data(rights, path) {
+            // The keys in the path are data, too.
+            incomplete.push(schema.path_names(path.node));
+        } else {
+            incomplete.push(path.text.clone());
         }
-        incomplete.dedup();
-
-        reading.device = state.reports;
-        Ok((reading, StateGaps { incomplete, page_end: state.page_end, failure }))
     }
+    incomplete.dedup();
 
-    /// Returns the error of the first failed provider. Its reason can contain data.
-    pub(in crate::service) fn check_providers(
-        &self,
-        failed: &[FailedProvider],
-        rights: Option<&Arc<Rights>>,
-    ) -> Result<(), RequestError> {
-        let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
-        if hides_data(rights, &failed.path) {
-            failed.path = KeyedPath::of(self.schema(), failed.path.node);
-            if !failed.is_too_large && !failed.is_wrong_request {
-                "`quorate applications` shows the reason".clone_into(&mut failed.reason);
-            }
+    reading.device = state.reports;
+    Ok((reading, StateGaps { incomplete, page_end: state.page_end, failure }))
+}
+
+/// Returns the error of the first failed provider. Its reason can contain data.
+pub(in crate::service) fn check_providers(
+    session: &ClientSession,
+    failed: &[FailedProvider],
+    rights: Option<&Arc<Rights>>,
+) -> Result<(), RequestError> {
+    let Some(mut failed) = failed.first().cloned() else { return Ok(()) };
+    if hides_data(rights, &failed.path) {
+        failed.path = KeyedPath::of(session.schema(), failed.path.node);
+        if !failed.is_too_large && !failed.is_wrong_request {
+            "`quorate applications` shows the reason".clone_into(&mut failed.reason);
         }
-        Err(failed.error(&self.service.server.schema))
     }
+    Err(failed.error(&session.service.server.schema))
 }
 
 fn hides_data(rights: Option<&Arc<Rights>>, path: &KeyedPath) -> bool {

@@ -4,8 +4,8 @@ pub(crate) mod compare;
 pub(super) mod consistency;
 pub(super) mod copies;
 #[cfg(feature = "http")]
-mod cursors;
-mod device_state;
+pub(crate) mod cursors;
+pub(super) mod device_state;
 mod excluded;
 pub(super) mod get_changes;
 mod history;

@@ -8,7 +8,7 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::consistency::ReadView;
 use crate::service::read::copies::copied_bytes;
-use crate::service::read::device_state::StateGaps;
+use crate::service::read::device_state::{StateGaps, with_device_state};
 use crate::service::write::resources::ResourceVersion;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::ages::ClientEtags;
@@ -303,7 +303,7 @@ impl ClientSession {
         let mut gaps = StateGaps::default();
         if reading.read.has_state() && self.service.device.has_state() {
             // Other reads do not pay for the size of this future.
-            (reading, gaps) = Box::pin(self.with_device_state(reading, pages)).await?;
+            (reading, gaps) = Box::pin(with_device_state(self, reading, pages)).await?;
         }
 
         if reading.read.is_operational() {

@@ -20,6 +20,7 @@ use crate::policy::startup::Save;
 use crate::runtime::memory;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
+use crate::service::write::hidden::may_delete_hidden;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::limits::SHORT_EDIT_NODES;
@@ -435,7 +436,7 @@ impl PrivateCandidate<'_> {
         earlier_bytes: usize,
     ) -> Result<(), RequestError> {
         let mut edit = self.session.hashed(edit).await?;
-        let is_risky = self.session.may_delete_hidden(&access, &mut edit).await;
+        let is_risky = may_delete_hidden(self.session, &access, &mut edit).await;
 
         let before = SizedCandidate { candidate: self.candidate.clone(), bytes: earlier_bytes };
         self.apply(access, before, edit, Candidate::edit).await?;

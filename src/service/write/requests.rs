@@ -10,8 +10,10 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::applications::outcome::{AwaitedMembers, ChangeEffect, Unapplied};
 use crate::service::auth::host_keys;
+use crate::service::secrets::mask_vetoes;
 use crate::service::write::commit::changes_running;
 use crate::service::write::flip::SiteFlip;
+use crate::service::write::hidden::puts_hidden_at_risk;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
@@ -187,7 +189,7 @@ impl ClientSession {
         }
         let mut request = self.hash_passwords(request).await?;
         self.check_subscriptions(&access, &request).await?;
-        let may_delete_hidden = self.puts_hidden_at_risk(&access, &mut request).await;
+        let may_delete_hidden = puts_hidden_at_risk(self, &access, &mut request).await;
 
         let RequestOptions { save, message_id, transaction, scope, conditions, memory } = options;
         let event =
@@ -315,7 +317,7 @@ impl ClientSession {
             Some(Answer::Errors(mut errors)) => {
                 self.name_operation(&access, &mut errors);
                 self.note(&access, &errors);
-                self.mask_vetoes(&mut errors);
+                mask_vetoes(self, &mut errors);
                 if let [error] = &mut *errors
                     && error.is(AppTag::ConfirmedCommitPending)
                     && let Some(pending) = &self.service.cluster().confirmed

@@ -100,7 +100,11 @@ export class ListTable {
     const { entries, count } = page;
     const end = offset + entries.length;
     const total = count < Infinity ? ` of ${count.toLocaleString()}` : "";
-    fill(this.#range, entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`, page.incomplete && incompleteBadge());
+    fill(
+      this.#range,
+      entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`,
+      page.incomplete && incompleteBadge(),
+    );
     this.#previous.disabled = offset === 0;
     this.#next.disabled = end >= count;
     this.#show();

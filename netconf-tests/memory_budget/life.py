@@ -239,7 +239,8 @@ class Life:
             self.change_in_parts(other)
         away.start()
         away.wait()
-        assert away.log.read_text().count("snapshot received") > received
+        log = away.log.read_text()
+        assert log.count("snapshot received") > received, log[-3000:]
 
     def steps(self):
         """Yields the steps in a random order, all of them before any comes again."""

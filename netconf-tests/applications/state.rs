@@ -192,7 +192,7 @@ fn cancelled_reads_count_as_open_until_the_provider_answers_them() {
     counters.expect("cancel");
     was_not_asked(&mut counters);
     drop(counters);
-    has(&last.reply(), "", Some(COUNTERS));
+    check_failed(&last.reply(), "connected");
     assert!(!agent.log().contains("busy"), "the end of the connection must free the turns");
 }
 

@@ -639,6 +639,8 @@ def _wanted_rows(rows: collections.abc.Iterable, request: dict) -> collections.a
     limit = request.get("limit", request.get("limit-each"))
     wanted_keys = request.get("keys", {})
     counts: "dict[str, int]" = {}
+    if limit == 0:
+        return
 
     for number, row in enumerate(rows, 1):
         if not isinstance(row, dict) or row.keys() != {"keys", "value"} or not isinstance(row["keys"], dict):

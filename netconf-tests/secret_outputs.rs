@@ -18,12 +18,12 @@ const TUNNELS: &str = "/restconf/data/tunnels:tunnels";
 const JSON: [&str; 1] = ["Content-Type: application/json"];
 
 fn settings() -> Settings {
-    let models = root().join("netconf-tests/secrets");
+    let models = ["secret_outputs", "secrets"].map(|it| root().join("netconf-tests").join(it));
     let secret_paths = "secret-paths = ['/tunnels:tunnels/tunnel/by-path']\n";
     Settings {
         file: format!("{secret_paths}{}", http::settings().file),
         modules: Some(vec!["tunnels".to_owned()]),
-        arguments: vec![format!("--yang-dir={}", models.display())],
+        arguments: models.iter().map(|it| format!("--yang-dir={}", it.display())).collect(),
         ssh: Ssh::On,
         ..Settings::default()
     }

@@ -96,15 +96,11 @@ const running = (operator) => ({
     await checkCancels(operator, "node-1", () => operator.open("history"));
   },
 
-  async "a restricted user watches and stops an operation, but cannot run a protected one"(page) {
+  async "a restricted user watches and stops an operation, but is not offered a protected one"(page) {
     await operator.asGuest(async () => {
       await checkCancels(operator, "node-1", () => operator.press("Stop"));
       await operator.press("Close");
-      await operator.press("Run wipe");
-      const answer = page.waitForResponse(/operations.page-vault:wipe/);
-      await operator.press("Run");
-      await page.getByRole("alert").waitFor();
-      assert.equal((await answer).status(), 403);
+      assert.equal(await page.getByRole("button", { name: "Run wipe", exact: true }).count(), 0);
     });
   },
 });

@@ -270,7 +270,8 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let note = format!("refused a change: {masked}{}", ignored.unwrap_or_default());
         self.enrolment.record.note_error(&note);
 
-        // Nobody has written the text of an exception for a client. Only the models decide, for the same reason.
+        // Nobody has written the text of an exception for a client. Only the models decide whether it is
+        // withheld, because a decision from the values would confirm a guess.
         if code == message::OWN_FAILURE && self.may_get_secrets().await {
             "its hook has failed, and `quorate applications` shows the reason"
                 .clone_into(&mut reason);

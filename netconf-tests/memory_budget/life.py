@@ -27,11 +27,20 @@ BLOCK = 500
 INTERFACES_WITHOUT_BUDGET = 30_000
 FOR_SIZE = re.compile("memory|too-big|MiB|processor time|too-costly")
 SAVE = "<copy-config><target><startup/></target><source><running/></source></copy-config>"
+READ_STARTUP = "<get-config><source><startup/></source></get-config>"
+TAKE_SNAPSHOT = "<take-snapshot xmlns='urn:quorate:cluster'/>"
 CONVERTER = "data-converter = '/bin/cat'\n"
 
 
 def block_of(number, change):
     return interfaces(range(number * BLOCK, (number + 1) * BLOCK), change)
+
+
+def assert_holds(card, read, expected):
+    found = re.findall(rb"link (\d+) to site (\d+)", card.call(read))
+    blocks = {(int(number) // BLOCK, int(change)) for number, change in found}
+    assert sorted(blocks) == list(enumerate(expected)), card.name
+    assert len(found) == BLOCK * len(expected), card.name
 
 
 class Life:
@@ -65,10 +74,7 @@ class Life:
         for card in self.cards:
             if card.process is not None:
                 card.wait()
-                found = re.findall(rb"link (\d+) to site (\d+)", card.call(READ))
-                blocks = {(int(number) // BLOCK, int(change)) for number, change in found}
-                assert sorted(blocks) == list(enumerate(self.blocks)), card.name
-                assert len(found) == BLOCK * len(self.blocks), card.name
+                assert_holds(card, READ, self.blocks)
 
     def fill(self):
         blocks_max = 65_000 // BLOCK if self.has_budget else INTERFACES_WITHOUT_BUDGET // BLOCK
@@ -154,6 +160,14 @@ class Life:
             self.cards[0].call(SAVE)
             self.saved = list(self.blocks)
 
+    def outdated_startup(self):
+        """Changes may make the agent release its copy of startup, which it must then read again."""
+        self.change_in_parts()
+        with self.may_be_refused():
+            assert_holds(self.cards[0], READ_STARTUP, self.saved)
+        self.save()
+        assert_holds(self.cards[0], READ_STARTUP, self.saved)
+
     def restart(self):
         card = self.any_card()
         card.restart(random.choice([signal.SIGKILL, signal.SIGTERM]))
@@ -235,8 +249,13 @@ class Life:
         away.stop()
 
         other.wait()
-        for _ in range(4):
+        for _ in range(3):
             self.change_in_parts(other)
+
+        # Between two snapshots, the log has room for all of these changes.
+        for card in self.cards:
+            if card is not away:
+                card.call(TAKE_SNAPSHOT)
         away.start()
         away.wait()
         log = away.log.read_text()
@@ -247,7 +266,7 @@ class Life:
         steps = [self.change_in_parts, self.change_at_once, self.undo, self.own_export]
         steps += [self.confirmed_commit, self.restart, self.parallel_readers]
         steps += [self.absent_application, self.new_models, self.new_models_with_converter]
-        steps += [self.save if self.is_alone else self.snapshot]
+        steps += [self.outdated_startup if self.is_alone else self.snapshot]
         while True:
             yield from random.sample(steps, len(steps))
 

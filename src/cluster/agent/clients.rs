@@ -123,7 +123,8 @@ impl Agent {
 
     /// Returns whether a node at this site has the rights of a seed (PROTOCOL G7).
     fn counts_as_seed(&self, is_seed: bool, site: Option<&str>) -> bool {
-        let state = &self.around.state;
+        // A follower may have acknowledged a flip that the leader has not applied yet.
+        let state = self.around.head.state().unwrap_or(&self.around.state);
         let voting = state.voting_site.as_ref();
         let Some(voting) = voting.filter(|_| self.around.rules.hold(Rule::VotesStayAtSite)) else {
             return is_seed;

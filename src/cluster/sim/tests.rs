@@ -110,7 +110,7 @@ fn a_participant_may_accept_data_that_it_has_rejected_before() {
 /// These seeds found bugs in the past.
 #[test]
 fn seeds_that_once_found_a_bug_pass() {
-    for seed in [59, 2044, 2494, 3681, 4312, 8061, 8726, 9494, 9976, 12039, 14792, 16088] {
+    for seed in [59, 1726, 2044, 2494, 3681, 4312, 8061, 8726, 9494, 9976, 12039, 14792, 16088] {
         check(3, seed..seed + 1);
     }
     check(5, 11315..11316);

@@ -255,7 +255,7 @@ class Life:
         # Between two snapshots, the log has room for all of these changes.
         for card in self.cards:
             if card is not away:
-                card.call(TAKE_SNAPSHOT)
+                take_snapshot(card)
         away.start()
         away.wait()
         log = away.log.read_text()
@@ -269,6 +269,12 @@ class Life:
         steps += [self.outdated_startup if self.is_alone else self.snapshot]
         while True:
             yield from random.sample(steps, len(steps))
+
+
+def take_snapshot(card):
+    wanted = int(re.search(rb"<index[^>]*>(\d+)", card.call(TAKE_SNAPSHOT))[1])
+    written = lambda: re.findall(r"snapshot written index=(\d+)", card.log.read_text())
+    card.until("done with its snapshot", lambda: max(map(int, written())) >= wanted)
 
 
 def follow(card):

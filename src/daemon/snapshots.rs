@@ -31,6 +31,8 @@ pub(super) struct Schedule {
     next_index: LogIndex,
     /// True if a snapshot is needed now, for a member or to free disk space.
     pub(super) is_wanted: bool,
+    /// The index that `take-snapshot` has promised last.
+    pub(super) promised: LogIndex,
     /// The speed of the work on a snapshot.
     pub(super) pace: Pace,
     /// The time when the last work on a snapshot began.
@@ -63,6 +65,7 @@ impl Schedule {
             next_bytes: log_bytes,
             next_index: LogIndex(from.0.saturating_add(SNAPSHOT_ENTRIES)),
             is_wanted: false,
+            promised: LogIndex(0),
             pace: Pace::default(),
             began: Timestamp(0),
             not_before: Timestamp(0),
@@ -92,6 +95,15 @@ impl Schedule {
         let entries = SNAPSHOT_ENTRIES.max(bytes / SNAPSHOT_BYTES_PER_ENTRY);
         self.next_index = self.next_index.max(LogIndex(index.0.saturating_add(entries)));
         self.next_bytes = log_bytes.saturating_add(self.log_bytes);
+    }
+
+    /// Notes that this node has written a snapshot. It may have begun before a backup asked for one.
+    pub(super) fn written(&mut self, index: LogIndex) {
+        // If a member needs an even newer snapshot, the agent requests it again.
+        self.is_wanted = index < self.promised;
+        if self.is_wanted {
+            self.pace.slow_down();
+        }
     }
 
     /// Makes the next snapshot due at once, even if the last one has just failed. There is a pause
@@ -199,6 +211,17 @@ mod tests {
         assert!(schedule.is_due(NOW, 1000, next, true));
         schedule.is_wanted = true;
         assert!(schedule.is_due(NOW, 0, LogIndex(7), false));
+    }
+
+    #[test]
+    fn a_request_during_a_snapshot_gets_the_next_one() {
+        let mut schedule = Schedule::new(1000, LogIndex(0));
+        schedule.promised = LogIndex(9);
+        schedule.written(LogIndex(7));
+        assert!(schedule.is_due(NOW, 0, LogIndex(9), false));
+
+        schedule.written(LogIndex(9));
+        assert!(!schedule.is_due(NOW, 0, LogIndex(12), false));
     }
 
     #[test]

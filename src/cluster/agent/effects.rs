@@ -511,11 +511,13 @@ impl Course {
             }
             Kind::Snapshots => {
                 each(&mut effects.snapshots, |snapshot| world.send_snapshot(snapshot))?;
-                match (effects.snapshot_wanted, effects.backup_wanted) {
-                    (true, _) => world.want_snapshot(SnapshotPurpose::Member),
-                    (false, true) => world.want_snapshot(SnapshotPurpose::Backup),
-                    (false, false) => Ok(()),
+                if effects.backup_wanted {
+                    world.want_snapshot(SnapshotPurpose::Backup)?;
                 }
+                if effects.snapshot_wanted {
+                    world.want_snapshot(SnapshotPurpose::Member)?;
+                }
+                Ok(())
             }
             Kind::Answers => {
                 each(&mut effects.answers, |(reply, answer)| world.answer(reply, answer))

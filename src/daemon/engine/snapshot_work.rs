@@ -69,6 +69,10 @@ impl Engine {
             SnapshotPurpose::Backup => self.schedule.pace.slow_down(),
         }
         self.schedule.is_wanted = true;
+
+        if matches!(purpose, SnapshotPurpose::Backup) {
+            self.schedule.promised = self.agent.applied();
+        }
     }
 
     fn write_snapshot(&mut self) {
@@ -191,9 +195,8 @@ impl Engine {
             SnapshotOutcome::Taken(meta, _)
                 if meta.position.index < self.agent.snapshot_index() => {}
             SnapshotOutcome::Taken(meta, bytes) => {
-                // If a member needs an even newer snapshot, the agent requests it again.
-                self.schedule.is_wanted = false;
                 let index = meta.position.index;
+                self.schedule.written(index);
                 self.usage.snapshot_written(index);
                 self.agent.take_in(now(&self.peers), Input::SnapshotWritten(meta));
                 self.has_snapshot(index, bytes)?;

@@ -8,6 +8,8 @@ use std::ptr;
 
 /// Bytes of an allocation besides its content: the counters, and the rounding of its size.
 pub(super) const ALLOCATION_BYTES: usize = 24;
+/// Beside a list that is so many times longer, all pages of a list count as its own.
+const SIMILAR_LENGTHS: usize = 32;
 
 impl Tree {
     /// Returns about how many bytes this tree holds that `other` does not hold. The count stops
@@ -109,8 +111,12 @@ impl<'a> MemoryCount<'a> {
         if other.is_some_and(|other| other.address() == own.address()) {
             return;
         }
-        self.unshared_pages(own.anchor_pages(), other.map(Entries::anchor_pages));
-        let [own_pages, other_pages] = self.unshared_pages(own.pages(), other.map(Entries::pages));
+
+        // The search for shared pages walks both lists, and a read of one entry must not pay for all others.
+        let similar = other.filter(|other| other.len() / SIMILAR_LENGTHS <= own.len());
+        self.unshared_pages(own.anchor_pages(), similar.map(Entries::anchor_pages));
+        let [own_pages, other_pages] =
+            self.unshared_pages(own.pages(), similar.map(Entries::pages));
         let mut other_rows = other_pages.into_iter().flat_map(BtreeNode::rows).peekable();
         for (key, entry) in own_pages.into_iter().flat_map(BtreeNode::rows) {
             if self.bytes > self.limit {

@@ -13,6 +13,7 @@ mod joining;
 mod load;
 mod local;
 mod models;
+mod names;
 mod one_device;
 mod pages;
 pub(crate) mod pair;

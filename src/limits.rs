@@ -14,6 +14,18 @@ pub(crate) use {applications::*, http::*, logins::*, operators::*, peers::*, tel
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
 use quorate_model::base::limits::VALIDATION_STEPS_MAX;
 
+/// Seconds for finding the addresses of a name. With the defaults of resolv.conf, two dead name servers
+/// cost 10 s for each name that is tried.
+pub(crate) const LOOKUP_S: u64 = 60;
+/// Milliseconds that a name server has before its last answer is used for a member or a seed.
+pub(crate) const LOOKUP_HEAD_START_MS: u64 = 100;
+/// Names whose last answer is kept, and lookups at once.
+pub(crate) const NAMES_MAX: usize = 256;
+/// Addresses of one name that are tried.
+pub(crate) const ADDRESSES_MAX: usize = 32;
+/// Milliseconds that an address has alone, before the next one is tried too (RFC 8305, 5).
+pub(crate) const NEXT_ADDRESS_MS: u64 = 250;
+
 /// The stack of a thread for long computations, in bytes. Without optimization, the deepest pattern
 /// in the deepest filter needs more than the usual 2 MiB. Unused stack takes no memory.
 pub(crate) const COMPUTATION_STACK_BYTES: usize = 4 << 20;

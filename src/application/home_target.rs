@@ -3,6 +3,7 @@
 use super::message::{invalid, parameters, printable};
 use crate::limits::CALL_HOME_SECONDS_MAX;
 use core::net::{IpAddr, SocketAddr};
+use quorate_model::base::zones::split_zone;
 use quorate_model::management::error::RequestError;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -95,6 +96,13 @@ impl HomeTarget {
             return (address.port() > 0).then(|| address.to_string());
         }
 
+        let address = &self.address;
+        let forms = [address.clone(), format!("[{address}]:{default}")];
+        let has_zone = |text: &String| split_zone(text).is_some_and(|(it, _)| it.port() > 0);
+        if let Some(address) = forms.into_iter().find(has_zone) {
+            return Some(address);
+        }
+
         let (host, port) = match self.address.split_once(':') {
             Some((host, port)) => (host, port.parse::<NonZeroU16>().ok()?.get()),
             None => (&*self.address, default),
@@ -120,6 +128,7 @@ mod tests {
     fn an_address_gets_the_port_of_its_transport() {
         assert_eq!(check(r#""192.0.2.1""#), "192.0.2.1:4334");
         assert_eq!(check(r#""2001:DB8::1","transport":"tls""#), "[2001:db8::1]:4335");
+        assert_eq!(check(r#""fe80::1%eth0""#), "[fe80::1%eth0]:4334");
         assert_eq!(check(r#""smo.example.net:7""#), "smo.example.net:7");
     }
 

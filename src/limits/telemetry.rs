@@ -43,8 +43,6 @@ pub(crate) const RECEIVER_PAUSE_MS_MIN: u64 = 250;
 pub(crate) const RECEIVER_PAUSE_MS_MAX: u64 = 4_000;
 /// Milliseconds for which an agent that stops waits until its receivers know that.
 pub(crate) const LAST_MESSAGE_MS: u64 = 500;
-/// Seconds for finding the address of a receiver.
-pub(crate) const RECEIVER_LOOKUP_S: u64 = 10;
 /// Datagrams that a receiver gets in one millisecond. Its socket must hold what it has not read.
 pub(crate) const DATAGRAMS_PER_MS: u32 = 16;
 /// Bytes of a message that an application delivers. Escaped, it still fits into a line.

@@ -84,7 +84,7 @@ fn read(disk: &dyn Disk) -> Option<Sightings> {
 
 /// Returns the port of `host:port`, unless the host is an IP address.
 fn port_of_name(address: &str) -> Option<u16> {
-    if address.parse::<SocketAddr>().is_ok() {
+    if address.starts_with('[') || address.parse::<SocketAddr>().is_ok() {
         return None;
     }
     address.rsplit_once(':')?.1.parse().ok()

@@ -12,6 +12,8 @@ use super::{PeerEvent, meeting, models};
 use crate::limits::{
     PEER_HANDSHAKE_MS, PEER_OPENING_BYTES_MAX, PEER_RETRY_MS_MAX, PEER_RETRY_MS_MIN, PEER_YIELD_MS,
 };
+use crate::runtime::lookup::Lookup;
+use crate::runtime::outgoing::{Dialer, late};
 use crate::runtime::random;
 use crate::runtime::shutdown::Shutdown;
 use quorate_cluster::agent::effects::PeerAddress;
@@ -23,7 +25,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpStream, ToSocketAddrs};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsConnector, TlsStream};
 
@@ -35,6 +37,9 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(PEER_HANDSH
 const KEEPALIVE: Duration = Duration::from_secs(10);
 /// The time that the name of a member has alone, before its last IP address is tried too.
 const NAME_HEAD_START: Duration = Duration::from_millis(100);
+/// The way to members and seeds. Both must prove who they are, so an outdated address does no harm.
+pub(super) const DIALER: Dialer<'_> =
+    Dialer { lookup: Lookup::Recent, patience: HANDSHAKE_TIMEOUT, device: None };
 
 /// The reason why there is no connection to a member.
 #[derive(Debug, thiserror::Error)]
@@ -43,8 +48,8 @@ pub(super) enum DialError {
     Unreachable(io::Error),
     #[error("TLS handshake failed, the address may belong to another node: {0}")]
     Tls(io::Error),
-    #[error("no answer in time")]
-    TimedOut,
+    #[error("{}", late(.0))]
+    TimedOut(&'static str),
     #[error(transparent)]
     Frame(#[from] FrameError),
     /// Every node that knows the key of the authority can create a certificate, but it does not
@@ -74,6 +79,12 @@ pub(super) enum DialError {
     Random(io::Error),
 }
 
+impl From<io::Error> for DialError {
+    fn from(error: io::Error) -> Self {
+        Self::Unreachable(error)
+    }
+}
+
 impl DialError {
     /// Converts an error of the TLS handshake. Either the connection was lost, or the other side is
     /// not the expected member.
@@ -87,8 +98,8 @@ impl DialError {
     fn is_expected(&self, is_away: bool) -> bool {
         match self {
             Self::Removed(_) | Self::TakenOver(_) => true,
-            Self::Unreachable(_) => is_away,
-            Self::TimedOut
+            Self::Unreachable(error) => is_away && error.kind() != io::ErrorKind::TimedOut,
+            Self::TimedOut(_)
             | Self::Tls(_)
             | Self::OtherKey
             | Self::Frame(_)
@@ -103,7 +114,7 @@ impl DialError {
 
     /// Returns whether the member may have another address now.
     fn is_elsewhere(&self) -> bool {
-        matches!(self, Self::Unreachable(_) | Self::TimedOut | Self::Tls(_) | Self::OtherKey)
+        matches!(self, Self::Unreachable(_) | Self::TimedOut(_) | Self::Tls(_) | Self::OtherKey)
     }
 
     /// Returns whether the reason will last, so that another attempt soon afterwards does not help.
@@ -118,7 +129,7 @@ impl DialError {
             | Self::OtherKey
             | Self::NoGreeting => true,
             Self::Unreachable(_)
-            | Self::TimedOut
+            | Self::TimedOut(_)
             | Self::Frame(_)
             | Self::Connected
             | Self::Random(_) => false,
@@ -292,6 +303,11 @@ async fn connect_somewhere(
         return known;
     }
     let Some(address) = contacts.next() else { return known };
+    // The lookup goes on, and its answer serves a later attempt.
+    if timeout(2 * NAME_HEAD_START, DIALER.lookup.addresses(address)).await.is_err() {
+        return known;
+    }
+
     let place = PeerAddress { address: address.clone(), ..peer.clone() };
     match connect(shared, &place).await {
         // The address belongs to another member, or to nobody yet.
@@ -327,26 +343,25 @@ async fn connect(shared: &Arc<PeerContext>, peer: &PeerAddress) -> Result<(), Di
     }
 }
 
-/// Opens a connection like `open`, with a time limit.
+/// Opens a connection to a member and exchanges greetings. Returns the connection, and the greeting
+/// of the member. Each step has its time limit.
 pub(super) async fn open_in_time(
     shared: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
 ) -> Result<(TlsStream<TcpStream>, Greeting), DialError> {
-    timeout(HANDSHAKE_TIMEOUT, open(shared, peer, purpose))
+    let stream = Box::pin(reach(shared, peer)).await?;
+    timeout(HANDSHAKE_TIMEOUT, greet(shared, peer, purpose, stream))
         .await
-        .map_err(|_elapsed| DialError::TimedOut)?
+        .map_err(|_elapsed| DialError::TimedOut("the greeting"))?
 }
 
-/// Opens a connection to a member and exchanges greetings. Returns the connection, and the greeting
-/// of the member.
-async fn open(
+async fn greet(
     shared: &PeerContext,
     peer: &PeerAddress,
     purpose: ConnectionPurpose,
+    mut stream: TlsStream<TcpStream>,
 ) -> Result<(TlsStream<TcpStream>, Greeting), DialError> {
-    let mut stream = Box::pin(reach(shared, peer)).await?;
-
     // After lost packets, this can take seconds. It must not replace a link that works by now.
     let is_first = matches!(purpose, ConnectionPurpose::Lane { lane: Lane::Prompt, .. });
     if is_first && shared.links.current(peer.incarnation).is_some_and(|link| link.is_announced()) {
@@ -392,23 +407,28 @@ async fn reach(
     let lineage = shared.own.name.lineage;
     let mut advertised = pin!(authenticate(shared, lineage, peer, &peer.address));
     let Some(address) = shared.addresses.of(&peer.address) else { return advertised.await };
-    let mut seen = pin!(async {
-        sleep(NAME_HEAD_START).await;
-        timeout(HANDSHAKE_TIMEOUT / 2, authenticate(shared, lineage, peer, address))
-            .await
-            .ok()?
-            .ok()
-    });
+    let address = &address.to_string();
+    let try_seen = |pause| async move {
+        sleep(pause).await;
+        let attempt = Box::pin(authenticate(shared, lineage, peer, address));
+        timeout(HANDSHAKE_TIMEOUT / 2, attempt).await.ok()?.ok()
+    };
 
-    tokio::select! {
-        outcome = &mut advertised => match outcome {
-            Ok(stream) => Ok(stream),
-            Err(error) => seen.await.ok_or(error),
-        },
-        outcome = &mut seen => match outcome {
-            Some(stream) => Ok(stream),
-            None => advertised.await,
-        },
+    // The member may return while a name server keeps the other attempt waiting.
+    let mut backoff = RetryDelay::START;
+    let mut pause = NAME_HEAD_START;
+    loop {
+        let mut seen = pin!(try_seen(pause));
+        tokio::select! {
+            outcome = &mut advertised => return match outcome {
+                Err(error) if pause == NAME_HEAD_START => seen.await.ok_or(error),
+                outcome => outcome,
+            },
+            outcome = &mut seen => if let Some(stream) = outcome {
+                return Ok(stream);
+            },
+        }
+        pause = NAME_HEAD_START + backoff.next();
     }
 }
 
@@ -417,9 +437,22 @@ pub(super) async fn authenticate(
     shared: &PeerContext,
     lineage: Lineage,
     peer: &PeerAddress,
-    address: impl ToSocketAddrs,
+    address: &str,
 ) -> Result<TlsStream<TcpStream>, DialError> {
-    let stream = TcpStream::connect(address).await.map_err(DialError::Unreachable)?;
+    let handshake = |stream| async move {
+        timeout(HANDSHAKE_TIMEOUT, check_member(shared, lineage, peer, stream))
+            .await
+            .map_err(|_elapsed| DialError::TimedOut("the TLS handshake"))?
+    };
+    DIALER.open(address, handshake).await
+}
+
+async fn check_member(
+    shared: &PeerContext,
+    lineage: Lineage,
+    peer: &PeerAddress,
+    stream: TcpStream,
+) -> Result<TlsStream<TcpStream>, DialError> {
     set_options(&stream);
     let name = MemberName { lineage, ..shared.own.name.of(peer.incarnation) }.server_name();
     let name = name.ok_or(DialError::NoGreeting)?;

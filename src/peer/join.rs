@@ -10,12 +10,14 @@
 
 use super::authority::{AuthorityError, Credentials, MemberKey, key_digest, sign};
 use super::capacity::Capacity;
-use super::connect::set_options;
+use super::connect::{DIALER, set_options};
 use super::frame::{self, FrameError};
 use super::greeting::{LocalMember, brief, one_line};
 use super::tls::{TlsError, join_client};
 use crate::limits::{JOIN_TIMEOUT_S, PEER_OPENING_BYTES_MAX};
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::lookup::Lookup;
+use crate::runtime::outgoing::{Dialer, late};
 use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
@@ -293,17 +295,21 @@ async fn greet(listener: Option<TcpListener>, greeting: Digest) -> Infallible {
 
 /// Checks that the node answers at the address that it has stated.
 async fn check_address(address: &str, greeting: Digest) -> Result<(), String> {
-    let read = async {
-        let (mut stream, mut found) = (TcpStream::connect(address).await?, Digest::default());
+    let read = |mut stream: TcpStream| async move {
+        let mut found = Digest::default();
         stream.write_u8(QUESTION).await?;
         stream.read_exact(&mut found.0).await?;
-        io::Result::Ok(found)
+        if found == greeting { Ok(()) } else { Err(io::Error::from(io::ErrorKind::UnexpectedEof)) }
     };
-    let why = match timeout(STEP_TIMEOUT, read).await {
-        Ok(Ok(found)) if found == greeting => return Ok(()),
-        Ok(Err(error)) if error.kind() != io::ErrorKind::UnexpectedEof => error.to_string(),
-        Ok(Ok(_) | Err(_)) => "another program answers there".to_owned(),
-        Err(_) => "nothing answers there".to_owned(),
+    let check = |stream| async move { timeout(STEP_TIMEOUT, read(stream)).await? };
+
+    let why = match (Dialer { lookup: Lookup::Fresh, ..DIALER }).open(address, check).await {
+        Ok(()) => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            "another program answers there".to_owned()
+        }
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => "nothing answers there".to_owned(),
+        Err(error) => error.to_string(),
     };
     Err(format!(
         "this member cannot reach the new node at {}: {why}. Start the node with --advertise \
@@ -365,16 +371,15 @@ pub(super) async fn connect(
     connector: &TlsConnector,
     wait: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let late = |elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed);
-    let stream = timeout(STEP_TIMEOUT, TcpStream::connect(member)).await;
-    let stream = stream.map_err(late)??;
-    set_options(&stream);
-    // Any member is accepted. It is identified by the authority that signed its certificate, not by
-    // its name.
-    let name = ServerName::IpAddress(std::net::IpAddr::from([0, 0, 0, 0]).into());
-    let patience = wait.max(STEP_TIMEOUT);
-    let stream = timeout(patience, connector.connect(name, stream)).await;
-    Ok(TlsStream::from(stream.map_err(late)??))
+    let handshake = |stream| async move {
+        set_options(&stream);
+        // Any member is accepted. It is identified by the authority that signed its certificate, not by
+        // its name.
+        let name = ServerName::IpAddress(std::net::IpAddr::from([0, 0, 0, 0]).into());
+        let stream = timeout(wait.max(STEP_TIMEOUT), connector.connect(name, stream)).await;
+        Ok(TlsStream::from(stream.map_err(|_elapsed| late("the TLS handshake"))??))
+    };
+    DIALER.open(member, handshake).await
 }
 
 /// The conditions under which a member admits nodes.

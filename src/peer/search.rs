@@ -98,14 +98,7 @@ impl Search<'_> {
     /// # Errors
     /// If a new cluster on this node might be a second one.
     pub(crate) async fn confirm_alone(&self) -> anyhow::Result<Found> {
-        let (listener, tls) = self.listen()?;
-        let number = random::number()?;
-        let mut answers = JoinSet::new();
-        let round = tokio::select! {
-            round = self.ask_once(number) => round,
-            never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
-        };
-
+        let round = self.one_round().await?;
         let is_silent = |state: &SeedState| matches!(state, SeedState::Own | SeedState::Unknown);
         anyhow::ensure!(
             round.states.iter().all(is_silent) && !self.knows_cluster(),
@@ -113,6 +106,24 @@ impl Search<'_> {
         );
         anyhow::ensure!(round.found.own.is_some(), NO_OWN_SEED);
         Ok(round.found)
+    }
+
+    /// Asks all seeds once, and returns the one that this node is.
+    ///
+    /// # Errors
+    /// If the node cannot listen.
+    pub(crate) async fn own_seed(&self) -> anyhow::Result<Option<String>> {
+        Ok(self.one_round().await?.found.own)
+    }
+
+    async fn one_round(&self) -> anyhow::Result<Round> {
+        let (listener, tls) = self.listen()?;
+        let number = random::number()?;
+        let mut answers = JoinSet::new();
+        tokio::select! {
+            round = self.ask_once(number) => Ok(round),
+            never = self.answer_all(&listener, &tls.server, number, &mut answers) => match never {},
+        }
     }
 
     fn listen(&self) -> anyhow::Result<(TcpListener, Tls)> {
@@ -159,13 +170,7 @@ impl Search<'_> {
 
     async fn ask_once(&self, number: u64) -> Round {
         let secret = self.secret;
-        let ask = |seed: String| {
-            spawn(async move {
-                timeout(STEP_TIMEOUT, secret.ask(&seed, Question::State))
-                    .await
-                    .context("no answer in time")?
-            })
-        };
+        let ask = |seed: String| spawn(async move { secret.ask(&seed, Question::State).await });
         let questions: Vec<_> = self.seeds.iter().cloned().map(ask).collect();
 
         let mut states = Vec::new();

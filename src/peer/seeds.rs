@@ -10,6 +10,7 @@ use super::tls::seed_client;
 use super::{frame, meeting};
 use crate::limits::PEER_OPENING_BYTES_MAX;
 use crate::runtime::handle::AgentHandle;
+use crate::runtime::outgoing::late;
 use crate::runtime::random;
 use crate::runtime::tasks::boxed;
 use anyhow::{Context, bail};
@@ -106,7 +107,12 @@ impl ClusterSecret {
         let [ours, theirs] = self.proofs(&stream)?;
         frame::write(&mut stream, &postcard::to_extend(&question, ours.to_vec())?, STEP_TIMEOUT)
             .await?;
-        let reply = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT).await?;
+
+        // A search waits for the state of every seed.
+        let patience =
+            if matches!(question, Question::State) { STEP_TIMEOUT } else { ANSWER_TIMEOUT };
+        let reading = frame::read(&mut stream, PEER_OPENING_BYTES_MAX, ANSWER_TIMEOUT);
+        let reply = timeout(patience, reading).await.map_err(|_elapsed| late("the question"))??;
         Ok(postcard::from_bytes(reply.strip_prefix(&theirs).context(OTHER_SECRET)?)?)
     }
 

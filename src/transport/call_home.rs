@@ -137,7 +137,7 @@ impl HomeCaller {
         becomes_caller(&self.has_turn, true).await;
 
         lock(&plan.rules.progress).status = CallStatus::Calling;
-        timeout(plan.connect_timeout, self.device.connect(manager)).await?
+        self.device.connect(manager, plan.connect_timeout).await
     }
 }
 

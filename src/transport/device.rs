@@ -1,9 +1,12 @@
 //! Ties sockets to a network device or a VRF.
 
+use crate::runtime::lookup::Lookup;
+use crate::runtime::outgoing::{self, Dialer};
 use serde::Deserialize;
 use std::io;
 use std::net::SocketAddr;
-use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use std::time::Duration;
+use tokio::net::{TcpSocket, TcpStream};
 
 /// Linux would cut off the rest of a longer name.
 const NAME_BYTES_MAX: usize = 15;
@@ -29,26 +32,12 @@ impl TryFrom<String> for NetworkDevice {
 impl NetworkDevice {
     /// Returns a socket for the family of `address`.
     pub(super) fn socket(&self, address: SocketAddr) -> io::Result<TcpSocket> {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        if let Some(name) = &self.0 {
-            socket.bind_device(Some(name.as_bytes())).map_err(|error| {
-                io::Error::new(error.kind(), format!("cannot use the device {name}: {error}"))
-            })?;
-        }
-        Ok(socket)
+        outgoing::socket(address, self.0.as_deref())
     }
 
-    /// Connects to the first address of `host:port` that answers.
-    pub(super) async fn connect(&self, host_and_port: &str) -> io::Result<TcpStream> {
-        let mut failure = io::Error::other("the name has no address");
-        for address in lookup_host(host_and_port).await? {
-            let attempt = async { self.socket(address)?.connect(address).await };
-            match attempt.await {
-                Ok(stream) => return Ok(stream),
-                Err(error) => failure = error,
-            }
-        }
-        Err(failure)
+    /// Connects to `host:port` through this device. Each address has the time `patience`.
+    pub(super) async fn connect(&self, name: &str, patience: Duration) -> io::Result<TcpStream> {
+        Dialer { lookup: Lookup::Fresh, patience, device: self.0.as_deref() }.connect(name).await
     }
 }
 

@@ -10,6 +10,8 @@ use crate::credentials::certificates::{CredentialError, certificates, private_ke
 use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
 use crate::runtime::clock;
+use crate::runtime::lookup::Lookup;
+use crate::runtime::outgoing::Dialer;
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -17,7 +19,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::ErrorKind::{Interrupted, WouldBlock};
 use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -70,8 +72,8 @@ impl SyslogConnection {
                 socket.set_write_timeout(Some(patience()))?;
                 Ok(Self::Local(socket))
             }
-            SyslogAddress::Udp(name) => first_reached(name, open_udp).map(Self::Udp),
-            SyslogAddress::Tcp(name) => Ok(Self::Tcp(first_reached(name, open_tcp)?, Vec::new())),
+            SyslogAddress::Udp(name) => open_udp(name).map(Self::Udp),
+            SyslogAddress::Tcp(name) => Ok(Self::Tcp(open_tcp(name)?, Vec::new())),
             SyslogAddress::Tls(name, files) => open_tls(name, files).map_err(explained),
         }
     }
@@ -150,22 +152,29 @@ fn patience() -> Duration {
     Duration::from_millis(SYSLOG_PATIENCE_MS.into())
 }
 
-fn first_reached<T>(name: &str, open: fn(SocketAddr) -> io::Result<T>) -> io::Result<T> {
+fn block_on<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
+}
+
+/// Nothing confirms a datagram, so this takes the first address to which the machine has a route.
+fn open_udp(name: &str) -> io::Result<UdpSocket> {
+    let open = |address: SocketAddr| {
+        let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
+        socket.connect(address)?;
+        Ok(socket)
+    };
+
     let mut opened = Err(io::Error::other("the name has no address"));
-    for address in name.to_socket_addrs()? {
+    for address in block_on(Lookup::Fresh.addresses(name))? {
         opened = opened.or_else(|_| open(address));
     }
     opened
 }
 
-fn open_udp(address: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
-    socket.connect(address)?;
-    Ok(socket)
-}
-
-fn open_tcp(address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address, patience())?;
+fn open_tcp(name: &str) -> io::Result<TcpStream> {
+    let dialer = Dialer { lookup: Lookup::Fresh, patience: patience(), device: None };
+    let stream = block_on(async { dialer.connect(name).await?.into_std() })?;
+    stream.set_nonblocking(false)?;
     stream.set_read_timeout(Some(patience()))?;
     stream.set_write_timeout(Some(patience()))?;
     // TCP_USER_TIMEOUT is not set, because it also ends the connection to a receiver that pauses.
@@ -176,10 +185,11 @@ fn open_tcp(address: SocketAddr) -> io::Result<TcpStream> {
 
 fn open_tls(name: &str, files: &SyslogTlsFiles) -> io::Result<SyslogConnection> {
     let host = name.rsplit_once(':').map_or(name, |(host, _)| host).trim_matches(['[', ']']);
+    let host = host.split_once('%').map_or(host, |(address, _zone)| address);
     let host = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let client = ClientConnection::new(Arc::new(files.read()?), host).map_err(io::Error::other)?;
 
-    let mut stream = StreamOwned::new(client, first_reached(name, open_tcp)?);
+    let mut stream = StreamOwned::new(client, open_tcp(name)?);
     while stream.conn.is_handshaking() {
         stream.conn.complete_io(&mut stream.sock)?;
     }

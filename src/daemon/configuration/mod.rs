@@ -177,6 +177,8 @@ pub(crate) struct ClusterSettings {
     /// The address where this node listens for other members. `None` means the default address,
     /// once the node is a member.
     pub(crate) listen: Option<SocketAddr>,
+    /// The same as the settings have it, if that has the name of an interface.
+    listen_with_zone_name: Option<String>,
     /// The `host:port` where other members reach this node. `None` means that it is derived from
     /// `listen`.
     pub(crate) advertise: Option<String>,
@@ -461,16 +463,14 @@ impl ClusterSettings {
         let minority_reads = if is_pair { MinorityReads::Allow } else { MinorityReads::Deny };
         let text = |value: &dyn std::fmt::Display| value.to_string();
         let node_name = flags.node_name.as_ref().or(file.node_name.as_ref());
+        let listen = flags.peer.as_ref().or(file.listen.as_ref());
         let advertise = flags.advertise.as_ref().or(file.advertise.as_ref());
         Ok(Self {
             host_name: None,
             site: file.site.as_ref().map(|site| text(site)),
             node_name: node_name.map(|name| text(name)),
-            listen: flags
-                .peer
-                .or(file.listen)
-                .map(|listen| listen.0)
-                .or_else(|| seeds.as_ref()?.listen()),
+            listen: listen.map(|it| it.address).or_else(|| seeds.as_ref()?.listen()),
+            listen_with_zone_name: listen.and_then(|it| it.with_zone_name.clone()),
             seeds,
             advertise: advertise.map(|address| text(address)),
             contacts: file.contacts.iter().map(|address| text(address)).collect(),
@@ -515,7 +515,7 @@ impl ClusterSettings {
             None if listen.ip().is_unspecified() => {
                 format!("{}:{}", self.host(), listen.port())
             }
-            None => listen.to_string(),
+            None => self.listen_with_zone_name.clone().unwrap_or_else(|| listen.to_string()),
         }
     }
 }

@@ -327,6 +327,7 @@ fn every_setting_is_read_from_the_file() {
     assert_eq!(all.storage.log_segment_bytes, Some(64 << 10));
     assert_eq!(all.storage.reserve_bytes, Some(7 << 20));
     let expected = ClusterSettings {
+        listen_with_zone_name: None,
         site: None,
         host_name: None,
         seeds: None,

@@ -2,7 +2,9 @@
 
 use crate::credentials::authorized_keys;
 use crate::credentials::password::{PasswordHash, PasswordHashError};
+use crate::runtime::lookup::numeric_address;
 use quorate_model::base::limits::NODE_NAME_BYTES_MAX;
+use quorate_model::base::zones::split_zone;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;
@@ -41,9 +43,13 @@ pub(crate) enum ListenChoice {
 pub(super) struct ListenList(pub(super) Vec<SocketAddr>);
 
 /// The address where a node listens for other members.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct PeerListen(pub(crate) SocketAddr);
+pub(crate) struct PeerListen {
+    pub(crate) address: SocketAddr,
+    /// The text, if it has the name of an interface. Other machines give it another index.
+    pub(crate) with_zone_name: Option<String>,
+}
 
 /// A host name or an IP address, with a port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -175,7 +181,7 @@ impl FromStr for ListenChoice {
         if text == "off" {
             return Ok(Self::Off);
         }
-        text.parse().ok().map(Self::At).ok_or_else(|| {
+        own_address(text)?.map(Self::At).ok_or_else(|| {
             format!("`{text}` is not ADDRESS:PORT (192.0.2.1:830, [2001:db8::1]:830) or off")
         })
     }
@@ -226,16 +232,24 @@ impl FromStr for PeerListen {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.parse().ok().map(Self).ok_or_else(|| {
+        let address = own_address(text)?.ok_or_else(|| {
             format!("`{text}` is not ADDRESS:PORT (192.0.2.1:8830, [2001:db8::1]:8830)")
-        })
+        })?;
+        Ok(Self { address, with_zone_name: split_zone(text).map(|_| text.to_owned()) })
     }
 }
 
 impl fmt::Display for PeerListen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        match &self.with_zone_name {
+            Some(text) => f.write_str(text),
+            None => self.address.fmt(f),
+        }
     }
+}
+
+fn own_address(text: &str) -> Result<Option<SocketAddr>, String> {
+    numeric_address(text).map_err(|error| format!("`{text}`: {error}"))
 }
 
 impl FromStr for HostPort {
@@ -248,7 +262,8 @@ impl FromStr for HostPort {
         let named =
             text.rsplit_once(':').is_some_and(|(host, port)| is_name(host) && is_port(port));
         let numbered = text.parse().is_ok_and(|address: SocketAddr| address.port() > 0);
-        if named || numbered {
+        let has_zone = split_zone(text).is_some_and(|(address, _)| address.port() > 0);
+        if named || numbered || has_zone {
             return Ok(Self(text.to_owned()));
         }
         Err(format!("`{text}` is not HOST:PORT (node-1.example.net:8830, [2001:db8::1]:8830)"))

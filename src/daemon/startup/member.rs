@@ -156,6 +156,8 @@ impl MembershipSetup<'_> {
         rejoin: &Rejoin,
         former: &MemberIdentity,
     ) -> anyhow::Result<Option<OwnMembership>> {
+        super::seeds::find_own_entry(self)?;
+
         let is_superseded =
             |it| matches!(it, NextStart::Superseded { lineage, .. } if lineage == former.lineage);
         let (true, [survivor]) =
@@ -227,6 +229,8 @@ impl MembershipSetup<'_> {
         if let (Some(former), LocalData::Keep) = (former, join.local_data) {
             self.ensure_no_configuration(former)?;
         }
+        super::seeds::find_own_entry(self)?;
+
         Supervisor::from_environment()
             .status(&format!("starting: asking {} to admit this node", join.member));
         let joined = self.request_membership(&join.member, token, JOIN_TIMEOUT)?;
@@ -246,7 +250,7 @@ impl MembershipSetup<'_> {
             wait,
             token,
             name: self.settings.cluster.name_or_default(),
-            address: self.address.clone(),
+            address: super::seeds::address(self.settings, self.address.clone()),
             listen: self.listen,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             schema_id: self.own_models,

@@ -8,7 +8,7 @@ use crate::daemon::configuration::seeds::SeedSettings;
 use crate::daemon::engine::RunningEngine;
 use crate::daemon::readiness::Supervisor;
 use crate::daemon::recovery::next_start;
-use crate::limits::REJOIN_WAIT_MS;
+use crate::limits::{NEXT_ADDRESS_MS, REJOIN_WAIT_MS};
 use crate::peer::authority::{self, Credentials, Proof};
 use crate::peer::capacity::Capacity;
 use crate::peer::join::Joined;
@@ -27,6 +27,7 @@ use quorate_model::base::ids::Lineage;
 use quorate_model::base::time::Timestamp;
 use quorate_model::base::timing::Timing;
 use quorate_model::base::token::JoinToken;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
@@ -172,9 +173,7 @@ pub(super) fn join(
                 .ensure_no_configuration(former)
                 .context("a node with data of its own needs --join and --token")?;
         }
-        let setup =
-            MembershipSetup { address: address(setup.settings, setup.address.clone()), ..*setup };
-        match ask_members(&setup, &found, secret, ended) {
+        match ask_members(setup, &found, secret, ended) {
             Ok((joined, token)) => {
                 let membership = setup.become_member(joined, token, former)?;
                 forget_caller(disk)?;
@@ -244,7 +243,10 @@ pub(super) fn delay_opening(
 
     drop(setup.runtime.spawn(boxed(async move {
         for seed in &addresses {
-            let answer = timeout(LINEAGE_TIMEOUT, Box::pin(secret.lineage(seed, None))).await;
+            // The first address of a name may be dead.
+            let second_address_ms = seed.parse::<SocketAddr>().map_or(NEXT_ADDRESS_MS, |_| 0);
+            let patience = LINEAGE_TIMEOUT + Duration::from_millis(second_address_ms);
+            let answer = timeout(patience, Box::pin(secret.lineage(seed, None))).await;
             if matches!(answer, Ok(Some(other)) if other != lineage) {
                 // This returns early when the agent ends.
                 agent.seen(TAKEOVER_NEWS_TIMEOUT, |_| None::<()>).await;
@@ -292,7 +294,7 @@ fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
     TokenWish {
         node: Invitee {
             name: setup.settings.cluster.name_or_default(),
-            address: setup.address.clone(),
+            address: address(setup.settings, setup.address.clone()),
             is_seed,
         },
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -305,13 +307,37 @@ fn wish(setup: &MembershipSetup<'_>, is_seed: bool) -> TokenWish {
 
 /// Returns the entry of a seed without the setting `advertise`, and `usual` for all other nodes.
 pub(super) fn address(settings: &Settings, usual: String) -> String {
-    let seeds = settings.cluster.seeds.as_ref().filter(|_| settings.cluster.advertise.is_none());
-    let own = |seeds: &SeedSettings| {
-        std::fs::read_to_string(settings.data_dir.join(FILE))
-            .ok()
-            .filter(|it| seeds.addresses.contains(it))
+    own_entry(settings).filter(|_| settings.cluster.advertise.is_none()).unwrap_or(usual)
+}
+
+fn own_entry(settings: &Settings) -> Option<String> {
+    let seeds = settings.cluster.seeds.as_ref()?;
+    let entry = std::fs::read_to_string(settings.data_dir.join(FILE)).ok()?;
+    seeds.addresses.contains(&entry).then_some(entry)
+}
+
+/// Finds out which seed this node is, before it joins with a token instead of a search.
+pub(super) fn find_own_entry(setup: &MembershipSetup<'_>) -> anyhow::Result<()> {
+    let cluster = &setup.settings.cluster;
+    let (Some(seeds), Some(listen)) = (&cluster.seeds, setup.listen) else { return Ok(()) };
+    if cluster.advertise.is_some() || own_entry(setup.settings).is_some() {
+        return Ok(());
+    }
+
+    let search = Search {
+        seeds: &seeds.addresses,
+        secret: seeds.secret()?,
+        listen,
+        address: &setup.address,
+        // This keeps other seeds from founding a cluster with this node.
+        was_member: true,
+        learner: watch::Sender::new(None),
+        first_call: Default::default(),
     };
-    seeds.and_then(own).unwrap_or(usual)
+    if let Some(own) = setup.runtime.block_on(search.own_seed())? {
+        replace_file(&**setup.disk, FILE, own.as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Returns the parameters for the agent. After `join`, only the founder has no certificate.

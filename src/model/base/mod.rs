@@ -21,6 +21,7 @@ pub mod timing;
 pub mod token;
 pub mod unapplied;
 pub mod web_logins;
+pub mod zones;
 
 /// The namespace of all elements of NETCONF (RFC 6241, 3.1).
 pub const BASE_NAMESPACE: &str = "urn:ietf:params:xml:ns:netconf:base:1.0";

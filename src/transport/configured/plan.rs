@@ -6,6 +6,7 @@ use crate::credentials::x509::names::{CertToName, MapType};
 use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::CONFIGURED_ENDPOINTS_MAX;
 use crate::runtime::connection::Service;
+use crate::runtime::lookup::numeric_address;
 use crate::transport::call_home::{CallPlan, StartWith};
 use crate::transport::listener::Protocol;
 use crate::transport::ssh::Acceptor;
@@ -19,7 +20,7 @@ use quorate_model::yang::tree::{Container, ContainerRef, Tree};
 use serde::Deserialize;
 use serde::de::IntoDeserializer;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -164,11 +165,11 @@ impl<'a, S: Service> Planner<'a, S> {
         let (transport, protocol, [port, _]) = self.protocol_of(None, endpoint, idle_s)?;
         let kind = if endpoint.at("ssh").is_some() { ProtocolKind::Ssh } else { ProtocolKind::Tls };
         for bind in transport.entries("tcp-server-parameters/local-bind") {
-            let address = bind
-                .leaf("local-address")
-                .and_then(|it| it.parse::<IpAddr>().ok())
-                .ok_or("an address with a zone is not supported")?;
-            let address = SocketAddr::new(address, bind.number("local-port", port));
+            let host = bind.leaf("local-address").unwrap_or_default();
+            let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+            let address = numeric_address(&format!("{host}:{}", bind.number("local-port", port)))
+                .map_err(|error| error.to_string())?
+                .ok_or("only an IPv6 address can have a zone, which must be an interface")?;
             if self.plan.listeners.len() >= CONFIGURED_ENDPOINTS_MAX
                 || self.plan.listeners.contains_key(&address)
             {

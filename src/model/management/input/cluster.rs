@@ -15,9 +15,11 @@ use crate::base::limits::{
 use crate::base::limits::{LOCAL_PATH_CHARS_MAX, LOCAL_PATHS_MAX, MEMBERS_MAX};
 use crate::base::models::OnLoss;
 use crate::base::policy::Policy;
+use crate::base::zones::split_zone;
 use crate::datastore::layout::DataClass;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
+use std::net::SocketAddrV6;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
@@ -385,6 +387,9 @@ fn is_peer_address(address: &str) -> bool {
     let of_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     let of_address = |byte: u8| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.');
     let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(inner) if inner.contains('%') => {
+            split_zone(address).is_some() || address.parse::<SocketAddrV6>().is_ok()
+        }
         Some(inner) => inner.contains(':') && inner.bytes().all(of_address),
         None => !host.is_empty() && host.bytes().all(of_name),
     };

@@ -1,7 +1,8 @@
 //! Sends messages with UDP-notif.
 
 use super::link::LinkError;
-use crate::limits::{DATAGRAMS_PER_MS, RECEIVER_LOOKUP_S};
+use crate::limits::DATAGRAMS_PER_MS;
+use crate::runtime::lookup::Lookup;
 use crate::service::ClientSession;
 use quorate_protocols::push::configured::UdpDestination;
 use quorate_protocols::push::messages::PushEncoding;
@@ -11,8 +12,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 use tokio::io::Interest;
-use tokio::net::{UdpSocket, lookup_host};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::net::UdpSocket;
+use tokio::time::{Instant, sleep_until};
 
 /// A connected socket, so that the kernel reports a closed port.
 pub(super) struct UdpLink {
@@ -93,11 +94,12 @@ impl UdpLink {
 
 /// Connects to the first address of the host to which this machine has a route.
 async fn connect(destination: &UdpDestination) -> io::Result<(UdpSocket, SocketAddr)> {
-    let lookup = lookup_host((destination.host.as_str(), destination.port));
-    let addresses = timeout(Duration::from_secs(RECEIVER_LOOKUP_S), lookup).await??;
+    let UdpDestination { host, port, .. } = destination;
+    let name =
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    let mut addresses = Lookup::Fresh.addresses(&name).await?;
 
     // Nothing confirms a connection, and more collectors listen on IPv4 than on IPv6.
-    let mut addresses = Vec::from_iter(addresses);
     addresses.sort_by_cached_key(SocketAddr::is_ipv6);
 
     let mut last_error = io::Error::other("the host has no address");

@@ -1,0 +1,174 @@
+//! Finds the addresses of `HOST:PORT`.
+//!
+//! Nothing can interrupt the resolver of the system. So each lookup has a thread that nobody joins,
+//! and all who ask for the same name meanwhile share its answer.
+
+use super::lock;
+use crate::limits::{LOOKUP_HEAD_START_MS, LOOKUP_S, NAMES_MAX};
+use quorate_model::base::zones::split_zone;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, netdevice, socket_with};
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Mutex;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// The answer that a caller accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    /// That of the name server.
+    Fresh,
+    /// While the name server is slow, its last answer. This suits callers that try again, and that
+    /// notice a wrong machine.
+    Recent,
+}
+
+type Answer = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
+type Resolver = fn(&str) -> io::Result<Vec<SocketAddr>>;
+
+struct KnownName {
+    name: String,
+    last_answer: watch::Sender<Option<Answer>>,
+    is_asked: bool,
+}
+
+/// The oldest name is the first.
+static NAMES: Mutex<Vec<KnownName>> = Mutex::new(Vec::new());
+
+impl Lookup {
+    /// Returns the addresses of `HOST:PORT`, in the order that the system prefers.
+    ///
+    /// # Errors
+    /// If the name is unknown, or no name server answers.
+    pub(crate) async fn addresses(self, name: &str) -> io::Result<Vec<SocketAddr>> {
+        if let Some(address) = numeric_address(name)? {
+            return Ok(vec![address]);
+        }
+
+        let resolver: Resolver = |name| Ok(name.to_socket_addrs()?.collect());
+        self.ask(name, resolver).await.map_err(|(kind, reason)| {
+            io::Error::new(kind, format!("the lookup of the name has failed: {reason}"))
+        })
+    }
+
+    async fn ask(self, name: &str, resolver: Resolver) -> Answer {
+        let mut answers = begin(name, resolver).map_err(|it| (it.kind(), it.to_string()))?;
+        let takes_last = self == Self::Recent && answers.borrow().is_some();
+        let patience = match takes_last {
+            true => Duration::from_millis(LOOKUP_HEAD_START_MS),
+            false => Duration::from_secs(LOOKUP_S),
+        };
+
+        let is_answered = timeout(patience, answers.changed()).await.is_ok();
+        let answer = answers.borrow().clone().filter(|_| is_answered || takes_last);
+        answer.unwrap_or_else(|| {
+            Err((io::ErrorKind::Other, format!("no name server has answered in {LOOKUP_S} s")))
+        })
+    }
+}
+
+/// Parses `ADDRESS:PORT`, also with the name of an interface. Returns `None` for other texts.
+///
+/// # Errors
+/// If the machine does not have that interface now.
+pub(crate) fn numeric_address(text: &str) -> io::Result<Option<SocketAddr>> {
+    let Some((mut address, interface)) = split_zone(text) else { return Ok(text.parse().ok()) };
+
+    let socket = socket_with(AddressFamily::INET6, SocketType::DGRAM, SocketFlags::CLOEXEC, None)?;
+    let index = netdevice::name_to_index(socket, interface).map_err(|error| {
+        io::Error::new(error.kind(), format!("this machine has no network interface {interface}"))
+    })?;
+    address.set_scope_id(index);
+    Ok(Some(address.into()))
+}
+
+/// Starts a lookup, unless one is under way. The receiver notices its end.
+fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<Answer>>> {
+    let mut names = lock(&NAMES);
+    let known = names.iter().position(|known| known.name == name);
+    let mut known = match known {
+        Some(place) => names.remove(place),
+        None => new_name(&mut names, name)?,
+    };
+    let answers = known.last_answer.subscribe();
+
+    if !known.is_asked {
+        let name = name.to_owned();
+        let thread = std::thread::Builder::new().name("lookup".to_owned());
+        thread.spawn(move || finish(&name, resolver(&name)))?;
+        known.is_asked = true;
+    }
+
+    names.push(known);
+    Ok(answers)
+}
+
+fn new_name(names: &mut Vec<KnownName>, name: &str) -> io::Result<KnownName> {
+    if names.len() >= NAMES_MAX {
+        let idle = names.iter().position(|known| !known.is_asked);
+        names.remove(idle.ok_or_else(|| io::Error::other("too many lookups are under way"))?);
+    }
+
+    Ok(KnownName { name: name.to_owned(), last_answer: watch::Sender::new(None), is_asked: false })
+}
+
+fn finish(name: &str, found: io::Result<Vec<SocketAddr>>) {
+    let answer = found.map_err(|error| {
+        let text = error.to_string();
+        let reason = text.trim_start_matches("failed to lookup address information: ");
+        (error.kind(), reason.to_owned())
+    });
+
+    if let Some(known) = lock(&NAMES).iter_mut().find(|known| known.name == name) {
+        known.is_asked = false;
+        known.last_answer.send_replace(Some(answer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Lookup, Mutex, SocketAddr, io, numeric_address};
+    use std::sync::atomic::{AtomicU16, Ordering};
+
+    static CALLS: AtomicU16 = AtomicU16::new(0);
+    /// The name server is silent while a test holds it.
+    static SERVER: Mutex<()> = Mutex::new(());
+
+    fn address(port: u16) -> Vec<SocketAddr> {
+        vec![SocketAddr::from(([192, 0, 2, 1], port))]
+    }
+
+    fn resolver(_name: &str) -> io::Result<Vec<SocketAddr>> {
+        let _answers = SERVER.lock().unwrap();
+        Ok(address(CALLS.fetch_add(1, Ordering::SeqCst) + 1))
+    }
+
+    #[tokio::test]
+    #[expect(clippy::await_holding_lock, reason = "the lock stands for a silent name server")]
+    async fn a_silent_name_server_gets_one_question_and_delays_no_known_name() {
+        assert_eq!(Lookup::Recent.ask("a:1", resolver).await, Ok(address(1)));
+
+        let silence = SERVER.lock().unwrap();
+        for _ in 0..3 {
+            assert_eq!(Lookup::Recent.ask("a:1", resolver).await, Ok(address(1)));
+        }
+
+        let (fresh, ()) =
+            tokio::join!(biased; Lookup::Fresh.ask("a:1", resolver), async { drop(silence) });
+        assert_eq!(fresh, Ok(address(2)));
+        assert_eq!(CALLS.load(Ordering::SeqCst), 2);
+    }
+
+    #[test]
+    fn an_address_can_name_its_interface() {
+        assert_eq!(numeric_address("a.example.net:830").unwrap(), None);
+        if !crate::runtime::host::has_dual_stack() {
+            return;
+        }
+
+        assert_eq!(numeric_address("[fe80::a%lo]:830").unwrap(), "[fe80::a%1]:830".parse().ok());
+        let error = numeric_address("[fe80::a%absent7]:830").unwrap_err();
+        assert_eq!(error.to_string(), "this machine has no network interface absent7");
+    }
+}

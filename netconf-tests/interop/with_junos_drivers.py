@@ -17,6 +17,15 @@ def with_scrapli():
     with JunosDriver(host="127.0.0.1", port=int(PORT), **login) as device:
         assert device.send_command("shwo configuration").failed
         assert device.send_config("set box nmae first").failed
+
+        # An RSA key is longer than the screen of scrapli.
+        for value in "0123456789" * 80, "left\tright":
+            assert not device.send_configs([f'set box name "{value}"', "commit"]).failed
+            shown = device.send_command("show configuration box | display omit").result
+            assert value.replace("\t", "\\t") in shown, shown
+
+        assert not device.send_configs(["delete box mode", "commit"]).failed
+        assert device.send_config("commit").result.startswith("error:")
         assert not device.send_configs(["set box name first", "commit"]).failed
         assert device.send_command("show configuration box").result == "name first;"
 
@@ -27,6 +36,10 @@ def with_ansible():
 
     edit = {"config": "set box name first"}
     tasks = [
+        task("cli_config", {"config": "delete box"}, "it is failed"),
+        task("cli_config", {"config": "set box mode on\nset box nmae wrong"}, "it is not failed"),
+        task("cli_config", {"config": "delete box name\nset box name other"}, "it is not changed"),
+        task("cli_config", {"config": "delete box mode"}, "it is failed or it is changed"),
         task("cli_config", edit, "it is not changed"),
         task("cli_config", edit, "it is failed or it is changed"),
         task("cli_command", {"command": "show configuration box"}, "it.stdout != 'name first;'"),
@@ -44,7 +57,7 @@ def with_ansible():
 
     with tempfile.TemporaryDirectory() as directory:
         playbook = Path(directory, "playbook.json")
-        playbook.write_text(json.dumps([play]))
+        playbook.write_text(json.dumps([play, play]))
         settings = {"ANSIBLE_HOME": directory, "ANSIBLE_HOST_KEY_CHECKING": "false"}
         subprocess.run(
             [Path(sys.executable).with_name("ansible-playbook"), "-i", "127.0.0.1,", playbook],

@@ -1,7 +1,7 @@
 //! Values with line breaks, such as certificates in PEM.
 
 use super::terminal::Terminal;
-use super::{cli, script};
+use super::{Logins, cli, script};
 use crate::support::agent::{Agent, Settings};
 
 const MODULE: &str = "module vault { namespace urn:vault; prefix v;
@@ -83,4 +83,22 @@ fn a_terminal_shows_the_lines_of_an_output_and_a_script_gets_one_value() {
         assert_eq!(script(&agent, "request report").ok(), "text \"one\\ntwo\\n\";\n");
         Terminal::open(&cli(&agent), 120, 40).types("request report\r").shows("report\none\ntwo\n");
     });
+}
+
+#[test]
+fn pasted_control_characters_edit_nothing() {
+    let logins = Logins::new();
+    let agent = Agent::start_with(logins.settings());
+    let terminal = Terminal::open(&logins.ssh(&agent, "olga", "-t"), 120, 40);
+
+    terminal.types("configure\r").ends_with("#");
+    terminal.types("\x1b[200~set box name \"ab\x08c\x17\x03\x1b[Dd\"\x1b[201~");
+    terminal.shows(r#"set box name "ab\u{8}c\u{17}\u{3}\u{1b}[Dd""#);
+    terminal.types("\r").shows("error:");
+
+    // A paste that has lost its end does not lock the user in.
+    terminal.ends_with("#");
+    terminal.types("\x1b[200~set box").ends_with("set box");
+    terminal.presses("C-c").ends_with("#");
+    terminal.types("set box name \"a\tb\"\rshow box\r").shows(r#"name "a\tb";"#);
 }

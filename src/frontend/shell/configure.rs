@@ -4,10 +4,12 @@ use super::{ShellResult, ShellSession, ShellStop};
 use crate::frontend::ending::Ending;
 use crate::limits::SHELL_EDITS_BYTES_MAX;
 use crate::runtime::{clock, random};
-use crate::service::write::candidate::PrivateCandidate;
+use crate::service::write::candidate::{PrivateCandidate, Removal};
 use quorate_model::base::time::WallTime;
+use quorate_model::datastore::edit::EditOperation;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, RequestError};
+use quorate_model::management::path_edit::PathEdit;
 use quorate_model::management::request::{
     Datastore, MayEnd, Request, RevisionName, Transaction, TransactionKind, ViewScope,
 };
@@ -30,6 +32,8 @@ pub(super) struct Configuring {
     /// The place at which the paths of commands begin.
     pub(super) level: InstancePath,
     is_exclusive: bool,
+    /// True if a driver has deleted something absent since the last commit.
+    has_idle_deletion: bool,
 }
 
 impl<'a> ShellSession<'a> {
@@ -58,7 +62,11 @@ impl<'a> ShellSession<'a> {
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
         }
-        self.configuring = Some(Configuring { level: InstancePath::default(), is_exclusive });
+        self.configuring = Some(Configuring {
+            level: InstancePath::default(),
+            is_exclusive,
+            has_idle_deletion: false,
+        });
         self.candidate.bytes_max = SHELL_EDITS_BYTES_MAX;
         if self.speaks_junos {
             self.console.print(junos::ENTERING);
@@ -92,6 +100,21 @@ impl<'a> ShellSession<'a> {
         Ok(())
     }
 
+    pub(super) async fn change(&mut self, mut edits: Vec<PathEdit>) -> ShellResult {
+        let may_be_absent = self.speaks_junos && self.console.screen.is_some() && edits.len() == 1;
+        let Some(deletion) =
+            edits.pop_if(|it| may_be_absent && it.operation == EditOperation::Delete)
+        else {
+            return Ok(self.candidate()?.change(edits).await?);
+        };
+
+        if self.candidate()?.remove(deletion).await? == Removal::Absent {
+            self.console.print(junos::NOT_FOUND);
+            self.configuring()?.has_idle_deletion = true;
+        }
+        Ok(())
+    }
+
     pub(super) async fn exit(&mut self) -> ShellResult {
         if self.configuring.is_none() {
             return Err(ShellStop::Exit);
@@ -102,7 +125,9 @@ impl<'a> ShellSession<'a> {
                     ShellFault::new("there are changes: commit or discard them first").into()
                 );
             }
-            if !self.agrees("Discard the changes?").await? {
+            if self.speaks_junos {
+                self.console.print("The changes are discarded.");
+            } else if !self.agrees("Discard the changes?").await? {
                 return Ok(());
             }
         }
@@ -130,6 +155,7 @@ impl<'a> ShellSession<'a> {
     /// Removes all edits. The next command makes the candidate follow running.
     pub(super) fn discard(&mut self) -> ShellResult {
         self.candidate()?.discard();
+        self.configuring()?.has_idle_deletion = false;
         self.console.memory.hold(0, false);
         Ok(())
     }
@@ -190,8 +216,8 @@ impl<'a> ShellSession<'a> {
             self.session.note_refusal(kind.operation(), ErrorTag::OperationFailed);
             return Err(self.too_late().into());
         }
-        let (has_edits, has_changes) =
-            (self.candidate()?.bytes() > 0, self.candidate.has_changes());
+        let has_edits = self.configuring()?.has_idle_deletion || self.candidate.bytes() > 0;
+        let has_changes = self.candidate.has_changes();
         let persist = new_persist_id().map_err(Ending::from)?;
         let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
         let may_end = awaited.map_or_else(|| MayEnd::Family(FAMILY.to_owned()), MayEnd::Only);
@@ -247,6 +273,7 @@ impl<'a> ShellSession<'a> {
             TransactionKind::Commit => return Err(ShellFault::new(NOTHING_TO_COMMIT).into()),
         }
         if kind != TransactionKind::Check {
+            self.configuring()?.has_idle_deletion = false;
             self.awaited = matches!(kind, TransactionKind::Confirmed { .. }).then_some(persist);
         }
         Ok(())

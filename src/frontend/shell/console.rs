@@ -44,6 +44,8 @@ pub(super) struct Console<'a> {
     /// The account for the edits of the session, and for the text of a `load`.
     pub(super) memory: MemoryAccount,
     input: VecDeque<u8>,
+    /// True if the last input was a Ctrl-C alone. So it was typed, even if a paste has lost its end.
+    has_typed_cancel: bool,
     /// True if the encoding of a script is known.
     has_begun: bool,
     /// True if the client has stopped sending.
@@ -96,6 +98,7 @@ impl<'a> Console<'a> {
             writer,
             memory,
             input,
+            has_typed_cancel: false,
             has_begun: false,
             has_ended: false,
             lines_read: 0,
@@ -143,6 +146,7 @@ impl<'a> Console<'a> {
     async fn receive(&mut self) -> Result<(), Ending> {
         let mut buffer = Vec::with_capacity(READ_BYTES);
         self.has_ended = self.reader.read_buf(&mut buffer).await? == 0;
+        self.has_typed_cancel = buffer == [CTRL_C];
         self.input.extend(buffer);
         // The input of a killed client may be cut. Only an empty write tells at once whether a local one
         // is still there. SSH has different messages for the two cases.
@@ -175,7 +179,14 @@ impl<'a> Console<'a> {
 
     /// Returns the key that a byte completes, and notes a new size of the terminal.
     fn decode(&mut self, byte: u8) -> Option<TerminalKey> {
+        if self.has_typed_cancel && self.input.is_empty() {
+            self.keys.is_pasting = false;
+        }
+
         let key = self.keys.push(byte)?;
+        for unread in self.keys.unread.drain(..).rev() {
+            self.input.push_front(unread);
+        }
         if let TerminalKey::Resize(size) = key {
             self.screen = Some(size);
         }
@@ -268,7 +279,7 @@ impl<'a> Console<'a> {
             let Some(byte) = self.next_byte().await? else { return Ok(Some(Typed::End)) };
             let Some(key) = self.decode(byte) else { continue };
             let asks = completes && !self.keys.is_pasting;
-            if asks && key == TerminalKey::Tab {
+            if asks && key == TerminalKey::Tab && self.editor.takes_help() {
                 return Ok(Some(Typed::Tab));
             } else if asks && key == TerminalKey::Character('?') && self.editor.takes_help() {
                 return Ok(Some(Typed::Help));
@@ -368,7 +379,6 @@ impl<'a> Console<'a> {
             };
             let key = self.decode(byte);
             had_text |= matches!(key, Some(TerminalKey::Character(it)) if !it.is_whitespace());
-            self.keys.is_pasting &= key != Some(TerminalKey::Cancel);
         }
         Ok(had_text)
     }
@@ -376,8 +386,13 @@ impl<'a> Console<'a> {
     /// Completes when the user has pressed Ctrl-C, and drops the input up to there.
     pub(super) async fn cancelled(&mut self) -> Result<(), Ending> {
         while self.screen.is_some() {
-            if let Some(at) = self.input.iter().position(|byte| *byte == CTRL_C) {
+            let at = match self.keys.is_pasting {
+                true => self.input.len().checked_sub(1).filter(|_| self.has_typed_cancel),
+                false => self.input.iter().position(|byte| *byte == CTRL_C),
+            };
+            if let Some(at) = at {
                 self.input.drain(..=at);
+                self.keys.is_pasting = false;
                 return Ok(());
             }
             if self.has_ended || self.input.len() >= READ_BYTES {

@@ -362,7 +362,7 @@ impl<'a> ShellSession<'a> {
                 self.configure(is_exclusive, member).await
             }
             ShellCommand::Exit => self.exit().await,
-            ShellCommand::Change(edits) => Ok(self.candidate()?.change(edits).await?),
+            ShellCommand::Change(edits) => Box::pin(self.change(edits)).await,
             ShellCommand::Copy(copy) => Box::pin(self.copy(copy)).await,
             ShellCommand::Level(level) => self.configuring().map(|it| it.level = level),
             ShellCommand::Update => self.update().await,
@@ -384,6 +384,7 @@ impl<'a> ShellSession<'a> {
             ShellCommand::Terminal(setting) => {
                 let answer = setting.apply(&mut self.console.screen);
                 self.console.print(&answer);
+                self.console.editor.echo_plainly();
                 self.speaks_junos = true;
                 Ok(())
             }

@@ -12,6 +12,9 @@ pub const ENTERING: &str = "Entering configuration mode";
 /// The line before the message about a wrong command. scrapli sees a failure only by such phrases.
 pub const SYNTAX_ERROR: &str = "syntax error.";
 
+/// The answer to the deletion of something absent. A playbook must work a second time.
+pub const NOT_FOUND: &str = "warning: statement not found";
+
 /// A setting of `set cli`.
 #[derive(Debug, Clone, Copy)]
 pub enum TerminalSetting {

@@ -48,23 +48,27 @@ pub struct KeyDecoder {
     follows_return: bool,
     /// True between the two sequences around pasted text. All of that text is ordinary characters.
     pub is_pasting: bool,
+    /// Pasted bytes that looked like a sequence at first. Push them again before all others.
+    pub unread: Vec<u8>,
 }
 
 impl KeyDecoder {
     /// Takes a byte, and returns the key that it completes.
     pub fn push(&mut self, byte: u8) -> Option<TerminalKey> {
         let follows_return = std::mem::replace(&mut self.follows_return, byte == b'\r');
+        if self.is_pasting && self.unfinished.first() == Some(&ESCAPE) {
+            return self.after_pasted_escape(byte);
+        }
+
         if byte < b' ' || byte == 0x7f && self.unfinished != [ESCAPE] {
             self.unfinished.clear();
             self.unfinished.extend((byte == ESCAPE).then_some(byte));
-            let key = control_key(byte).filter(|_| byte != b'\n' || !follows_return);
-            let is_tab = key == Some(TerminalKey::Tab);
-            return if is_tab && self.is_pasting {
-                Some(TerminalKey::Character('\t'))
-            } else {
-                key
-            };
+            if self.is_pasting && !matches!(byte, b'\r' | b'\n' | ESCAPE) {
+                return Some(TerminalKey::Character(byte.into()));
+            }
+            return control_key(byte).filter(|_| byte != b'\n' || !follows_return);
         }
+
         let mut bytes = std::mem::take(&mut self.unfinished);
         bytes.truncate(SEQUENCE_BYTES_MAX);
         bytes.push(byte);
@@ -78,6 +82,30 @@ impl KeyDecoder {
             },
         }
         self.unfinished = bytes;
+        None
+    }
+
+    /// Only the marks of a paste and a new size are sequences here. Otherwise the escape is a character.
+    fn after_pasted_escape(&mut self, byte: u8) -> Option<TerminalKey> {
+        let mut sequence = self.unfinished.split_off(1);
+        sequence.push(byte);
+
+        let is_of_size = sequence.starts_with(b"[8;")
+            && sequence.len() <= SEQUENCE_BYTES_MAX
+            && matches!(byte, b'0'..=b'9' | b';' | b't');
+        let known: [&[u8]; 3] = [b"[200~", b"[201~", b"[8;"];
+        if !is_of_size && !known.iter().any(|it| it.starts_with(&sequence)) {
+            self.unfinished.clear();
+            self.follows_return = false;
+            self.unread = sequence;
+            return Some(TerminalKey::Character(ESCAPE.into()));
+        }
+
+        if matches!(byte, b'~' | b't') {
+            self.unfinished.clear();
+            return self.sequence_key(&sequence);
+        }
+        self.unfinished.extend(sequence);
         None
     }
 

@@ -2,7 +2,7 @@
 //! is longer. So the editor never has to know how a terminal wraps lines.
 
 use super::keys::{Motion, TerminalKey};
-use super::words::{printable, split_unfinished};
+use super::words::{escaped, printable, split_unfinished};
 use crate::limits::{SHELL_HISTORY_BYTES_MAX, SHELL_HISTORY_LINES_MAX, SHELL_LINE_BYTES_MAX};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -25,6 +25,8 @@ pub struct LineEditor {
     search: Option<String>,
     /// The row on the screen, and the column of the cursor.
     drawn: (String, usize),
+    /// True if a program reads the echo, and compares it with what it has sent.
+    is_plain: bool,
 }
 
 /// Returns the columns that a printable text takes.
@@ -43,6 +45,11 @@ pub(super) fn fitting_bytes(characters: impl Iterator<Item = char>, columns: usi
 }
 
 impl LineEditor {
+    /// Echoes each character once from now on, whatever the width of the screen.
+    pub fn echo_plainly(&mut self) {
+        self.is_plain = true;
+    }
+
     pub fn is_empty(&self) -> bool {
         self.text.is_empty()
     }
@@ -68,7 +75,7 @@ impl LineEditor {
         self.text.get(self.cursor..).unwrap_or_default()
     }
 
-    /// Returns whether a `?` asks for help here. In quotes, comments and searches, it is a character.
+    /// Returns whether a `?` or a tab asks for help here. In quotes, comments and searches, they are characters.
     pub fn takes_help(&self) -> bool {
         let before = self.before_cursor();
         let is_open = split_unfinished(before)
@@ -202,6 +209,12 @@ impl LineEditor {
         secrets: &[Range<usize>],
         out: &mut String,
     ) {
+        if self.is_plain && self.cursor == self.text.len() && self.search.is_none() {
+            self.put_row(self.whole_row(prompt, secrets), out);
+            self.drawn.1 = width(&self.drawn.0);
+            return;
+        }
+
         let text = self.shown(secrets);
         let search = self.search.as_ref().map(|wanted| format!("(search) {}: ", printable(wanted)));
         let prompt = search.as_deref().unwrap_or(prompt);
@@ -235,9 +248,19 @@ impl LineEditor {
     /// Writes the whole line, and moves to the next row.
     pub fn leave_row(&mut self, prompt: &str, secrets: &[Range<usize>], out: &mut String) {
         self.search = None;
-        self.put_row(format!("{prompt}{}", printable(&self.shown(secrets))), out);
+        self.put_row(self.whole_row(prompt, secrets), out);
         *out += "\r\n";
         self.forget_row();
+    }
+
+    fn whole_row(&self, prompt: &str, secrets: &[Range<usize>]) -> String {
+        let text = self.shown(secrets);
+        let is_harmless = |it: char| it == '\t' || !it.is_control();
+        let echo = escaped(&text, |it| match self.is_plain && is_harmless(it) {
+            true => it.to_string(),
+            false => it.escape_default().to_string(),
+        });
+        format!("{prompt}{echo}")
     }
 
     /// Erases the row after the terminal has got a new width, for which it has wrapped the row.

@@ -119,6 +119,11 @@ fn display(
     printed: &OutputSource,
     pipes: &mut Pipes,
 ) -> WordResult<()> {
+    // Oxidized asks for the statements that Junos hides. No node is hidden in that way here.
+    if printed.path().is_some() && parser.unlisted("omit") {
+        return Ok(());
+    }
+
     let mut formats = vec![match printed {
         OutputSource::Cluster => Keyword("json", "The whole status.", Some(DataFormat::Json)),
         _ => Keyword("set", "Commands that create these data.", Some(DataFormat::Commands)),

@@ -13,7 +13,13 @@ use proptest::prelude::*;
 
 fn keys(bytes: &[u8]) -> Vec<TerminalKey> {
     let mut decoder = KeyDecoder::default();
-    bytes.iter().filter_map(|byte| decoder.push(*byte)).collect()
+    let mut input = Vec::from_iter(bytes.iter().rev().copied());
+    let mut keys = Vec::new();
+    while let Some(byte) = input.pop() {
+        keys.extend(decoder.push(byte));
+        input.extend(decoder.unread.drain(..).rev());
+    }
+    keys
 }
 
 proptest! {
@@ -23,6 +29,27 @@ proptest! {
         prop_assert!(!word.contains(is_dangerous));
         let words = split(&word).unwrap();
         prop_assert!(words.len() == 1 && words[0].text == text && !words[0].is_separator());
+    }
+
+    #[test]
+    fn pasted_text_has_no_keys(text in "([\x00-\x09\x0b\x0c\x0e-\x1f\x7f]|\x1b\\[(D|20|3~)|[a\"漢]){0,20}") {
+        let mut expected = Vec::from_iter(text.chars().map(TerminalKey::Character));
+        expected.push(TerminalKey::Cancel);
+        prop_assert_eq!(keys(format!("\x1b[200~{text}\x1b[201~\x03").as_bytes()), expected);
+    }
+
+    #[test]
+    fn a_driver_gets_each_character_once(text in "[a \t\"漢\u{200b}]{0,60}", columns in 4_usize..30) {
+        let mut editor = LineEditor::default();
+        editor.echo_plainly();
+        let mut echo = String::new();
+        for character in text.chars() {
+            editor.edit(TerminalKey::Character(character));
+            editor.draw("admin@node> ", columns, &[], &mut echo);
+        }
+
+        editor.leave_row("admin@node> ", &[], &mut echo);
+        prop_assert_eq!(echo, format!("admin@node> {text}\r\n"));
     }
 
     #[test]

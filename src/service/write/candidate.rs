@@ -12,6 +12,7 @@ mod unconfirmed;
 pub(crate) use self::following::Extent;
 use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
+pub(crate) use self::removals::Removal;
 use self::unconfirmed::UnconfirmedChanges;
 use crate::limits::MEMORY_OF_CHANGE;
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;

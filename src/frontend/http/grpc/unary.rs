@@ -188,7 +188,7 @@ impl GnmiCall {
             match step {
                 SetStep::Edit(edit) => candidate.change(vec![edit]).await?,
                 // In gNMI, the deletion of a missing path succeeds.
-                SetStep::Removal(edit) => candidate.remove(edit).await?,
+                SetStep::Removal(edit) => candidate.remove(edit).await.map(drop)?,
                 SetStep::RemovalOfMatches(path) => {
                     let searched = path.searched_subtrees();
                     let find = move |schema: &_, tree: &_| path.removals(schema, tree);

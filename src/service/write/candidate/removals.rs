@@ -8,17 +8,24 @@ use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
+/// The result of a removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Removal {
+    Done,
+    Absent,
+}
+
 impl PrivateCandidate<'_> {
     /// Makes a removal. It is no error if the parent of its target is missing.
-    pub(crate) async fn remove(&mut self, removal: PathEdit) -> Result<(), RequestError> {
+    pub(crate) async fn remove(&mut self, removal: PathEdit) -> Result<Removal, RequestError> {
         let target = removal.parent.child(removal.target.node, removal.target.selector.clone());
 
         match self.change(vec![removal]).await {
             Err(error) if error.tag == ErrorTag::DataMissing => {
                 self.touch(key_path(self.session.schema(), &target));
-                Ok(())
+                Ok(Removal::Absent)
             }
-            result => result,
+            result => result.map(|()| Removal::Done),
         }
     }
 

@@ -79,7 +79,7 @@ data:
     yang-dirs = ["/usr/share/quorate/yang"]
     modules = ["ietf-interfaces", "iana-if-type"]
     memory-mib = 512
-    # If the pods have no IPv4, listen on [::] here and for SSH.
+    # If the pods have IPv6, listen on [::] here, and give them QUORATE_SSH=[::]:8300.
     monitor.listen = "0.0.0.0:8831"
     datastores.candidate-scope = "cluster"
     [cluster]

@@ -57,6 +57,41 @@ fn commands(program: &str, command: &str) -> String {
     text
 }
 
+#[test]
+fn the_reference_of_the_chart_has_all_settings() {
+    let sample = fs::read_to_string(root().join("conf/quorate.toml")).unwrap();
+    let header = Regex::new(r"^#?\[+([a-z.-]+)\]+$").unwrap();
+    let assignment = Regex::new(r"^#?([a-z0-9-]+) = (.)").unwrap();
+
+    let mut types = "# The types of the settings. Generated: QUORATE_TEST_UPDATE=1 tools/test the_reference_of\n"
+        .to_owned();
+    let mut prefix = String::new();
+    for paragraph in sample.split("\n\n") {
+        for line in paragraph.lines() {
+            if let Some(found) = header.captures(line) {
+                types += &format!("{}: table\n", &found[1]);
+                prefix = format!("{}.", &found[1]);
+            } else if let Some(found) = assignment.captures(line) {
+                let kind = match &found[2] {
+                    "\"" if paragraph.contains("\"off\"") => "text or off",
+                    "\"" => "text",
+                    "[" if &found[1] == "revocation-lists" => "text",
+                    "[" => "list",
+                    "t" | "f" => "boolean",
+                    _ => "number",
+                };
+                types += &format!("{prefix}{}: {kind}\n", &found[1]);
+            }
+        }
+    }
+
+    let path = root().join("conf/chart/settings.yaml");
+    if std::env::var_os("QUORATE_TEST_UPDATE").is_some() {
+        fs::write(&path, &types).unwrap();
+    }
+    assert_eq!(fs::read_to_string(path).unwrap(), types);
+}
+
 /// The unit tests of `daemon::configuration` compare the sample file with the program.
 #[test]
 fn the_reference_of_settings_is_current() {

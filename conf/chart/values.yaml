@@ -21,6 +21,7 @@ users: []
 # Further settings of the agent, in the structure of quorate.toml. They override those of the chart.
 settings: {}
 #   http: {listen: "0.0.0.0:9339"}   # RESTCONF, gNMI and the web page
+#   monitor: {listen: "[::]:8831"}   # pods with IPv6: the probes and SSH then answer on both families
 #   applications:
 #     required: [{name: driver, paths: ["/acme-unit:unit"]}]
 

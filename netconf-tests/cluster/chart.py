@@ -16,11 +16,11 @@ import shutil
 import socket
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from pathlib import Path
 
+from api_server import api_server, get, run, spawn, succeeds, until
 from ncclient import NCClientError, manager
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -39,56 +39,6 @@ SIDECAR = """import quorate
 app = quorate.Application("sidecar")
 app.validate("/unit:unit")(lambda *_: None)
 app.run()"""
-
-stack = contextlib.ExitStack()
-
-
-def run(*command, text=None):
-    return subprocess.check_output(command, input=text, text=True)
-
-
-def succeeds(*command):
-    return subprocess.run(command, capture_output=True, check=False).returncode == 0
-
-
-def spawn(*command, **options):
-    with open("log", "a") as log:
-        process = subprocess.Popen(command, stdout=log, stderr=log, **options)
-    stack.callback(process.wait)
-    stack.callback(process.kill)
-    return process
-
-
-def until(what, condition):
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, f"{what}: {Path('log').read_text()[-3000:]}"
-        time.sleep(0.5)
-
-
-def get(kind, name):
-    return json.loads(run("kubectl", "get", kind, name, "--output=json"))
-
-
-def start_api_server():
-    run("openssl", "genrsa", "-out", "accounts.key")
-    Path("tokens").write_text("token,admin,1,system:masters\n")
-    spawn("etcd", "--unsafe-no-fsync")
-    flags = """--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --token-auth-file=tokens
-        --advertise-address=192.0.2.254 --service-cluster-ip-range=198.51.100.0/24
-        --service-account-issuer=test --service-account-key-file=accounts.key
-        --service-account-signing-key-file=accounts.key --disable-admission-plugins=ServiceAccount"""
-    spawn("kube-apiserver", *flags.split())
-
-    for words in (
-        "set-cluster test --server=https://192.0.2.254:6443 --insecure-skip-tls-verify",
-        "set-credentials admin --token=token",
-        "set-context test --cluster=test --user=admin",
-        "use-context test",
-    ):
-        run("kubectl", "config", *words.split())
-    level = "pod-security.kubernetes.io/enforce=restricted"
-    until("API server", lambda: succeeds("kubectl", "label", "namespace", "default", level))
 
 
 def is_admitted(spec):
@@ -234,9 +184,6 @@ class Writer:
 
 
 def prepare_machine():
-    assert not run("ip", "link", "show", "up"), __doc__
-    bridge = "link set lo up\nlink add pods up type bridge\naddress add 192.0.2.254/24 dev pods\n"
-    run("ip", "-batch", "-", text=bridge)
     run("mount", "--mkdir", "--types", "tmpfs", "pods", "/run/netns")
 
     run("install", "-D", PROGRAM, "image/opt/bin/quorate")
@@ -381,11 +328,7 @@ def check():
     check_unready_pods(third["spec"])
 
 
-with stack:
-    os.chdir(stack.enter_context(tempfile.TemporaryDirectory()))
-    os.environ.update(KUBECONFIG=os.path.abspath("kubeconfig"), HOME=os.getcwd())
-    os.environ.update(NO_PROXY="*", no_proxy="*")
+with api_server():
     prepare_machine()
-    start_api_server()
     check()
     print("installed and upgraded")

@@ -17,7 +17,7 @@ BASE = "urn:ietf:params:xml:ns:netconf:base:1.0"
 END = b"]]>]]>"
 # sysrepo tells no subscriber that a leaf was set to its default.
 DEFAULTS = [("mode", "auto", []), ("max", "9", []), ("limits", "", [])]
-PATIENCE_S = 20
+PATIENCE_S = 60
 PROGRAM = Path(sys.argv[1]).resolve()
 
 

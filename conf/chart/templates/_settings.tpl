@@ -27,12 +27,26 @@
 {{- end -}}
 {{- end -}}
 
+{{/* Prints the address on which the pods listen by default. One [::] in the values holds for all ports. */}}
+{{- define "quorate.anyAddress" -}}
+{{- $any := "0.0.0.0" -}}
+{{- range $name, $port := dict "cluster" 8830 "monitor" 8831 "ssh" 8300 -}}
+  {{- $table := get ($.Values.settings | default dict) $name -}}
+  {{- if and (kindIs "map" $table) (hasKey (ternary $table dict (kindIs "map" $table)) "listen") -}}
+    {{- if eq (toString $table.listen) (print "[::]:" $port) -}}
+      {{- $any = "[::]" -}}
+    {{- else if ne (toString $table.listen) (print "0.0.0.0:" $port) -}}
+      {{- fail (printf "settings.%s.listen cannot change, because the probes and the Services have fixed ports. For IPv6, it can be \"[::]:%d\"" $name $port) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $any -}}
+{{- end -}}
+
 {{- define "quorate.settings" -}}
-{{- range $table := list "monitor" "cluster" "ssh" -}}
-{{- if hasKey (get ($.Values.settings | default dict) $table | default dict) "listen" -}}
-{{- fail (printf "settings.%s.listen cannot change, because the probes and the Services have fixed ports" $table) -}}
-{{- end -}}
-{{- end -}}
+{{- $values := deepCopy .Values -}}
+{{- $_ := include "quorate.checkValues" (dict "top" . "values" $values) -}}
+{{- $any := include "quorate.anyAddress" . -}}
 {{- $seeds := list -}}
 {{- range until 3 -}}
 {{- $seeds = append $seeds (printf "%s-%d.%s:8830" $.Release.Name . $.Release.Name) -}}
@@ -42,34 +56,18 @@
   "modules" (.Values.models.modules | default list)
   "features" (.Values.models.features | default list)
   "memory-mib" (include "quorate.memoryMib" . | int)
-  "monitor" (dict "listen" "0.0.0.0:8831")
-  "datastores" (dict "candidate-scope" "cluster")
+  "monitor" (dict "listen" (print $any ":8831"))
+  "ssh" (dict "listen" (print $any ":8300"))
   "cluster" (dict "seeds" $seeds "secret-file" "secret")
-  "users" (.Values.users | default list)
+  "users" ($values.users | default list)
 -}}
-{{- range $key, $value := mergeOverwrite $own (deepCopy (.Values.settings | default dict)) }}
+{{- $datastores := get ($values.settings | default dict) "datastores" | default dict -}}
+{{- if ne (get $datastores "candidate" | toString) "false" -}}
+{{- $_ := set $own "datastores" (dict "candidate-scope" "cluster") -}}
+{{- end -}}
+{{- range $key, $value := mergeOverwrite $own ($values.settings | default dict) }}
 {{- if not (kindIs "invalid" $value) }}
 {{ toJson $key }} = {{ include "quorate.toml" $value }}
 {{- end }}
 {{- end }}
 {{ end -}}
-
-{{/* Each content has a name of its own, so that an upgrade does not change the files of running pods. */}}
-{{- define "quorate.settingsName" -}}
-{{ .Release.Name }}-settings-{{ include "quorate.settings" . | sha256sum | trunc 10 }}
-{{- end -}}
-
-{{- define "quorate.modelsName" -}}
-{{ .Release.Name }}-models-{{ toJson .Values.models.files | sha256sum | trunc 10 }}
-{{- end -}}
-
-{{/* The key of a file in the ConfigMap, which must not contain "@". */}}
-{{- define "quorate.modelKey" -}}
-{{ trimSuffix ".yang" . | replace "@" "_at_" }}.yang
-{{- end -}}
-
-{{/* Pods of earlier revisions still need their files, so Helm must not delete these. */}}
-{{- define "quorate.keptFiles" -}}
-labels: {quorate/files-of: {{ quote .Release.Name }}}
-annotations: {helm.sh/resource-policy: keep}
-{{- end -}}

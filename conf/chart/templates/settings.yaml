@@ -16,20 +16,12 @@ data:
   {{- /* --set-file takes the dot of a file name for a separator. */}}
   {{ include "quorate.modelKey" $module }}: {{ if kindIs "map" $text }}{{ toJson $text.yang }}{{ else }}{{ toJson $text }}{{ end }}
   {{- end }}
-{{- /* The pods of version 0.1.6 have their files under fixed names. */}}
-{{- range $kind, $suffix := dict "Secret" "settings" "ConfigMap" "models" }}
-{{- with lookup "v1" $kind $.Release.Namespace (printf "%s-%s" $.Release.Name $suffix) }}
-{{- if eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name }}
----
-apiVersion: v1
-kind: {{ $kind }}
-metadata:
-  name: {{ .metadata.name }}
-  {{- include "quorate.keptFiles" $ | nindent 2 }}
-data: {{ toJson (.data | default dict) }}
-{{- end }}
-{{- end }}
-{{- end }}
+{{- $settings := dict "kind" "Secret" "suffix" "settings" "name" (include "quorate.settingsName" .) }}
+{{- $_ := set $settings "bytes" (include "quorate.settings" . | len) }}
+{{- include "quorate.earlierFiles" (set (set $settings "bytesMax" 102400) "top" .) }}
+{{- $models := dict "kind" "ConfigMap" "suffix" "models" "name" (include "quorate.modelsName" .) }}
+{{- $_ := set $models "bytes" (toJson .Values.models.files | len) }}
+{{- include "quorate.earlierFiles" (set (set $models "bytesMax" 819200) "top" .) }}
 {{- if not .Values.existingSecret }}
 {{- $existing := lookup "v1" "Secret" .Release.Namespace .Release.Name }}
 ---
@@ -37,7 +29,8 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ .Release.Name }}
-  annotations: {helm.sh/resource-policy: keep}
+  annotations:
+    {{- include "quorate.keep" . | nindent 4 }}
 data:
   secret: {{ dig "data" "secret" (randAlphaNum 48 | b64enc) $existing }}
 {{- end }}

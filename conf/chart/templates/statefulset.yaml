@@ -2,6 +2,9 @@
 {{- fail "replicas must be at least 3, because the first three pods vote" }}
 {{- end }}
 {{- $restricted := dict "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+{{- range include "quorate.warnings" . | splitList "\n" | compact }}
+# {{ . }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: {{ .Release.Name }}}
@@ -47,6 +50,8 @@ spec:
           env:
             - {name: QUORATE_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NODE_NAME).{{ .Release.Name }}:8830"}
+            # The value of the image would override the settings.
+            - {name: QUORATE_SSH, value: {{ print (include "quorate.anyAddress" .) ":8300" | quote }}}
           livenessProbe: {httpGet: {path: /livez, port: 8831}, timeoutSeconds: 5}
           readinessProbe: {httpGet: {path: /readyz, port: 8831}, timeoutSeconds: 5}
           volumeMounts:

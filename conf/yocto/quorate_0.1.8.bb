@@ -29,7 +29,9 @@ RDEPENDS:${PN}-compiled-models = "${PN}"
 PACKAGE_WRITE_DEPS += "qemu-native"
 pkg_postinst:${PN}-compiled-models() {
     if [ -n "$D" ]; then
-        ${@qemu_run_binary(d, '$D', '${bindir}/quorate')} models compile --root $D
+        ${@qemu_run_binary(d, '$D', '${bindir}/quorate')} models compile --root $D || exit 1
+        # QEMU runs without pseudo, so the files belong to the account that builds the image.
+        find $D -xdev -type f -name 'compiled-models*' -exec chown 0:0 {} +
     fi
 }
 

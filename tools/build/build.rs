@@ -21,6 +21,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("cargo::rerun-if-changed={path}");
         hash_sources(Path::new(path), &mut hasher)?;
     }
+    hash_libyang(&mut hasher)?;
     println!("cargo::rustc-env=QUORATE_COMPILER={:016x}", hasher.finish());
 
     let version = std::env::var("CARGO_PKG_VERSION")?;
@@ -40,6 +41,22 @@ fn hash_sources(path: &Path, hasher: &mut SipHasher) -> std::io::Result<()> {
 
     if path.extension().is_some_and(|it| it == "rs" || it == "toml" || it == "yang") {
         hasher.write(&std::fs::read(path)?);
+    }
+    Ok(())
+}
+
+/// Adds the version, the source and the checksum of the crates that bring libyang.
+fn hash_libyang(hasher: &mut SipHasher) -> std::io::Result<()> {
+    println!("cargo::rerun-if-changed=Cargo.lock");
+    let lock = std::fs::read_to_string("Cargo.lock")?;
+
+    for name in ["libyang2-sys", "yang2"] {
+        let (_, rest) = lock
+            .split_once(&format!("name = \"{name}\""))
+            .ok_or_else(|| std::io::Error::other(format!("Cargo.lock lacks {name}")))?;
+        for line in rest.lines().take_while(|line| !line.starts_with("dependencies")) {
+            hasher.write(line.as_bytes());
+        }
     }
     Ok(())
 }

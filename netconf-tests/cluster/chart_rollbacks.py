@@ -32,7 +32,10 @@ class Release:
         random.Random(self.changes).shuffle(modules)
         Path("model").write_text("".join(it.read_text() for it in modules)[: self.model_bytes])
 
-        values = ["--set-file=models.files.unit=model", f"--set=settings.sessions.max={self.changes}"]
+        values = [
+            "--set-file=models.files.unit=model",
+            f"--set=settings.sessions.max={self.changes}",
+        ]
         command = ["helm", "upgrade", "--install", self.name, chart, *values, *flags]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         assert (done.returncode == 0) == ("--timeout=1s" not in flags), done.stderr

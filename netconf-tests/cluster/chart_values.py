@@ -7,9 +7,9 @@ import base64
 import subprocess
 import sys
 import tempfile
+import tomllib
 from pathlib import Path
 
-import tomllib
 import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -58,8 +58,16 @@ assert settings("settings: {http: {listen: off}}")["http"]["listen"] == "off"
 assert settings("settings: {datastores: {candidate: off}}")["datastores"]["candidate"] is False
 assert settings("settings: {sessions: {max: '9'}}")["sessions"]["max"] == 9
 assert settings("settings: {datastores: {startup: mirror}}")["datastores"]["startup"] == "mirror"
+assert settings("settings: {cluster: null, monitor: null}") == settings("{}")
+assert settings("{users: '', models: {features: {}}}") == settings("{}")
+mixed = "settings: {monitor: {listen: '[::]:8831'}, ssh: {listen: '0.0.0.0:8300'}}"
+assert listeners(mixed) == ("[::]:8831", "0.0.0.0:8300")
 
 for values, key in {
+    "image: {repository: quorate, tag: 1}": "image",
+    "ports: {gnmi: off}": "ports.gnmi",
+    "settings: {http: {listen: 9339}}": "settings.http.listen",
+    "users: [{name: ann, groups: [10]}]": "users.groups",
     "settings: {yang-push: on}": "settings.yang-push",
     "settings: {cluster: {site: no}}": "settings.cluster.site",
     "settings: {unix: {mode: 0660}}": "settings.unix.mode",
@@ -84,4 +92,6 @@ for values, key in {
 
 for it in objects("{}"):
     if it["kind"] in ("Secret", "ConfigMap"):
-        assert {"keep", "Prune=false", "IgnoreExtraneous"} <= {*it["metadata"]["annotations"].values()}
+        assert {"keep", "Prune=false", "IgnoreExtraneous"} <= {
+            *it["metadata"]["annotations"].values()
+        }

@@ -145,6 +145,20 @@ def filtered_receivers():
     until(lambda: "the lookup of the name has failed" in Path("a.log").read_text())
 
 
+def closed_syslog_port():
+    filter_ipv6()
+    shell("nft flush ruleset")
+    receiver = socket.socket(type=socket.SOCK_DGRAM)
+    receiver.bind(("192.0.2.1", 514))
+    configure("audit.syslog = ['udp://both.example.net']")
+    start("a")
+    until(lambda: ask("a", "cluster", "init", "--name", "names"))
+    write("a", "first")
+
+    receiver.settimeout(100)
+    assert b"quorate" in receiver.recv(4096)
+
+
 def serve_names(server):
     """Answers 127.0.0.1 for every name."""
     while True:

@@ -35,6 +35,11 @@ fn call_home_and_syslog_pass_a_filtered_address() {
 }
 
 #[test]
+fn syslog_over_udp_leaves_an_address_with_a_closed_port() {
+    check("closed_syslog_port");
+}
+
+#[test]
 fn a_cluster_forms_and_restarts_beside_a_dead_name_server() {
     check("dead_name_server");
 }

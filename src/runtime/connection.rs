@@ -152,7 +152,7 @@ pub(crate) fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<
             socket.bind(address)?;
             tracing::warn!(%address, "nobody can connect to this address until the machine has it");
         }
-        bound => bound?,
+        bound => bound.map_err(|error| super::lookup::with_zone_advice(error, address))?,
     }
     Ok(socket)
 }

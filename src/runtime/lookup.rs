@@ -83,6 +83,17 @@ pub(crate) fn numeric_address(text: &str) -> io::Result<Option<SocketAddr>> {
     Ok(Some(address.into()))
 }
 
+/// Explains the error that the kernel has for a link-local address without an interface.
+pub(crate) fn with_zone_advice(error: io::Error, address: SocketAddr) -> io::Error {
+    let lacks_zone = matches!(address, SocketAddr::V6(it) if it.ip().is_unicast_link_local() && it.scope_id() == 0);
+    if lacks_zone && error.kind() == io::ErrorKind::InvalidInput {
+        let advice =
+            format!("a link-local address needs its interface, such as [{}%eth0]", address.ip());
+        return io::Error::new(error.kind(), advice);
+    }
+    error
+}
+
 /// Starts a lookup, unless one is under way. The receiver notices its end.
 fn begin(name: &str, resolver: Resolver) -> io::Result<watch::Receiver<Option<Answer>>> {
     let mut names = lock(&NAMES);

@@ -1,7 +1,7 @@
 //! Opens all outgoing TCP connections. Each address of a name gets its attempt, with staggered starts
 //! (RFC 8305), and the time of the lookup counts against none of them.
 
-use super::lookup::Lookup;
+use super::lookup::{Lookup, with_zone_advice};
 use crate::limits::{ADDRESSES_MAX, NEXT_ADDRESS_MS};
 use std::future::poll_fn;
 use std::io;
@@ -66,7 +66,10 @@ impl Dialer<'_> {
 
     async fn connect_to(self, address: SocketAddr) -> io::Result<TcpStream> {
         let connecting = socket(address, self.device)?.connect(address);
-        timeout(self.patience, connecting).await.map_err(|_elapsed| late("the TCP connection"))?
+        timeout(self.patience, connecting)
+            .await
+            .map_err(|_elapsed| late("the TCP connection"))?
+            .map_err(|error| with_zone_advice(error, address))
     }
 }
 
@@ -153,9 +156,8 @@ fn summary<E: From<io::Error>>(name: &str, failures: Vec<Failure<E>>) -> E {
 }
 
 fn connection_error(name: &str, mut errors: Vec<(SocketAddr, io::Error)>) -> io::Error {
-    if name.parse::<SocketAddr>().is_ok()
-        && let Some((_, error)) = errors.pop()
-    {
+    let is_numeric = name.starts_with('[') || name.parse::<SocketAddr>().is_ok();
+    if is_numeric && let Some((_, error)) = errors.pop() {
         return error;
     }
 

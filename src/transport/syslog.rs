@@ -10,7 +10,7 @@ use crate::credentials::certificates::{CredentialError, certificates, private_ke
 use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
 use crate::runtime::clock;
-use crate::runtime::lookup::Lookup;
+use crate::runtime::lookup::{Lookup, with_zone_advice};
 use crate::runtime::outgoing::Dialer;
 use rustix::net::sockopt;
 use rustls::pki_types::ServerName;
@@ -63,8 +63,8 @@ pub(crate) struct SyslogTlsFiles {
 }
 
 impl SyslogConnection {
-    /// Connects to a receiver.
-    pub(crate) fn open(address: &SyslogAddress) -> io::Result<Self> {
+    /// Connects to a receiver. With UDP, it passes over so many addresses of the name.
+    pub(crate) fn open(address: &SyslogAddress, skipped: usize) -> io::Result<Self> {
         match address {
             SyslogAddress::Local(path) => {
                 let socket = UnixDatagram::unbound()?;
@@ -72,7 +72,7 @@ impl SyslogConnection {
                 socket.set_write_timeout(Some(patience()))?;
                 Ok(Self::Local(socket))
             }
-            SyslogAddress::Udp(name) => open_udp(name).map(Self::Udp),
+            SyslogAddress::Udp(name) => open_udp(name, skipped).map(Self::Udp),
             SyslogAddress::Tcp(name) => Ok(Self::Tcp(open_tcp(name)?, Vec::new())),
             SyslogAddress::Tls(name, files) => open_tls(name, files).map_err(explained),
         }
@@ -157,15 +157,19 @@ fn block_on<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
 }
 
 /// Nothing confirms a datagram, so this takes the first address to which the machine has a route.
-fn open_udp(name: &str) -> io::Result<UdpSocket> {
+fn open_udp(name: &str, skipped: usize) -> io::Result<UdpSocket> {
     let open = |address: SocketAddr| {
         let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" })?;
-        socket.connect(address)?;
+        socket.connect(address).map_err(|error| with_zone_advice(error, address))?;
         Ok(socket)
     };
 
+    let mut addresses = block_on(Lookup::Fresh.addresses(name))?;
+    let first = skipped.checked_rem(addresses.len()).unwrap_or(0);
+    addresses.rotate_left(first);
+
     let mut opened = Err(io::Error::other("the name has no address"));
-    for address in block_on(Lookup::Fresh.addresses(name))? {
+    for address in addresses {
         opened = opened.or_else(|_| open(address));
     }
     opened

@@ -9,12 +9,17 @@ clear. YAML reads off, no, on and yes as booleans, and digits as a number. Print
   {{- $type := get $.types $path -}}
   {{- $inner := dict "types" $.types "path" (print $path ".") "shown" (print $shown ".") -}}
   {{- if kindIs "invalid" $value -}}
+    {{- /* A table whose last key is commented out must not remove the chart's own keys. */ -}}
+    {{- if eq $type "table" -}}
+      {{- $_ := unset $.table $key -}}
+    {{- end -}}
+  {{- else if and (empty $value) (ne $.shown "settings.") (has $path (list "users" "modules" "features")) -}}
   {{- else if not $type -}}
     {{- print " " $shown -}}
   {{- else if eq $type "table" -}}
     {{- range ternary $value (list $value) (kindIs "slice" $value) -}}
       {{- if not (kindIs "map" .) -}}
-        {{- fail (printf "%s is a table with further keys, and cannot be %s" $shown (toJson .)) -}}
+        {{- fail (printf "%s needs further keys, and cannot be %s" $shown (toJson .)) -}}
       {{- end -}}
       {{- include "quorate.checkSettings" (set $inner "table" .) -}}
     {{- end -}}
@@ -23,14 +28,22 @@ clear. YAML reads off, no, on and yes as booleans, and digits as a number. Print
       {{- fail (printf "%s cannot be %t. If you have written a word such as on or no, put it in quotes" $shown $value) -}}
     {{- end -}}
     {{- $_ := set $.table $key "off" -}}
-  {{- else if and (eq $type "text") (has (kindOf $value) (list "float64" "int64")) -}}
+  {{- else if and (hasPrefix "text" $type) (has (kindOf $value) (list "float64" "int64")) -}}
     {{- fail (printf "%s is a text: put it in quotes, or use --set-string" $shown) -}}
   {{- else if and (eq $type "boolean") (has (toString $value) (list "true" "false")) -}}
     {{- $_ := set $.table $key (eq (toString $value) "true") -}}
+  {{- else if and (eq $type "boolean") (ne (toString $value) "mirror") -}}
+    {{- fail (printf "%s must be true or false" $shown) -}}
   {{- else if and (eq $type "number") (kindIs "string" $value) (regexMatch "^[0-9]+$" (toString $value)) -}}
     {{- $_ := set $.table $key (atoi $value) -}}
   {{- else if and (eq $type "list") (not (kindIs "slice" $value)) -}}
-    {{- fail (printf "%s must be a list, such as [%s]" $shown (toJson $value)) -}}
+    {{- fail (printf "%s must be a list in brackets" $shown) -}}
+  {{- else if eq $type "list" -}}
+    {{- range $value -}}
+      {{- if not (kindIs "string" .) -}}
+        {{- fail (printf "%s is a list of texts: put %s in quotes" $shown (toJson .)) -}}
+      {{- end -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -6,7 +6,10 @@ spec:
   selector: {app: {{ .Release.Name }}}
   ports:
     {{- range $name, $port := merge (dict) (.Values.ports | default dict) (dict "netconf" 8300) }}
-    - {name: {{ quote $name }}, port: {{ int $port }}}
+    {{- if lt (int $port) 1 }}
+    {{- fail (printf "ports.%s must be a number" $name) }}
+    {{- end }}
+    - {name: {{ quote $name }}, port: {{ int $port }}{{ if eq $name "netconf" }}, targetPort: 8300{{ end }}}
     {{- end }}
 ---
 # This Service gives the members their names.

@@ -1,6 +1,13 @@
 {{- if lt (int .Values.replicas) 3 }}
 {{- fail "replicas must be at least 3, because the first three pods vote" }}
 {{- end }}
+{{- if not (and .Values.image (kindIs "string" .Values.image)) }}
+{{- fail "image must be one text with the repository and the tag, such as registry.example.net/quorate:1" }}
+{{- end }}
+{{- if not .Values.storage }}
+{{- fail "storage must be a size, such as 1Gi" }}
+{{- end }}
+{{- $ssh := get (.Values.settings | default dict) "ssh" | default dict }}
 {{- $restricted := dict "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
 {{- range include "quorate.warnings" . | splitList "\n" | compact }}
 # {{ . }}
@@ -51,7 +58,7 @@ spec:
             - {name: QUORATE_NODE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: QUORATE_ADVERTISE, value: "$(QUORATE_NODE_NAME).{{ .Release.Name }}:8830"}
             # The value of the image would override the settings.
-            - {name: QUORATE_SSH, value: {{ print (include "quorate.anyAddress" .) ":8300" | quote }}}
+            - {name: QUORATE_SSH, value: {{ $ssh.listen | default (print (include "quorate.anyAddress" .) ":8300") | quote }}}
           livenessProbe: {httpGet: {path: /livez, port: 8831}, timeoutSeconds: 5}
           readinessProbe: {httpGet: {path: /readyz, port: 8831}, timeoutSeconds: 5}
           volumeMounts:
@@ -73,7 +80,7 @@ spec:
             defaultMode: 0440
             sources:
               - secret: {name: {{ include "quorate.settingsName" . }}}
-              - secret: {name: {{ .Values.existingSecret | default .Release.Name }}}
+              - secret: {name: {{ .Values.existingSecret | default .Release.Name | quote }}}
               {{- range .Values.secrets }}
               - secret: {name: {{ quote . }}}
               {{- end }}

@@ -60,6 +60,8 @@ struct SyslogLink {
     delivered_bytes: usize,
     /// The messages that precede the next batch.
     repeated: String,
+    /// How often a datagram has met a closed port. Each time, the next address of the name gets its turn.
+    refusals: usize,
 }
 
 impl SyslogLink {
@@ -234,6 +236,7 @@ impl SyslogReceiver {
             // This is the answer to the datagram before.
             Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 LOST_BY_SYSLOG.add(matches!(self.address, SyslogAddress::Udp(_)).into());
+                link.refusals = link.refusals.wrapping_add(1);
             }
             Some(Err(error)) => link.close(&error),
             None => {}
@@ -241,7 +244,7 @@ impl SyslogReceiver {
 
         link.connection = None;
         let messages = [link.repeated.as_str(), batch].concat();
-        while let Err(error) = SyslogConnection::open(&self.address)
+        while let Err(error) = SyslogConnection::open(&self.address, link.refusals)
             .and_then(|open| link.connection.insert(open).send(&messages))
         {
             self.report_fault_and_pause(&error);

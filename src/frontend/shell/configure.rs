@@ -32,8 +32,6 @@ pub(super) struct Configuring {
     /// The place at which the paths of commands begin.
     pub(super) level: InstancePath,
     is_exclusive: bool,
-    /// True if a driver has deleted something absent since the last commit.
-    has_idle_deletion: bool,
 }
 
 impl<'a> ShellSession<'a> {
@@ -62,11 +60,7 @@ impl<'a> ShellSession<'a> {
             }
             self.request(Request::Lock { target: Datastore::Running }).await?;
         }
-        self.configuring = Some(Configuring {
-            level: InstancePath::default(),
-            is_exclusive,
-            has_idle_deletion: false,
-        });
+        self.configuring = Some(Configuring { level: InstancePath::default(), is_exclusive });
         self.candidate.bytes_max = SHELL_EDITS_BYTES_MAX;
         if self.speaks_junos {
             self.console.print(junos::ENTERING);
@@ -101,7 +95,7 @@ impl<'a> ShellSession<'a> {
     }
 
     pub(super) async fn change(&mut self, mut edits: Vec<PathEdit>) -> ShellResult {
-        let may_be_absent = self.speaks_junos && self.console.screen.is_some() && edits.len() == 1;
+        let may_be_absent = self.has_driver() && edits.len() == 1;
         let Some(deletion) =
             edits.pop_if(|it| may_be_absent && it.operation == EditOperation::Delete)
         else {
@@ -110,7 +104,6 @@ impl<'a> ShellSession<'a> {
 
         if self.candidate()?.remove(deletion).await? == Removal::Absent {
             self.console.print(junos::NOT_FOUND);
-            self.configuring()?.has_idle_deletion = true;
         }
         Ok(())
     }
@@ -132,6 +125,7 @@ impl<'a> ShellSession<'a> {
             }
         }
         self.discard()?;
+        self.has_edits_of_driver = false;
         self.suspend().await
     }
 
@@ -155,7 +149,6 @@ impl<'a> ShellSession<'a> {
     /// Removes all edits. The next command makes the candidate follow running.
     pub(super) fn discard(&mut self) -> ShellResult {
         self.candidate()?.discard();
-        self.configuring()?.has_idle_deletion = false;
         self.console.memory.hold(0, false);
         Ok(())
     }
@@ -216,7 +209,7 @@ impl<'a> ShellSession<'a> {
             self.session.note_refusal(kind.operation(), ErrorTag::OperationFailed);
             return Err(self.too_late().into());
         }
-        let has_edits = self.configuring()?.has_idle_deletion || self.candidate.bytes() > 0;
+        let has_edits = self.candidate()?.bytes() > 0 || self.has_edits_of_driver;
         let has_changes = self.candidate.has_changes();
         let persist = new_persist_id().map_err(Ending::from)?;
         let awaited = self.awaited.clone().filter(|_| kind != TransactionKind::Check);
@@ -273,7 +266,7 @@ impl<'a> ShellSession<'a> {
             TransactionKind::Commit => return Err(ShellFault::new(NOTHING_TO_COMMIT).into()),
         }
         if kind != TransactionKind::Check {
-            self.configuring()?.has_idle_deletion = false;
+            self.has_edits_of_driver = false;
             self.awaited = matches!(kind, TransactionKind::Confirmed { .. }).then_some(persist);
         }
         Ok(())

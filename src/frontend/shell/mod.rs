@@ -111,6 +111,8 @@ struct ShellSession<'a> {
     configuring: Option<Configuring>,
     /// True if the client expects the phrases of Junos.
     speaks_junos: bool,
+    /// True if a driver has sent edits since its last commit. That commit succeeds even if they change nothing.
+    has_edits_of_driver: bool,
     /// True if the commands come from the input, and not as the arguments of the session.
     converses: bool,
     /// The persist-id of a commit that this session has made, and has not confirmed or cancelled.
@@ -129,6 +131,7 @@ impl<'a> ShellSession<'a> {
             candidate: session.candidate(SHELL_EDITS_BYTES_MAX).for_session(),
             configuring: None,
             speaks_junos: false,
+            has_edits_of_driver: false,
             converses: false,
             awaited: None,
             complaints: Vec::new(),
@@ -273,6 +276,11 @@ impl<'a> ShellSession<'a> {
         self.converses && self.console.screen.is_some() && !self.speaks_junos
     }
 
+    /// Returns whether a driver for Junos types them.
+    fn has_driver(&self) -> bool {
+        self.speaks_junos && self.console.screen.is_some()
+    }
+
     fn greet(&mut self) {
         let product = self.session.service().product().title();
         let cluster = self.session.service().cluster();
@@ -332,7 +340,15 @@ impl<'a> ShellSession<'a> {
                 if self.console.screen.is_some() || !matches!(command, ShellCommand::Exit) {
                     Box::pin(self.take_back_undone()).await;
                 }
+                let is_edit = matches!(
+                    command,
+                    ShellCommand::Change(_)
+                        | ShellCommand::Load(..)
+                        | ShellCommand::Rollback(_)
+                        | ShellCommand::Discard
+                );
                 let done = Box::pin(self.carry_out(command)).await;
+                self.has_edits_of_driver |= is_edit && done.is_ok() && self.has_driver();
                 drop(self.session.take_copies());
                 if self.candidate.bytes() != held {
                     self.console.memory.hold(self.candidate.bytes(), false);

@@ -520,7 +520,7 @@ impl Head {
         if head.member_named(name).is_some() {
             return Err(fault::invalid_value(format!(
                 "there is already a member {name}: choose another name with --node-name, or remove \
-                 that member first"
+                 that member first. With seeds, a node replaces it if you start it without --join"
             )));
         }
         if let Some(why) = head.level.too_new_for(*newest_level) {

@@ -5,9 +5,9 @@ use crate::private_candidates::private;
 use crate::support::access::{self, People, xml};
 use crate::support::agent::{Agent, PASSWORD, Settings};
 use crate::support::cluster::Cluster;
-use crate::support::http;
 use crate::support::reply::Reply;
 use crate::support::ssh::Client;
+use crate::support::{eventually, http};
 use std::net::Ipv4Addr;
 
 const MAY_DELETE: &str = "permit create,update,delete /a:box; write-default=permit";
@@ -24,6 +24,14 @@ fn is_marked(reply: &Reply) -> bool {
 
 fn audited_losses(agent: &Agent) -> usize {
     agent.log().matches(r#"hidden_data="deleted""#).count()
+}
+
+/// Another thread writes the log, so a line can come after the reply.
+#[track_caller]
+fn await_losses(agent: &Agent, expected: usize) {
+    let found =
+        eventually("audit lines", || Some(audited_losses(agent)).filter(|it| *it >= expected));
+    assert_eq!(found, expected);
 }
 
 #[test]
@@ -52,7 +60,7 @@ fn the_reply_follows_from_the_rules_and_the_audit_line_from_the_data() {
 
         let reply = people.session("ann").edit("running", &xml(edit));
         assert_eq!(is_marked(&reply), expected, "{rules}: {edit}");
-        assert_eq!(audited_losses(agent) - before, losses, "{rules}: {edit}");
+        await_losses(agent, before + losses);
     }
 }
 
@@ -65,7 +73,7 @@ fn each_front_end_marks_its_reply() {
     people.reset(MAY_DELETE, WITH_VAULT);
     assert!(is_marked(&people.session("ann").edit("candidate", &replacement)));
     people.session("ann").ok("<commit/>");
-    assert_eq!(audited_losses(&agent), 1);
+    await_losses(&agent, 1);
 
     people.reset(MAY_DELETE, WITH_VAULT);
     let mut client = Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST);
@@ -92,5 +100,5 @@ fn each_front_end_marks_its_reply() {
 
     let Some(mut client) = gnmi::Client::at(&agent) else { return };
     client.check("user ann\nreplaced /quorate-test-access:box json_ietf:{} => quorate-hidden-data=may-be-deleted");
-    assert_eq!(audited_losses(&agent), 5);
+    await_losses(&agent, 5);
 }

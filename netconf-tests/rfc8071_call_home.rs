@@ -83,7 +83,7 @@ fn a_manager_that_hangs_up_or_does_not_answer_is_reported() {
         &[&rude, &silent].map(|it| it.local_addr().unwrap().to_string()),
     ));
     drop(rude.accept());
-    for line in ["the call has ended", "timed out"] {
+    for line in ["the call has ended", "the TCP connection got no answer in time"] {
         eventually(line, || agent.log().contains(line).then_some(()));
     }
 }

@@ -340,7 +340,9 @@ fn the_data_are_private_whatever_the_umask_is() {
     let mut agent = Agent::start_with(Settings { runner, ssh: Ssh::On, ..Settings::default() });
     agent.crash();
     for path in files_below(&agent.path("data")).into_iter().chain([agent.path("data")]) {
-        let mode = std::fs::metadata(&path).expect("a file").permissions().mode();
+        // The running agent renames its drafts.
+        let Ok(metadata) = std::fs::metadata(&path) else { continue };
+        let mode = metadata.permissions().mode();
         assert_eq!(mode & 0o077, 0, "{path:?}");
     }
 }

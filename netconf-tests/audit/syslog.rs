@@ -118,7 +118,11 @@ fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
     drop(rsyslog);
     commit(&agent, "meanwhile");
     await_line(&agent, "could not send to syslog | tls://");
-    await_alarm(&agent, "syslog-failed", "major tls://*: A syslog receiver takes no *\nCheck *");
+    await_alarm(
+        &agent,
+        "syslog-failed",
+        "major tls://*: The syslog receiver tls://* takes no *\nCheck *",
+    );
     let rsyslog = Rsyslog::start(&files);
     for input in ["imuxsock", "imptcp", "imtcp"] {
         rsyslog.await_line(&format!("{input} | meanwhile"));

@@ -1,6 +1,6 @@
 //! IPv6 addresses with the name of their interface (RFC 4007, 11).
 
-use std::net::SocketAddrV6;
+use core::net::SocketAddrV6;
 
 /// Linux would cut off the rest of a longer name.
 const INTERFACE_BYTES_MAX: usize = 15;

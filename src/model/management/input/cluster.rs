@@ -19,7 +19,7 @@ use crate::base::zones::split_zone;
 use crate::datastore::layout::DataClass;
 use crate::management::operational::cluster::NAMESPACE;
 use crate::management::request::{ClusterRequest, TransactionName};
-use std::net::SocketAddrV6;
+use core::net::SocketAddrV6;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 

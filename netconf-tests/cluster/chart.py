@@ -157,6 +157,8 @@ class Writer:
                 contextlib.suppress(NCClientError, OSError),
                 manager.connect(host=pod.address, **login) as session,
             ):
+                # If the session ends during a request, ncclient may wait for this whole time.
+                session.timeout = 5
                 while not self.is_over.wait(0.1):
                     mark = next(marks)
                     session.edit_config(EDIT % mark, target="running")

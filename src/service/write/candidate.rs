@@ -4,7 +4,6 @@ mod copying;
 mod following;
 mod incoming;
 mod loading;
-#[cfg(feature = "gnmi")]
 mod removals;
 mod requests;
 mod unconfirmed;

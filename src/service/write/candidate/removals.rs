@@ -3,10 +3,11 @@
 use super::PrivateCandidate;
 use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::management::path_edit::{PathEdit, key_path};
-use quorate_model::yang::path::InstancePath;
-use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::Tree;
-use std::sync::Arc;
+#[cfg(feature = "gnmi")]
+use {
+    quorate_model::yang::{path::InstancePath, schema::Schema, tree::Tree},
+    std::sync::Arc,
+};
 
 /// The result of a removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +32,7 @@ impl PrivateCandidate<'_> {
 
     /// Makes the removals that `find` returns for the readable content. All possible matches must
     /// lie in the subtrees `searched`, so that the commit notices one that others create meanwhile.
+    #[cfg(feature = "gnmi")]
     pub(crate) async fn remove_matches(
         &mut self,
         searched: Vec<InstancePath>,

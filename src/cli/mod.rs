@@ -42,7 +42,7 @@ Exit status:
      again does not help
   4  `cluster status`: this node serves clients, but something needs attention
   5  `cluster status`: clients of this node cannot change or read the configuration, or may lose
-     changes
+     changes, or the agent hangs
 
 Examples:
   quorate run --config /etc/quorate/quorate.toml

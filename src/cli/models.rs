@@ -53,13 +53,13 @@ pub(super) struct ModelCheckArguments {
 }
 
 const COMPILE_HELP: &str = "\
-It writes the file compiled-models into the first directory with modules. An agent uses that file if it
-is built from the same source, and has the same modules, also the standard ones, and the same settings
-for them. Its processor and the place of the directories may differ.
-Otherwise it compiles the models, and logs why.
+It writes the file compiled-models into the first directory with modules. An agent uses that file if
+it is built from the same source, and has the same modules, also the standard ones, and the same
+settings for them. Its processor and the place of the directories may differ. Otherwise it compiles
+the models, and logs why.
 
-After an update, a device needs the models of its previous firmware, too, until it has switched. With
---previous, the image has these in a further file, and the device need not compile them.
+After an update, a device needs the models of its previous firmware, too, until it has switched.
+With --previous, the image has these in a further file, and the device need not compile them.
 
 Examples:
   quorate models compile --root image

@@ -86,7 +86,7 @@ enum ClusterCommand {
     ///
     /// The exit status is 0 if all is well. It is 4 if this node serves clients, but something
     /// needs attention. It is 5 if clients of this node cannot change the configuration, or cannot
-    /// even read it, or may lose their changes.
+    /// even read it, or may lose their changes, or if the agent hangs.
     Status {
         /// Print the complete state as JSON.
         #[arg(long)]

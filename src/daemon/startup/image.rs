@@ -70,7 +70,7 @@ impl ImageModels {
 
 /// Moves the paths in the settings below `root`, and returns their recipe.
 fn recipe_below(root: &Path, settings: &mut Settings) -> anyhow::Result<ModelRecipe> {
-    ensure!(root.is_dir(), "{} is no directory", root.display());
+    ensure!(root.is_dir(), "{} is not a directory", root.display());
     for path in settings.yang_dirs.iter_mut().chain(&mut settings.yang_library) {
         *path = below(root, path)?;
     }

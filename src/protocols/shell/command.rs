@@ -147,18 +147,18 @@ const DELETE: Keyword<ReadRest<ShellCommand>> =
 const INSERT: Keyword<ReadRest<ShellCommand>> =
     Keyword("insert", "Move an entry of a list that the user orders.", insert);
 const REQUEST: Keyword<ReadRest<ShellCommand>> =
-    Keyword("request", "Carry out an operation of the models.", request);
+    Keyword("request", "Run an RPC or action.", request);
 const SHOW: Keyword<ReadRest<ShellCommand>> =
     Keyword("show", "Show the configuration, the state or the cluster.", show);
 const MONITOR: Keyword<ReadRest<ShellCommand>> =
     Keyword("monitor", "Show events as they happen, until Ctrl-C.", monitor);
 const ON: Keyword<ReadRest<ShellCommand>> =
-    Keyword("on", "Let another member show something, or carry out an operation.", on_member);
+    Keyword("on", "Run a command on another member.", on_member);
 const HELP: Keyword<ReadRest<ShellCommand>> =
     Keyword("help", "List the commands.", |_, _| Ok(ShellCommand::Help));
 
 const OPERATIONAL: &[Keyword<ReadRest<ShellCommand>>] = &[
-    Keyword("configure", "Begin to change the configuration.", configure),
+    Keyword("configure", "Enter configuration mode.", configure),
     Keyword("exit", "End the session.", |_, _| Ok(ShellCommand::Exit)),
     HELP,
     MONITOR,
@@ -188,7 +188,7 @@ const CONFIGURING: &[Keyword<ReadRest<ShellCommand>>] = &[
     INSERT,
     Keyword("load", "Read changes from the following lines.", load),
     Keyword("quit", "The same as exit.", |_, _| Ok(ShellCommand::Exit)),
-    Keyword("rename", "Give an entry other keys.", |parser, level| copy(parser, level, true)),
+    Keyword("rename", "Rename a list entry.", |parser, level| copy(parser, level, true)),
     Keyword("rollback", "Load an earlier configuration.", rollback),
     Keyword("run", "Carry out a command of the other mode.", |parser, _| {
         parser.keyword(&[MONITOR, ON, REQUEST, SHOW])?(parser, &InstancePath::default())

@@ -88,6 +88,7 @@ fn change(old: &str, new: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_changes_its_own_password_on_every_interface() {
     let mut agent = start("[datastores]\nstartup = true\n[logins]\npassword-length-min = 5\n");
     let (mut own, _own_connection) = log_in(&agent, "eve", PASSWORD);
@@ -116,7 +117,7 @@ fn a_reader_changes_its_own_password_on_every_interface() {
         boss.request(&change(PASSWORD, "other")).error().message.contains("configuration file")
     );
 
-    let Some(mut client) = gnmi::Client::at(&agent) else { return };
+    let mut client = gnmi::Client::at(&agent);
     let users = "/ietf-system:system/authentication/user";
     client.check(&format!(
         "user eve third
@@ -128,6 +129,7 @@ fn a_reader_changes_its_own_password_on_every_interface() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_hash_of_the_same_password_ends_no_session() {
     let agent = start("");
     let (mut session, _connection) = log_in(&agent, "eve", PASSWORD);
@@ -136,6 +138,7 @@ fn a_new_hash_of_the_same_password_ends_no_session() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_user_who_deletes_itself_can_confirm_that_and_nothing_else() {
     let agent = start("");
     agent.session().edit("running", &nacm("groups{group{name=admin user-name=eve}}")).ok();
@@ -180,6 +183,7 @@ fn a_user_who_deletes_itself_can_confirm_that_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sessions_end_with_their_key_in_a_file_and_with_their_user_in_the_settings() {
     let keys = Keys::new();
     let file = keys.private("authorized");
@@ -200,6 +204,7 @@ fn sessions_end_with_their_key_in_a_file_and_with_their_user_in_the_settings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_different_wrong_passwords_lock_a_user_out() {
     let agent = start("[logins]\nlockout-failures = 3\n");
     std::thread::scope(|scope| {
@@ -219,6 +224,7 @@ fn only_different_wrong_passwords_lock_a_user_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ssh_and_the_page_get_the_banner() {
     let agent = start("[ssh]\nbanner = \"Keep <out>.\\nÜberwacht\"\n");
     let output = openssh(&agent, "boss", PASSWORD).arg("exit").output().unwrap();
@@ -229,6 +235,7 @@ fn ssh_and_the_page_get_the_banner() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_users_of_openconfig_log_in_with_their_role_if_a_setting_says_so() {
     let directory = root().join("netconf-tests/secrets").display().to_string();
     let mut agent = Agent::start_with(Settings {

@@ -93,6 +93,7 @@ impl Drop for SilentConnections {
 /// There are three times as many silent connections as the limit allows, from the same address as
 /// the users. The log has one line for all of them.
 #[test]
+#[ignore = "slow"]
 fn silent_connections_do_not_lock_out_users() {
     let agent = agent(&["fred"], "");
     let port = agent.ssh_port();
@@ -107,6 +108,7 @@ fn silent_connections_do_not_lock_out_users() {
 /// There are more silent connections than the agent can have open files. It still accepts users and
 /// changes.
 #[test]
+#[ignore = "slow"]
 fn silent_connections_do_not_use_up_the_file_descriptors() {
     let agent = Agent::start_with(Settings {
         file: format!("[ssh]\nunauthenticated-max = 65535\n{}", user("fred")),
@@ -129,6 +131,7 @@ fn silent_connections_do_not_use_up_the_file_descriptors() {
 /// limit allows. They come from the address of the member, and are opened again when they are
 /// closed.
 #[test]
+#[ignore = "slow"]
 fn silent_connections_do_not_lock_out_members() {
     let mut cluster = Cluster::start(3);
     let addresses = cluster.nodes.iter().map(|node| node.address.parse().expect("an address"));
@@ -149,6 +152,7 @@ fn silent_connections_do_not_lock_out_members() {
 /// One user opens as many sessions as possible. Another user, an administrator and root at the
 /// local socket still get sessions.
 #[test]
+#[ignore = "slow"]
 fn one_user_cannot_use_all_sessions() {
     let agent = agent(&["greedy", "fred", "admin"], "[sessions]\nmax = 16\n");
     let port = agent.ssh_port();
@@ -211,6 +215,7 @@ impl Unfinished {
 /// used the most memory for the longest time. It carries out the others, and the refused client can
 /// continue.
 #[test]
+#[ignore = "slow"]
 fn one_unfinished_message_is_refused_so_that_others_fit() {
     let file = "[sessions]\nreceived-mib = 8\n".to_owned();
     let agent = Agent::start_with(Settings { file, ..Settings::default() });
@@ -228,6 +233,7 @@ fn one_unfinished_message_is_refused_so_that_others_fit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_message_that_can_never_fit_is_told_its_limit() {
     let agent = agent(&["fred"], "[sessions]\nreceived-mib = 4\n");
     let error = Unfinished::new(agent.session(), 70, 5).finish().unwrap().fails_with("too-big");
@@ -263,6 +269,7 @@ impl SlowSenders {
 
 /// A client that sends its edit without a pause is accepted.
 #[test]
+#[ignore = "slow"]
 fn slow_messages_do_not_block_a_longer_edit() {
     let SlowSenders { agent, mut sessions } = SlowSenders::start();
     let fred = login(agent.ssh_port(), "fred");
@@ -275,6 +282,7 @@ fn slow_messages_do_not_block_a_longer_edit() {
 
 /// Messages of other users are refused before those of an administrator.
 #[test]
+#[ignore = "slow"]
 fn administrators_can_always_send_long_edits() {
     let SlowSenders { agent, sessions } = SlowSenders::start();
     Unfinished::new(agent.session(), 1, 14).finish().expect("a reply").ok();

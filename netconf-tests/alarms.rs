@@ -36,6 +36,7 @@ fn sources(path: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_alarm_has_a_test_with_processes_and_a_line_in_the_manual() {
     let read = |name| fs::read_to_string(root().join(name)).unwrap();
     let (module, page) = (read("src/model/management/alarms.rs"), read("src/docs/monitoring.md"));
@@ -57,6 +58,7 @@ fn every_alarm_has_a_test_with_processes_and_a_line_in_the_manual() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_alarm_is_told_and_logged_when_it_is_raised_and_cleared() {
     let agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
@@ -87,8 +89,9 @@ fn an_alarm_is_told_and_logged_when_it_is_raised_and_cleared() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn an_idle_node_tells_of_its_full_disk_and_a_start_clears_its_alarms() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
     let mut agent = Agent::start_with(Settings { arguments, ..settings() });
     let filter = "<filter><alarm><id>disk-full</id></alarm><alarms-reset/></filter>";
@@ -103,6 +106,7 @@ fn an_idle_node_tells_of_its_full_disk_and_a_start_clears_its_alarms() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn root_ends_the_alarms_about_access_rules() {
     let agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
@@ -121,6 +125,7 @@ fn root_ends_the_alarms_about_access_rules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn everybody_reads_an_alarm_but_not_its_detail() {
     let mut agent = Agent::start_with(settings());
     agent.kill();
@@ -135,8 +140,9 @@ fn everybody_reads_an_alarm_but_not_its_detail() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_node_completes_its_join_when_it_reaches_the_members() {
-    let Some(network) = Network::new(4) else { return };
+    let network = Network::new(4);
     let mut cluster = Cluster::start_at((0..3).map(|node| network.place(node)));
     eventually("three voters", || {
         cluster.nodes.iter().all(|node| node.status()["voting"] == true).then_some(())
@@ -164,20 +170,17 @@ fn blob(letter: &str, bytes: usize) -> String {
 struct Hindrance(Child);
 
 impl Hindrance {
-    /// Delays these calls until the agent has the alarm. Returns `None` if the machine has no strace,
-    /// or does not permit it.
-    fn until(agent: &Agent, id: &str, calls: &str, target: &[&str]) -> Option<Self> {
-        let mut command = needs::command("strace");
+    /// Delays these calls until the agent has the alarm.
+    fn until(agent: &Agent, id: &str, calls: &str, target: &[&str]) -> Self {
+        let mut command = needs::tracer();
         command.args(["-e", &format!("trace={calls}"), "-e"]);
         command.arg(format!("inject={calls}:delay_exit=250000")).args(target).stderr(Stdio::null());
-        let mut tracer = command.spawn().ok().map(Self);
+        let mut tracer = Self(command.spawn().unwrap());
+
         change_until(agent, || {
-            tracer.take_if(|tracer| tracer.0.try_wait().unwrap().is_some());
-            tracer.is_none() || alarm_texts(agent, id).is_some_and(|all| !all.is_empty())
+            assert_eq!(tracer.0.try_wait().unwrap(), None, "strace has ended");
+            alarm_texts(agent, id).is_some_and(|all| !all.is_empty())
         });
-        if tracer.is_none() {
-            eprintln!("the test of {id} needs strace, and the right to trace a process");
-        }
         tracer
     }
 }
@@ -200,11 +203,11 @@ fn change_until(agent: &Agent, mut holds: impl FnMut() -> bool) {
 }
 
 #[test]
+#[ignore = "slow, needs ptrace"]
 fn a_disk_is_slow_until_it_has_made_fast_writes() {
     let agent = Agent::start();
     let all_threads = ["-f", "-p", &agent.pid().to_string()];
     let hindrance = Hindrance::until(&agent, "disk-slow", "fdatasync,fsync", &all_threads);
-    let Some(hindrance) = hindrance else { return };
     let text = "minor *: The disk of this node is slow: the average time of a write has exceeded \
                 100 ms.\n\
                 Stop other programs that use the disk, or use a faster one. The alarm ends after \
@@ -216,6 +219,7 @@ fn a_disk_is_slow_until_it_has_made_fast_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thread_is_slow_until_it_runs_in_time() {
     let cluster = Cluster::start(2);
     let node = &cluster.nodes[cluster.follower()];
@@ -257,12 +261,14 @@ fn damage_memory(agent: &Agent, text: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_with_damaged_memory_has_diverged_until_it_has_the_data_of_the_others() {
     // This change makes the members compute the digest of the damaged container again.
     check_damaged_memory("<top xmlns=\"urn:quorate:test\"><name>a</name></top>");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_has_diverged_if_a_change_does_not_fit_its_damaged_memory() {
     check_damaged_memory(&blob("Yr", 8));
 }
@@ -302,7 +308,7 @@ mod long {
     #[test]
     #[ignore = "the member needs many seconds to catch up: `tools/check --long` runs it"]
     fn a_member_with_a_full_disk_is_behind_until_there_is_space() {
-        let Some(disk) = SmallDisk::mount() else { return };
+        let disk = SmallDisk::mount();
         let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
         let cluster = Cluster::start_in(&[first, second, disk.data()]);

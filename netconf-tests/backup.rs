@@ -32,6 +32,7 @@ fn check(output: &Output, status: i32, part: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_begins_again_with_the_backup_of_any_member() {
     let mut cluster = Cluster::start(2);
     cluster.nodes[0].cluster_command(&["layout", "local", "/quorate-test:top/name"]);
@@ -69,6 +70,7 @@ fn a_cluster_begins_again_with_the_backup_of_any_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_node_is_restored_from_a_backup_or_from_a_data_directory() {
     let mut first = Agent::start();
     first.session().edit("running", &routes([1])).ok();
@@ -89,6 +91,7 @@ fn a_single_node_is_restored_from_a_backup_or_from_a_data_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_backup_is_neither_sound_nor_restored() {
     let agent = Agent::start();
     agent.session().edit("running", &routes([1])).ok();
@@ -111,6 +114,7 @@ fn disturbed_backup(agent: &Agent, file: &Path, fault: &str) -> Command {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_interrupted_backup_leaves_no_file_with_its_name() {
     let agent = Agent::start();
     agent.session().edit("running", &routes([1])).ok();
@@ -131,6 +135,7 @@ fn an_interrupted_backup_leaves_no_file_with_its_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_does_not_replace_a_file_that_appears_meanwhile() {
     let agent = Agent::start();
     agent.session().edit("running", &routes([1])).ok();
@@ -147,6 +152,7 @@ fn a_backup_does_not_replace_a_file_that_appears_meanwhile() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_and_restore_say_that_a_pending_confirmed_commit_is_left_out() {
     let first = Agent::start();
     let mut session = first.session();
@@ -162,6 +168,7 @@ fn backup_and_restore_say_that_a_pending_confirmed_commit_is_left_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_follows_no_link_in_the_data_directory() {
     let agent = Agent::start();
     agent.session().edit("running", &routes([1])).ok();

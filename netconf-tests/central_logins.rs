@@ -74,9 +74,10 @@ fn access(agent: &Agent, gnmi: &mut gnmi::Client, user: &str) -> [Access; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn users_of_radius_get_their_groups_on_every_interface() {
     let agent = agent();
-    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let mut gnmi = gnmi::Client::at(&agent);
     let radius = LoginServer::radius(&agent);
     let pam = LoginServer::pam(&agent, GROUPS);
 
@@ -110,7 +111,7 @@ fn users_of_radius_get_their_groups_on_every_interface() {
 #[ignore = "needs slapd and root: `tools/check logins` runs it"]
 fn users_of_ldap_log_in_beside_a_group_of_40000() {
     let agent = agent();
-    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let mut gnmi = gnmi::Client::at(&agent);
     let groups = "groups.admin.unix-groups = ['employees']\ngroups.readers.unix-groups = ['audit']";
     let pam = LoginServer::pam_with_ldap(&agent, groups);
 
@@ -125,11 +126,12 @@ fn users_of_ldap_log_in_beside_a_group_of_40000() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn local_users_do_not_wait_for_a_silent_server() {
     // The agent asks about so many logins at once.
     const WAITING: u8 = 16;
     let agent = agent();
-    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let mut gnmi = gnmi::Client::at(&agent);
     let radius = LoginServer::radius(&agent);
     let pam = LoginServer::pam(&agent, EVERYBODY);
     let port = agent.ssh_port();
@@ -147,9 +149,10 @@ fn local_users_do_not_wait_for_a_silent_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_server_keeps_out_only_its_own_users() {
     let agent = agent();
-    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let mut gnmi = gnmi::Client::at(&agent);
     drop(LoginServer::radius(&agent));
     let pam = LoginServer::pam(&agent, &EVERYBODY.replace("60000", "200"));
 
@@ -160,6 +163,7 @@ fn a_dead_server_keeps_out_only_its_own_users() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_password_that_passes_all_modules_admits_a_user() {
     let mut agent = agent();
     write_service(&agent, PERMIT);
@@ -195,6 +199,7 @@ fn only_a_password_that_passes_all_modules_admits_a_user() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_in_the_settings_prevent_the_start() {
     let agent = Agent::start();
     let check = |settings: &str, expected: &str| {

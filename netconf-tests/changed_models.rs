@@ -98,6 +98,7 @@ fn set_aside(agent: &Agent) -> Vec<(String, String)> {
 /// The type of a leaf changes, or a leaf is removed. The rest of the data is served. When the
 /// earlier module returns, all data are back.
 #[test]
+#[ignore = "slow"]
 fn data_that_do_not_fit_new_modules_are_saved() {
     for (later, path, value, left) in [
         (
@@ -138,6 +139,7 @@ fn data_that_do_not_fit_new_modules_are_saved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_initial_configuration_is_served_if_no_stored_data_fit() {
     let mut device = Device::with_content("");
     let initial = "<c xmlns=\"urn:changing\"><a>7</a></c>";
@@ -150,6 +152,7 @@ fn the_initial_configuration_is_served_if_no_stored_data_fit() {
 
 /// The current data fit the new modules, but an earlier revision does not.
 #[test]
+#[ignore = "slow"]
 fn an_earlier_revision_that_does_not_fit_new_modules_is_not_restored() {
     let content = |a: &str| format!("<c xmlns=\"urn:changing\"><a>{a}</a></c>");
     let mut device = Device::holding("", "leaf a { type string; }", &content("seven"));
@@ -172,6 +175,7 @@ fn an_earlier_revision_that_does_not_fit_new_modules_is_not_restored() {
 
 /// The file with the texts of the earlier modules is needed to read the data.
 #[test]
+#[ignore = "slow"]
 fn earlier_modules_repair_their_damaged_file() {
     let mut device = Device::with_content("");
     let files = std::fs::read_dir(device.agent.path("data")).expect("a directory");
@@ -186,6 +190,7 @@ fn earlier_modules_repair_their_damaged_file() {
 
 /// The earlier data cannot be restored from their backup, so the current data are used.
 #[test]
+#[ignore = "slow"]
 fn a_damaged_backup_does_not_prevent_a_return_to_earlier_modules() {
     let mut device = Device::with_content("");
     device.run_with("leaf b { type int32; }");
@@ -204,6 +209,7 @@ fn a_damaged_backup_does_not_prevent_a_return_to_earlier_modules() {
 /// The device stops during a trial under the new modules. The confirmed commit is not confirmed, so
 /// it counts neither as a change nor as data to keep.
 #[test]
+#[ignore = "slow"]
 fn a_trial_before_a_return_to_earlier_modules_is_undone() {
     const TRIAL: &str = "<commit><confirmed/><confirm-timeout>600</confirm-timeout></commit>";
     let content = |b: u32| format!("<c xmlns=\"urn:changing\"><b>{b}</b></c>");
@@ -226,9 +232,10 @@ fn a_trial_before_a_return_to_earlier_modules_is_undone() {
 /// The texts of the modules and the earlier data are stored in the reserve of the disk. Without a
 /// reserve, there may only be space for the data.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_return_to_earlier_modules_on_a_full_disk_loses_no_data() {
     for (file, free) in [("", 0), ("[storage]\nreserve-mib = 0\n", 64 << 10)] {
-        let Some(disk) = SmallDisk::mount() else { return };
+        let disk = SmallDisk::mount();
         let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
         let mut device = Device::with_arguments(file, arguments, (EARLIER, CONTENT));
         disk.fill();
@@ -245,6 +252,7 @@ fn a_return_to_earlier_modules_on_a_full_disk_loses_no_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn later_upgrades_never_delete_the_parts_that_an_earlier_one_has_set_aside() {
     let leafs =
         |first| String::from_iter((first..6).map(|n| format!("leaf l{n} {{ type string; }}")));
@@ -262,6 +270,7 @@ fn later_upgrades_never_delete_the_parts_that_an_earlier_one_has_set_aside() {
 
 /// An upgrade fails, the device returns to the earlier modules, and is upgraded once more.
 #[test]
+#[ignore = "slow"]
 fn a_second_upgrade_saves_the_parts_that_do_not_fit_again() {
     let later = "leaf b { type int32; }";
     let mut device = Device::with_content("");
@@ -282,6 +291,7 @@ fn a_second_upgrade_saves_the_parts_that_do_not_fit_again() {
 
 /// Another program has filled the disk, so nothing can be saved. The configuration must not be lost.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn new_modules_are_refused_on_a_full_disk() {
     are_refused("leaf b { type int32; }", "there is no space to save them. Free 3");
     // The log has no space for the part that fits.
@@ -290,7 +300,7 @@ fn new_modules_are_refused_on_a_full_disk() {
 
 #[track_caller]
 fn are_refused(later: &str, reason: &str) {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let long = "A".repeat(3 << 20);
     let content = format!("<c xmlns=\"urn:changing\"><a>{long}</a><b>1</b></c>");
     let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
@@ -321,6 +331,7 @@ fn are_refused(later: &str, reason: &str) {
 
 /// Changed data are converted again. The data that the earlier modules had are in a file.
 #[test]
+#[ignore = "slow"]
 fn a_return_to_earlier_modules_keeps_later_changes() {
     let mut device = Device::with_content("");
     device.run_with("leaf b { type int32; }");
@@ -339,6 +350,7 @@ fn a_return_to_earlier_modules_keeps_later_changes() {
 
 /// Data that the operator has deleted under the earlier modules must not return with them.
 #[test]
+#[ignore = "slow"]
 fn deleted_data_do_not_return_after_further_changes_of_the_modules() {
     const LEFT: &str = "<c xmlns=\"urn:changing\"><b>500</b></c>";
     let delete = "<c xmlns=\"urn:changing\" xmlns:nc=\"urn:ietf:params:xml:ns:netconf:base:1.0\">\
@@ -359,6 +371,7 @@ fn deleted_data_do_not_return_after_further_changes_of_the_modules() {
 /// Only the entries without the new leaf and the references to them are removed. The rest is
 /// served.
 #[test]
+#[ignore = "slow"]
 fn a_new_mandatory_leaf_removes_only_entries_without_it() {
     let models = |address: &str| {
         format!(
@@ -381,6 +394,7 @@ fn a_new_mandatory_leaf_removes_only_entries_without_it() {
 
 /// The module needs a new leaf in every configuration. Removing data would not help.
 #[test]
+#[ignore = "slow"]
 fn a_new_leaf_at_the_top_removes_no_data() {
     let later =
         "leaf a { type string; } leaf b { type int32; } leaf m { type string; mandatory true; }";
@@ -414,6 +428,7 @@ fn a_new_leaf_at_the_top_removes_no_data() {
 
 /// No removal satisfies this constraint, so the data stay. The initial configuration can satisfy it.
 #[test]
+#[ignore = "slow"]
 fn a_constraint_that_no_removal_satisfies_removes_no_data() {
     let later = "must 'm'; leaf a { type string; } leaf m { type string; }";
     let mut device = Device::with_content("");
@@ -434,6 +449,7 @@ fn a_constraint_that_no_removal_satisfies_removes_no_data() {
 /// The operator can provide a program that converts the data. If it fails, the parts of the data that
 /// still fit are used.
 #[test]
+#[ignore = "slow"]
 fn a_program_converts_the_data() {
     let directory = tempfile::tempdir().expect("a directory");
     let program = directory.path().join("convert");
@@ -453,6 +469,7 @@ fn a_program_converts_the_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stored_text_that_becomes_a_password_is_hashed() {
     let mut device = Device::holding("", EARLIER, &CONTENT.replace("long", "$0$sesame"));
     let module =
@@ -467,6 +484,7 @@ fn a_stored_text_that_becomes_a_password_is_hashed() {
 
 /// The file is needed only if nothing is stored.
 #[test]
+#[ignore = "slow"]
 fn an_initial_configuration_for_earlier_modules_does_not_prevent_a_start() {
     let mut device = Device::with_content("");
     device.start_with_initial(CONTENT);
@@ -483,6 +501,7 @@ fn an_initial_configuration_for_earlier_modules_does_not_prevent_a_start() {
 /// parts that do not fit at the switch, so that a crash cannot lose them. When the earlier modules
 /// have returned with all data, the files are gone.
 #[test]
+#[ignore = "slow"]
 fn a_cluster_changes_its_modules_and_returns_to_earlier_ones() {
     let mut cluster = Cluster::start(3);
     let kept = "<top xmlns=\"urn:quorate:test\"><name>a</name></top>";
@@ -540,6 +559,7 @@ fn await_switch(cluster: &Cluster) {
 
 /// Nodes that contradict each other under the new module do not take their siblings along.
 #[test]
+#[ignore = "slow"]
 fn only_the_second_of_two_contradicting_nodes_is_saved() {
     let list = "leaf-list b { type string; }";
     let keyed = "list b { key \"k v\"; leaf k { type string; } leaf v { type string; } }";
@@ -612,6 +632,7 @@ fn check_that_a_member_catches_up(choose: impl Fn(&mut Agent, bool), [a, b, c]: 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_was_away_while_others_had_further_modules_catches_up() {
     let choose = |agent: &mut Agent, others: bool| {
         let mut modules = vec!["quorate-test".to_owned()];
@@ -628,6 +649,7 @@ fn a_member_that_was_away_while_others_had_further_modules_catches_up() {
 
 /// Under its own modules, the changes would have other digests.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_was_away_while_others_had_another_type_catches_up() {
     let choose = |agent: &mut Agent, others: bool| {
         let models = agent.path("models");
@@ -654,6 +676,7 @@ fn a_member_that_was_away_while_others_had_another_type_catches_up() {
 /// A member was started with new modules while the others were away, and then with its own again.
 /// The data were never converted, so nothing is missing.
 #[test]
+#[ignore = "slow"]
 fn modules_that_were_only_tried_leave_no_alarm() {
     let mut cluster = Cluster::start(3);
     let gone = "<top xmlns=\"http://example.com/schema/1.2/config\"><users><user><name>fred</name></user></users></top>";
@@ -675,6 +698,7 @@ fn modules_that_were_only_tried_leave_no_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_value_that_does_not_fit_is_saved_but_not_logged() {
     let mut device = Device::holding("", EARLIER, &CONTENT.replace("long", "S3CR"));
     device.run_with("leaf a { type int32; } leaf b { type int32; }");

@@ -23,6 +23,7 @@ fn check(agent: &Agent, settings: &str) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn settings_models_and_data_are_checked_beside_a_running_agent() {
     let mut agent =
         Agent::stopped(Settings { modules: Some(vec!["m".to_owned()]), ..Settings::default() });
@@ -50,6 +51,7 @@ fn settings_models_and_data_are_checked_beside_a_running_agent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_budget_that_is_too_small_for_running_gives_a_warning() {
     let mut agent =
         Agent::stopped(Settings { modules: Some(vec!["m".to_owned()]), ..Settings::default() });

@@ -18,6 +18,7 @@ fn cluster_with(clock: &FakeClock) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_member_with_the_wrong_clock_has_the_alarm_and_only_until_the_repair() {
     let clock = FakeClock::at("+3d");
     let cluster = cluster_with(&clock);
@@ -44,6 +45,7 @@ fn only_the_member_with_the_wrong_clock_has_the_alarm_and_only_until_the_repair(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_clock_that_most_members_contradict_is_not_stored() {
     let clock = FakeClock::at("+3d");
     let cluster = cluster_with(&clock);
@@ -58,6 +60,7 @@ fn a_wrong_clock_that_most_members_contradict_is_not_stored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_from_the_future_is_no_fault_once_all_clocks_agree() {
     let clock = FakeClock::at("+3d");
     let cluster =

@@ -76,6 +76,7 @@ fn every_member_takes_writes_and_all_show_them_after_ok() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_member_has_its_own_candidate() {
     let cluster = Cluster::start(3);
     let (mut one, mut other) = (cluster.session(1), cluster.session(2));
@@ -90,6 +91,7 @@ fn each_member_has_its_own_candidate() {
 
 /// RFC 7950, 8.3.1: the leader knows which nodes the request of another member contains.
 #[test]
+#[ignore = "slow"]
 fn every_member_refuses_requested_nodes_whose_when_is_false() {
     let cluster = Cluster::start(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -117,6 +119,7 @@ fn every_member_refuses_requested_nodes_whose_when_is_false() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_on_one_member_holds_on_all_and_ends_with_its_session() {
     let cluster = Cluster::start(3);
     let mut sessions: Vec<Session> = (0..3).map(|node| cluster.session(node)).collect();
@@ -154,6 +157,7 @@ fn a_lock_ends_when_its_member_crashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_is_killed_from_another_member() {
     let cluster = Cluster::start(3);
     for (victim, killer) in [(0, 1), (1, 0), (1, 2)] {
@@ -174,6 +178,7 @@ fn a_session_is_killed_from_another_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_of_a_member_that_does_not_answer_can_be_killed() {
     let cluster = Cluster::start(3);
     let (leader, silent) = (cluster.leader(), cluster.follower());
@@ -190,6 +195,7 @@ fn a_session_of_a_member_that_does_not_answer_can_be_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn session_ids_are_unique_in_the_cluster() {
     let mut cluster = Cluster::start(3);
     let mut seen = BTreeSet::new();
@@ -261,6 +267,7 @@ fn a_commit_that_nobody_confirms_is_rolled_back_on_all_members() {
 /// With persist, the commit is independent of the member on which it was made (RFC 6241, 8.4.1).
 /// Without persist, it ends with this member.
 #[test]
+#[ignore = "slow"]
 fn a_confirmed_commit_survives_its_member_only_with_persist() {
     for (parameters, survives) in [(PERSIST, true), ("", false)] {
         let mut cluster = Cluster::start(3);
@@ -356,6 +363,7 @@ fn warns_of_a_loss(log: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_an_unplanned_end_of_a_member_causes_a_warning() {
     let mut cluster = Cluster::start(3);
     cluster.leader();
@@ -378,6 +386,7 @@ fn only_an_unplanned_end_of_a_member_causes_a_warning() {
 
 /// This measurement affects who is the leader (PROTOCOL L10).
 #[test]
+#[ignore = "slow"]
 fn a_member_without_processor_time_notices_it() {
     let cluster = Cluster::start(2);
     let slow = &cluster.nodes[cluster.follower()];
@@ -406,6 +415,7 @@ fn leadership_is_transferred() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_minority_refuses_reads_and_writes_and_shows_its_status() {
     let mut cluster = Cluster::start(3);
     let mut session = cluster.session(0);
@@ -437,6 +447,7 @@ fn a_minority_refuses_reads_and_writes_and_shows_its_status() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn missing_members_at_an_ok_are_reported() {
     let cluster = Cluster::start(3);
     let (leader, silent) = (cluster.leader(), cluster.follower());
@@ -469,6 +480,7 @@ fn missing_members_at_an_ok_are_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_reference_scenario_works_with_every_write_method() {
     for (size, method) in
         [10, 100].into_iter().flat_map(|size| WRITE_METHODS.map(|method| (size, method)))

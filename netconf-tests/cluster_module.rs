@@ -198,6 +198,7 @@ fn an_outcome_is_found_by_each_kind_of_name() {
 /// The agent remembers a name after more commits than the history contains. It refuses a change
 /// whose name may have been forgotten.
 #[test]
+#[ignore = "slow"]
 fn a_named_change_is_made_once_even_after_a_thousand_others() {
     let mut agent = Agent::start();
     let send_named = |session: &mut Session, name: &str, age: &str| {

@@ -54,6 +54,7 @@ const CASES: &[(Situation, Effect, Effect)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn every_front_end_commits_in_the_same_way() {
     let mut device = Device::start();
     for front_end in device.front_ends() {

@@ -52,6 +52,7 @@ fn beside(costly: &mut Session, log: &dyn Fn() -> String, act: &mut dyn FnMut(u3
 /// The costly change is applied to the data that the others have committed. The leader must not
 /// change.
 #[test]
+#[ignore = "slow"]
 fn others_read_and_write_while_a_costly_change_is_validated() {
     let cluster = Cluster::start_with(3, LOG);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -78,6 +79,7 @@ fn others_read_and_write_while_a_costly_change_is_validated() {
 
 /// The change was valid when it was requested, but another change has made it invalid.
 #[test]
+#[ignore = "slow"]
 fn a_costly_change_is_refused_if_another_change_makes_it_invalid() {
     let agent = Agent::start_with(Settings { file: LOG.to_owned(), ..Settings::default() });
     let (mut costly, mut other) = (agent.session(), agent.session());
@@ -90,6 +92,7 @@ fn a_costly_change_is_refused_if_another_change_makes_it_invalid() {
 
 /// The content becomes a tree on the member that received it.
 #[test]
+#[ignore = "slow"]
 fn a_long_validate_is_evaluated_on_a_separate_thread_of_every_member() {
     let cluster = Cluster::start_with(3, LOG);
     for node in [cluster.leader(), cluster.follower()] {

@@ -105,6 +105,7 @@ fn a_filter_is_stopped_when_its_client_has_gone() {
 
 /// Both kinds of filters have the same budget. The session continues after the error.
 #[test]
+#[ignore = "slow"]
 fn a_filter_beyond_its_budget_is_refused() {
     let agent = agent(1);
     let mut session = agent.session();
@@ -123,6 +124,7 @@ fn a_filter_beyond_its_budget_is_refused() {
 
 /// The number of waiting filters of one user is limited.
 #[test]
+#[ignore = "slow"]
 fn costly_filters_of_a_user_are_limited() {
     const REFUSED: usize = 3;
     let agent = agent(DAY_MS);

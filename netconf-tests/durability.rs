@@ -80,6 +80,7 @@ struct Confirmations {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_commits_survive_kill_9() {
     let seed = std::env::var("QUORATE_SEED").ok().and_then(|seed| seed.parse().ok());
     let seed = seed.unwrap_or_else(|| {

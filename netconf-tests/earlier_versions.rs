@@ -44,6 +44,7 @@ pub(crate) fn copy_data(name: &str, agent: &Agent) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_earlier_versions_can_be_opened() {
     let mut opened = 0;
     for directory in fs::read_dir(directories()).expect("a directory") {
@@ -76,6 +77,7 @@ fn data_of_earlier_versions_can_be_opened() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_command_finishes_an_upgrade_with_a_new_level_and_new_models() {
     let mut agent = agent();
     copy_data("level-17", &agent);

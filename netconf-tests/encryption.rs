@@ -118,6 +118,7 @@ fn with_all_files(keys: &str) -> Agent {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_secret_is_in_no_file_also_after_its_deletion() {
     let mut agent = with_all_files(KEY_A);
     fill(&mut agent);
@@ -138,6 +139,7 @@ fn a_secret_is_in_no_file_also_after_its_deletion() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn existing_data_are_encrypted_get_another_key_and_are_decrypted() {
     let mut agent = with_all_files("");
     fill(&mut agent);
@@ -172,6 +174,7 @@ fn existing_data_are_encrypted_get_another_key_and_are_decrypted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_or_missing_key_changes_nothing() {
     let mut agent = stopped("", KEY_A);
     fill(&mut agent);
@@ -199,6 +202,7 @@ fn a_wrong_or_missing_key_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_files_and_a_public_key_file_are_reported() {
     let mut agent = stopped(STARTUP, KEY_A);
     fill(&mut agent);
@@ -227,6 +231,7 @@ fn damaged_files_and_a_public_key_file_are_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conversion_survives_a_kill_before_each_file() {
     let mut agent = stopped(STARTUP, "");
     fill(&mut agent);
@@ -250,8 +255,9 @@ fn a_conversion_survives_a_kill_before_each_file() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_conversion_does_not_begin_on_a_full_disk() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut agent = stopped("", "").with_arguments(&["--data-dir", disk.data().to_str().unwrap()]);
     fill(&mut agent);
     disk.fill();
@@ -274,6 +280,7 @@ fn a_conversion_does_not_begin_on_a_full_disk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_needs_its_key_and_is_restored_under_another_one() {
     let mut first = stopped("", KEY_A);
     fill(&mut first);
@@ -295,6 +302,7 @@ fn a_backup_needs_its_key_and_is_restored_under_another_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_that_do_not_fit_new_models_are_encrypted_and_come_back() {
     let mut agent = stopped("", KEY_A);
     fill(&mut agent);
@@ -310,6 +318,7 @@ fn data_that_do_not_fit_new_models_are_encrypted_and_come_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_factory_reset_works_with_the_key_and_after_its_loss() {
     let mut agent = stopped("", KEY_A);
     agent.run();
@@ -326,6 +335,7 @@ fn a_factory_reset_works_with_the_key_and_after_its_loss() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_with_different_keys_or_none_exchange_snapshots_and_take_over() {
     let mut cluster = Cluster { nodes: Vec::new(), file: String::new() };
     for (keys, count) in [KEY_A, KEY_B, ""].into_iter().zip(1..) {
@@ -351,6 +361,7 @@ fn members_with_different_keys_or_none_exchange_snapshots_and_take_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn encrypted_data_of_an_earlier_version_can_be_opened() {
     let mut agent = stopped(STARTUP, KEY_A);
     copy_data(FIXTURE, &agent);

@@ -27,6 +27,7 @@ fn a_single_node_begins_again_with_its_initial_configuration_and_a_new_host_key(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_gives_up_its_seat_and_a_stopped_one_loses_all_its_files() {
     let mut cluster = Cluster::start(3);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -60,6 +61,7 @@ fn a_member_gives_up_its_seat_and_a_stopped_one_loses_all_its_files() {
 
 /// The agent is killed while it stores the request.
 #[test]
+#[ignore = "slow"]
 fn a_reset_without_an_answer_is_not_reported_as_failed() {
     let mut agent = Agent::stopped(Settings::default());
     let path = agent.path("data/next-start.tmp").to_string_lossy().into_owned();

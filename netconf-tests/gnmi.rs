@@ -28,13 +28,13 @@ const PORTS: &str = "set update @a/config/name a update @a/config/mtu 9000 updat
 pub(crate) struct Client(Wire);
 
 impl Client {
-    /// Logs in as `boss`. Returns `None` if the tests with Python are omitted.
-    pub(crate) fn at(agent: &Agent) -> Option<Self> {
-        let mut command = Command::new(program("python")?);
+    /// Logs in as `boss`.
+    pub(crate) fn at(agent: &Agent) -> Self {
+        let mut command = Command::new(program("python"));
         command.arg(root().join("netconf-tests/gnmi/client.py")).arg(PASSWORD);
         let mut client = Self(Wire::command(&mut command).unwrap());
         client.check(&format!("user boss\n{}", connect(agent)));
-        Some(client)
+        client
     }
 
     #[track_caller]
@@ -91,17 +91,17 @@ fn settings() -> Settings {
 }
 
 /// Starts an agent with `PORTS`.
-fn start() -> Option<(Agent, Client)> {
+fn start() -> (Agent, Client) {
     let agent = Agent::start_with(settings());
-    let mut client = Client::at(&agent)?;
+    let mut client = Client::at(&agent);
     client.check(PORTS);
-    Some((agent, client))
+    (agent, client)
 }
 
 /// Runs a script at such an agent.
 #[track_caller]
 fn check(script: &str) {
-    let Some((_agent, mut client)) = start() else { return };
+    let (_agent, mut client) = start();
     client.check(script);
 }
 

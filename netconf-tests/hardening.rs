@@ -14,7 +14,7 @@ fn with_file(file: &str) -> Settings {
 
 #[test]
 fn ssh_audit_finds_no_failure_in_the_settings_of_the_manual() {
-    let Some(audit) = program("ssh-audit") else { return };
+    let audit = program("ssh-audit");
     let page = std::fs::read_to_string(root().join("src/docs/security.md")).unwrap();
     let hardened = page.split("```").find_map(|block| block.strip_prefix("toml\n")).unwrap();
     let files = Certificates::new();
@@ -76,8 +76,9 @@ fn a_start_says_which_choice_cannot_work() {
 
 /// The agent is node 0. Its device `e1` leads to node 1, and `e2` to node 2.
 #[test]
+#[ignore = "needs namespaces"]
 fn listeners_and_calls_keep_to_their_device() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let files = Certificates::new();
     let start = |node: usize, file: &str| {
         Agent::start_with(Settings {

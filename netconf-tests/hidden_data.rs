@@ -98,7 +98,7 @@ fn each_front_end_marks_its_reply() {
         assert_eq!((response.status, response.header("quorate-hidden-data")), (204, expected));
     }
 
-    let Some(mut client) = gnmi::Client::at(&agent) else { return };
+    let mut client = gnmi::Client::at(&agent);
     client.check("user ann\nreplaced /quorate-test-access:box json_ietf:{} => quorate-hidden-data=may-be-deleted");
     await_losses(&agent, 5);
 }

@@ -7,21 +7,18 @@ mod defaults;
 use crate::support::access::{self, People};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::http;
-use crate::support::needs::{self, Need};
+use crate::support::needs;
 use crate::support::wire::Wire;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 const USER: &str = "admin";
 
-/// Returns a program of the virtual environment, or `None` if these tests are to be omitted.
-pub(crate) fn program(name: &str) -> Option<PathBuf> {
-    let clients = Need {
-        name: "the Python clients, which tools/test installs",
-        probe: ".venv/bin/python -c 'import ncclient'",
-        variable: Some("QUORATE_INTEROP"),
-    };
-    clients.is_met().then(|| root().join(".venv/bin").join(name))
+/// Returns a program of the virtual environment.
+#[track_caller]
+pub(crate) fn program(name: &str) -> PathBuf {
+    needs::client("the Python clients", ".venv/bin/python -c 'import ncclient'");
+    root().join(".venv/bin").join(name)
 }
 
 /// Returns the command for a client that does not find the SSH keys of the developer.
@@ -39,7 +36,7 @@ fn agent() -> Agent {
 
 #[test]
 fn ncclient_works() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let agent = agent();
     let output = without_keys(&python)
         .arg(root().join("netconf-tests/interop/with_ncclient.py"))
@@ -71,7 +68,7 @@ fn check_roles(python: PathBuf, client: &str) {
 
 #[test]
 fn ncclient_and_scrapli_work_as_reader_and_as_operator() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     check_roles(python.clone(), "ncclient");
     check_roles(python, "scrapli");
 }
@@ -99,7 +96,7 @@ pub(crate) fn output_text(output: &Output) -> String {
 /// Runs `netconf-console2`. Returns its output, or an error if it fails.
 #[track_caller]
 fn console(agent: &Agent, arguments: &[&str]) -> Result<String, String> {
-    let program = program("netconf-console2").expect("a program");
+    let program = program("netconf-console2");
     let output = without_keys(&program)
         .args(["--host", "127.0.0.1", "--port", &agent.ssh_port().to_string()])
         .args(["-u", USER, "-p", PASSWORD])
@@ -115,9 +112,6 @@ fn console(agent: &Agent, arguments: &[&str]) -> Result<String, String> {
 
 #[test]
 fn netconf_console2_works() {
-    if program("netconf-console2").is_none() {
-        return;
-    }
     let agent = agent();
     let write = |name: &str, content: &str| -> String {
         let path = agent.path(name);

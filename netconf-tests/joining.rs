@@ -46,6 +46,7 @@ fn joining(join_arguments: &[String]) -> Agent {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_node_has_the_data_of_the_cluster_and_stays_a_member() {
     let first = first();
     first.session().set_running("<order xmlns=\"urn:quorate:test\">kept</order>");
@@ -61,6 +62,7 @@ fn a_joined_node_has_the_data_of_the_cluster_and_stays_a_member() {
 
 /// This also applies to a member that has received its data as a snapshot.
 #[test]
+#[ignore = "slow"]
 fn the_reserve_grows_with_the_data() {
     let first = first();
     let set = |text: String| format!("<order xmlns=\"urn:quorate:test\">{text}</order>");
@@ -77,6 +79,7 @@ fn the_reserve_grows_with_the_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_token_is_valid_for_one_node() {
     let first = first();
     let join_arguments = join_arguments(&first);
@@ -91,6 +94,7 @@ fn a_token_is_valid_for_one_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_data_joins_only_with_discard_local_data() {
     let first = first();
     let join_arguments = join_arguments(&first);
@@ -111,6 +115,7 @@ fn a_node_with_data_joins_only_with_discard_local_data() {
 
 /// A supervisor may start the node again and again with a token that is not valid any more.
 #[test]
+#[ignore = "slow"]
 fn a_refused_join_changes_nothing() {
     let first = first();
     let join_arguments = join_arguments(&first);
@@ -136,6 +141,7 @@ fn a_refused_join_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_its_key_does_not_start() {
     let first = first();
     let mut second = joining(&join_arguments(&first));
@@ -152,6 +158,7 @@ fn a_member_without_its_key_does_not_start() {
 
 /// The node would get a vote, and then end. Without it, the first member would have no majority.
 #[test]
+#[ignore = "slow"]
 fn a_node_whose_ssh_cannot_open_does_not_join() {
     let first = first();
     let used = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

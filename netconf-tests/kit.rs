@@ -2,7 +2,7 @@
 
 use crate::interop;
 use crate::support::agent::{program, root};
-use crate::support::needs::Need;
+use crate::support::needs;
 use std::path::{Path, PathBuf};
 
 /// Returns the folder into which `tools/test --all` has unpacked HAProxy.
@@ -13,7 +13,7 @@ fn daemons() -> PathBuf {
 /// Runs the tests of a file that an expression of pytest selects.
 #[track_caller]
 fn check(file: &str, selection: &str) {
-    let Some(pytest) = interop::program("pytest") else { return };
+    let pytest = interop::program("pytest");
     let scratch = tempfile::tempdir().unwrap();
     let agent = Path::new(&program()).to_owned();
     let [clients, programs] = [&pytest, &agent].map(|it| it.parent().unwrap().display());
@@ -34,26 +34,31 @@ fn check(file: &str, selection: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mock_serves_its_folder() {
     check("test_mock.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn coverage_and_traces_show_what_applications_do() {
     check("test_applications.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_python_works() {
     check("test_generate.py", "python and not standard");
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_c_works() {
     check("test_generate.py", "not python and not rust and not standard");
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_rust_works() {
     check("test_generate.py", "rust and not standard");
 }
@@ -84,68 +89,81 @@ fn members_take_turns_with_drivers_in_rust() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_tutorial_works_as_printed() {
     check("test_tutorial.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn haproxy_follows_three_members_as_printed() {
     let probe = format!("command -v curl && PATH=$PATH:'{}' haproxy -v", daemons().display());
-    Need { name: "the programs haproxy and curl", probe: &probe, variable: None }.require();
+    needs::software("the programs haproxy and curl", &probe);
     check("test_daemon.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_dialect_decides_prefixes_and_replacements() {
     check("test_dialect.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn error_paths_name_no_hidden_node() {
     check("test_error_paths.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn applications_supervise_their_subscribers() {
     check("test_supervision.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn applications_name_managers_to_call() {
     check("test_call_home.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn users_of_any_model_log_in() {
     check("test_users.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn applications_edit_without_saving() {
     check("test_saving.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn c_and_python_supervise_reset_and_call_home() {
     check("test_libraries.py", "not rust");
 }
 
 #[test]
+#[ignore = "slow"]
 fn rust_supervises_resets_and_calls_home() {
     check("test_libraries.py", "rust");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_example_radio_unit_works() {
     check("test_radio.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_protect_passwords_and_show_what_is_happening() {
     check("test_one_device.py", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_mock_tolerates_the_faults_of_vendors() {
     check("test_vendors.py", "");
 }

@@ -7,6 +7,7 @@ const MODULES: usize = 500;
 
 /// `tools/large-models` creates the modules with 50 000 schema nodes.
 #[test]
+#[ignore = "slow"]
 fn an_agent_with_many_models_starts_and_validates() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut script = Command::new(root().join("tools/large-models"));

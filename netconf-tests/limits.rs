@@ -66,6 +66,7 @@ fn sessions_beyond_the_limit_are_refused() {
 
 /// The agent closes a connection without a complete hello after the timeout.
 #[test]
+#[ignore = "slow"]
 fn a_client_without_a_hello_is_closed_in_time() {
     with_short_timer(1, |timer| {
         let agent = with_sessions(&format!("hello-timeout-s = {}", timer.seconds));
@@ -91,6 +92,7 @@ fn a_client_without_a_hello_is_closed_in_time() {
 
 /// A client that sends its hello byte by byte does not get more time.
 #[test]
+#[ignore = "slow"]
 fn a_slow_hello_is_closed_in_time() {
     let agent = with_sessions("hello-timeout-s = 1");
     let began = Instant::now();
@@ -106,6 +108,7 @@ fn a_slow_hello_is_closed_in_time() {
 
 /// With an idle timeout, the agent closes only sessions without requests.
 #[test]
+#[ignore = "slow"]
 fn an_idle_session_is_closed_in_time() {
     with_short_timer(1, |timer| {
         let agent = with_sessions(&format!("idle-timeout-s = {}", timer.seconds));
@@ -254,6 +257,7 @@ fn a_client_that_does_not_read_is_not_served_further() {
 
 /// Ended sessions do not use memory or file descriptors.
 #[test]
+#[ignore = "slow"]
 fn ended_sessions_use_no_resources() {
     let agent = Agent::start();
     let round = || {
@@ -281,6 +285,7 @@ fn ended_sessions_use_no_resources() {
 
 /// Damaged messages cause an error or the end of their session, and the agent continues.
 #[test]
+#[ignore = "slow"]
 fn damaged_messages_affect_only_their_session() {
     let agent = Agent::start();
     let mut chance = crate::support::RandomNumbers::new(20_261_121);

@@ -18,9 +18,6 @@
     reason = "tests may panic, and wait in real time"
 )]
 
-#[macro_use]
-extern crate quorate_test_attribute;
-
 mod support;
 
 mod accounts;

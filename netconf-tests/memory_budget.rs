@@ -53,6 +53,7 @@ fn shelf_files(agent: &Agent) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_agent_uses_no_transparent_huge_pages() {
     let agent = Agent::start();
     let status = std::fs::read_to_string(format!("/proc/{}/status", agent.pid())).unwrap();
@@ -60,6 +61,7 @@ fn the_agent_uses_no_transparent_huge_pages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_revisions_go_to_the_disk_and_survive_a_crash() {
     let mut agent = small_agent();
     fill_history(&agent);
@@ -71,6 +73,7 @@ fn old_revisions_go_to_the_disk_and_survive_a_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_smaller_budget_keeps_the_revisions_of_a_larger_one() {
     let mut agent = Agent::start();
     fill_history(&agent);
@@ -84,6 +87,7 @@ fn a_smaller_budget_keeps_the_revisions_of_a_larger_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_small_member_gets_the_history_in_a_snapshot_and_restores_it_as_leader() {
     let mut cluster = Cluster::start(2);
     fill_history(&cluster.nodes[0].agent);
@@ -100,6 +104,7 @@ fn a_small_member_gets_the_history_in_a_snapshot_and_restores_it_as_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn running_cannot_outgrow_the_smallest_member_but_can_still_shrink() {
     let mut cluster = Cluster::start(2);
     cluster.file = SMALL.to_owned();
@@ -121,6 +126,7 @@ fn running_cannot_outgrow_the_smallest_member_but_can_still_shrink() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_leader_learns_the_budget_of_a_member_that_is_away() {
     let mut cluster = Cluster::start(2);
     cluster.file = SMALL.to_owned();
@@ -141,6 +147,7 @@ fn a_new_leader_learns_the_budget_of_a_member_that_is_away() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_startup_beyond_a_lowered_budget_is_loaded_with_an_alarm() {
     let startup = "[datastores]\nstartup = true\n";
     let mut agent = Agent::start_with(Settings { file: startup.to_owned(), ..Settings::default() });
@@ -181,6 +188,7 @@ fn overfull_agent() -> Agent {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_control_group_alone_refuses_nothing_that_fits() {
     needs::MOUNTS.require();
 
@@ -200,6 +208,7 @@ fn a_control_group_alone_refuses_nothing_that_fits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_agent_takes_small_changes_of_access_until_their_reserve_ends() {
     let agent = overfull_agent();
     let mut session = agent.session();
@@ -216,6 +225,7 @@ fn a_full_agent_takes_small_changes_of_access_until_their_reserve_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_agent_undoes_a_deletion() {
     let mut agent = overfull_agent();
     agent.session().ok(EMPTY_RUNNING);
@@ -232,6 +242,7 @@ fn a_full_agent_undoes_a_deletion() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_too_little_memory_joins_only_a_member_that_has_no_more() {
     let mut cluster = Cluster::start(1);
     fill_running(&cluster.nodes[0].agent);
@@ -249,6 +260,7 @@ fn a_node_with_too_little_memory_joins_only_a_member_that_has_no_more() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_message_that_cannot_fit_is_refused_and_the_session_goes_on() {
     let agent = small_agent();
     let mut session = agent.session();
@@ -260,6 +272,7 @@ fn a_message_that_cannot_fit_is_refused_and_the_session_goes_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_candidate_cannot_take_all_memory() {
     let agent = small_agent();
     let mut session = agent.session();
@@ -274,6 +287,7 @@ fn a_candidate_cannot_take_all_memory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_budget_that_the_models_exceed_is_raised_with_a_warning() {
     let mut agent =
         Agent::stopped(Settings { file: "memory-mib = 32\n".to_owned(), ..Settings::default() });
@@ -293,6 +307,7 @@ fn a_budget_that_the_models_exceed_is_raised_with_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_health_check_leaves_no_event() {
     let agent = Agent::start();
     let mut subscriber = agent.session().subscribed("");

@@ -92,6 +92,7 @@ fn wrong_requests_get_an_error_and_silent_clients_block_nobody() {
 
 /// A supervisor must not restart a node because others are missing.
 #[test]
+#[ignore = "slow"]
 fn a_member_without_the_others_is_alive_but_not_ready() {
     let mut cluster = Cluster::start_with(2, LISTEN);
     let one = cluster.leader();
@@ -123,6 +124,7 @@ fn a_member_without_the_others_is_alive_but_not_ready() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_member_is_healthy_for_writes_while_the_policy_needs_a_missing_one() {
     let mut cluster = Cluster::start_with(3, LISTEN);
     cluster.nodes[0].cluster_command(&["policy", "fully-synchronous"]);
@@ -144,6 +146,7 @@ fn a_node_whose_rules_need_repair_is_not_ready() {
 
 /// A node may wait long for another member before it starts.
 #[test]
+#[ignore = "slow"]
 fn a_node_that_cannot_join_yet_is_alive_but_not_ready() {
     let mut cluster = Cluster::start_with(1, LISTEN);
     let (token, seed) = (cluster.nodes[0].token(), cluster.nodes[0].address.clone());
@@ -161,6 +164,7 @@ fn a_node_that_cannot_join_yet_is_alive_but_not_ready() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_parameter_writes_can_have_a_value() {
     let mut cluster = Cluster::start_with(3, LISTEN);
     let (leader, lost) = (cluster.leader(), cluster.follower());
@@ -181,6 +185,7 @@ fn the_parameter_writes_can_have_a_value() {
 }
 
 #[test]
+#[ignore = "slow, needs ptrace"]
 fn the_watchdog_hears_nothing_while_the_agent_hangs() {
     let limit = Duration::from_secs(1);
     let variables = [("WATCHDOG_USEC", limit.as_micros().to_string())];
@@ -196,7 +201,7 @@ fn the_watchdog_hears_nothing_while_the_agent_hangs() {
         eventually("a sign of life", || is_heard().then_some(()));
     }
     let mut session = agent.session();
-    let mut strace = needs::command("strace");
+    let mut strace = needs::tracer();
     strace.args(["-qfo", "/dev/null", "-e", "inject=fdatasync:delay_exit=60s", "-p"]);
     let mut strace = strace.arg(agent.pid().to_string()).spawn().expect("strace");
     let mut numbers = 1..;

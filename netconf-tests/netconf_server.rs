@@ -92,6 +92,7 @@ fn await_listener(address: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn listeners_follow_running_and_outlast_a_restart() {
     let (mut agent, files) = start();
     let [ssh, tls] = [free_address(), free_address()];
@@ -110,6 +111,7 @@ fn listeners_follow_running_and_outlast_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endpoint_can_have_its_own_key_and_trust_single_clients() {
     let ((agent, files), address) = (start(), free_address());
     let [key, own, client] =
@@ -132,8 +134,9 @@ fn an_endpoint_can_have_its_own_key_and_trust_single_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_call_over_ssh_goes_to_the_next_endpoint_if_the_first_fails() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let ((agent, _files), address) = (start(), free_address());
     set(&agent, &manager(&[&free_address(), &address], SSH, "periodic"));
     let output = without_keys(&python).args(["-c", MANAGER, &address, PASSWORD]).output().unwrap();
@@ -142,6 +145,7 @@ fn a_call_over_ssh_goes_to_the_next_endpoint_if_the_first_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_removal_of_a_manager_ends_its_call() {
     let ((agent, _files), address) = (start(), free_address());
     let calls = TcpListener::bind(&address).unwrap();
@@ -154,9 +158,10 @@ fn the_removal_of_a_manager_ends_its_call() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_leader_calls_over_tls_with_the_key_that_a_follower_has_received() {
     let (files, address) = (Certificates::new(), free_address());
-    let Some(mut calls) = tls_manager(&files, &address) else { return };
+    let mut calls = tls_manager(&files, &address);
     let mut cluster = Cluster::start_like(3, &configurable());
     let config = stores(&files, KEY, CERTIFICATE) + &manager(&[&address], TLS, "persistent");
     cluster.session(cluster.follower()).edit("running", &config).ok();
@@ -168,6 +173,7 @@ fn each_leader_calls_over_tls_with_the_key_that_a_follower_has_received() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn not_even_root_reads_a_private_key() {
     let (agent, files) = start();
     let key = files.run(&format!("{KEY} | base64 -w0"));
@@ -206,6 +212,7 @@ fn not_even_root_reads_a_private_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bad_key_or_certificate_is_refused_and_changes_nothing() {
     let (agent, files) = start();
     let mut session = agent.session();
@@ -231,6 +238,7 @@ fn a_bad_key_or_certificate_is_refused_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_confirmed_commit_that_removes_its_own_listener_restores_it() {
     let ((agent, files), address) = (start(), free_address());
     set(&agent, &listener(&address, TLS));
@@ -248,6 +256,7 @@ fn a_confirmed_commit_that_removes_its_own_listener_restores_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endpoint_has_an_alarm_until_its_address_and_its_certificate_are_good() {
     let ((agent, files), address) = (start(), free_address());
     let text = |detail| {
@@ -285,6 +294,7 @@ fn an_endpoint_has_an_alarm_until_its_address_and_its_certificate_are_good() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn listeners_and_managers_beyond_the_limit_raise_an_alarm() {
     let (agent, _files) = start();
     for number in 0..65 {
@@ -299,9 +309,10 @@ fn listeners_and_managers_beyond_the_limit_raise_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_example_of_the_manual_works() {
     let (files, address) = (Certificates::new(), free_address());
-    let Some(mut calls) = tls_manager(&files, &address) else { return };
+    let mut calls = tls_manager(&files, &address);
     let agent = Agent::start_with(configurable());
     let page = std::fs::read_to_string(root().join("src/docs/call-home.md")).unwrap();
     let script = page.split("```").find_map(|it| it.strip_prefix("sh\n")).unwrap();
@@ -316,6 +327,7 @@ fn the_example_of_the_manual_works() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn endpoints_have_no_users_of_their_own() {
     let (mut agent, _files) = start();
     agent.kill();
@@ -324,6 +336,7 @@ fn endpoints_have_no_users_of_their_own() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_setting_without_effect_is_refused_with_or_without_its_feature() {
     let (mut agent, _files) = start();
     let address = free_address();
@@ -366,6 +379,7 @@ fn a_setting_without_effect_is_refused_with_or_without_its_feature() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stored_setting_without_effect_has_an_alarm_until_it_is_removed() {
     let files = Certificates::new();
     let address = free_address();
@@ -391,6 +405,7 @@ fn a_stored_setting_without_effect_has_an_alarm_until_it_is_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_call_leaves_a_manager_that_stays_silent_or_hangs_up() {
     let (agent, _files) = start();
     for (parameters, connection) in [(SSH, "persistent"), (TLS, "periodic")] {
@@ -417,6 +432,7 @@ fn anchor(files: &Certificates, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_list_beside_its_anchor_ends_sessions_also_without_their_listener() {
     let (agent, files) = start();
     let address = free_address();
@@ -452,6 +468,7 @@ fn a_list_beside_its_anchor_ends_sessions_also_without_their_listener() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_ends_when_its_certificate_names_another_user_but_can_confirm_its_own_change() {
     let (agent, files) = start();
     let address = free_address();
@@ -468,6 +485,7 @@ fn a_session_ends_when_its_certificate_names_another_user_but_can_confirm_its_ow
 }
 
 #[test]
+#[ignore = "slow"]
 fn endpoints_have_the_algorithms_and_the_device_of_the_settings() {
     let mut settings = configurable();
     settings.file += "[ssh]\nhost-key-algorithms = ['ssh-ed25519']\n[tls]\ntls-version-min = '1.3'\ndevice = 'lo'\n";

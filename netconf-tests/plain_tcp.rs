@@ -42,7 +42,7 @@ fn it_listens_only_on_loopback() {
 
 #[test]
 fn netconf_console2_works_with_tcp() {
-    let Some(console) = program("netconf-console2") else { return };
+    let console = program("netconf-console2");
     let (_agent, port) = start();
     let mut command = Command::new(console);
     let output =
@@ -60,10 +60,10 @@ fn a_request_of_a_browser_gets_no_session() {
 }
 
 #[test]
+#[ignore = "needs accounts"]
 fn the_account_of_the_socket_counts_and_not_the_header() {
-    if !needs::ACCOUNTS.is_met() {
-        return;
-    }
+    needs::ACCOUNTS.require();
+
     let (agent, port) = start();
     let replies_for = |account: &str| {
         let script = format!("exec 3<>/dev/tcp/127.0.0.1/{port}; printf %s \"$0\" >&3; cat <&3");

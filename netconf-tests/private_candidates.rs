@@ -66,6 +66,7 @@ fn a_copy_to_running_removes_nodes_whose_when_has_become_false() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sessions_see_and_commit_only_their_own_changes() {
     let cluster = Cluster::start_like(2, &settings());
     check(
@@ -169,6 +170,7 @@ fn an_undone_commit_returns_its_changes_and_a_confirmed_one_does_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_commit_that_times_out_returns_its_changes() {
     let agent = Agent::start();
     let mut session = private(agent.connect());

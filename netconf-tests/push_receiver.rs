@@ -309,16 +309,19 @@ fn check(seed: u64, rounds: usize, dampening: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_follow_edits_state_and_rules() {
     check(1, 20, 0);
 }
 
 #[test]
+#[ignore = "slow"]
 fn dampened_copies_follow_edits_state_and_rules() {
     check(2, 15, 15);
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_follow_a_failover_and_a_member_that_is_cut_off_says_so() {
     let mut cluster = Cluster::start_like(3, &settings());
     let leader = cluster.leader();
@@ -385,6 +388,7 @@ fn check_configured(mut collector: Collector) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_copy_of_a_configured_receiver_follows_edits_and_failovers() {
     check_configured(Collector::new());
 }

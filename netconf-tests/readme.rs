@@ -92,7 +92,7 @@ fn the_table_of_releases_has_this_version() {
 
 #[test]
 fn a_hook_vetoes_and_then_a_confirmed_commit_outlives_its_member() {
-    let Some(python) = interop::program("python") else { return };
+    let python = interop::program("python");
     let modules = Some(["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec());
     let file =
         format!("[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n");
@@ -232,8 +232,9 @@ impl Drop for Machine {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_operator_gets_a_pair_with_a_witness_and_one_address() {
-    let Some(bridge) = Bridge::new(3) else { return };
+    let bridge = Bridge::new(3);
     let mut machines = Vec::from_iter((0..3).map(|node| Some(Machine::start(&bridge, node))));
     let cluster = part("src/docs/cluster.md", "\n## Bootstrap\n", "\n## Membership\n");
     let address = part("src/docs/virtual-ip.md", "\n## Setup\n", "\n## ");

@@ -180,6 +180,7 @@ fn a_replay_continues_after_an_event_and_then_sends_new_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_ends_at_its_stop_time_and_the_session_can_subscribe_again() {
     let agent = agent();
     (0..3).for_each(|number| change(&mut agent.session(), number));
@@ -199,6 +200,7 @@ fn a_subscription_ends_at_its_stop_time_and_the_session_can_subscribe_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_is_never_idle() {
     with_short_timer(1, |timer| {
         let mut settings = settings();
@@ -218,6 +220,7 @@ fn a_subscriber_is_never_idle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_replay_log_and_its_creation_time_survive_crashes_and_snapshots() {
     let mut settings = settings();
     settings.file += "[storage]\nsnapshot-log-mib = 1\n";
@@ -249,6 +252,7 @@ fn event_files(agent: &Agent) -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_and_verify_report_damaged_events_and_the_replay_goes_on() {
     let mut agent = agent();
     (0..10).for_each(|number| long_change(&mut agent.session(), number));
@@ -269,6 +273,7 @@ fn a_replay_and_verify_report_damaged_events_and_the_replay_goes_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_that_are_newer_than_restored_data_do_not_hide_new_changes() {
     let mut agent = agent();
     let copy = |from, to| {
@@ -314,6 +319,7 @@ fn a_clock_that_jumps_back_raises_an_alarm_and_repeats_no_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_that_does_not_read_does_not_hold_up_a_shutdown() {
     let mut agent = agent();
     let (mut slow, mut session) = (SlowReader::subscribe(&agent, CHANGES), agent.session());
@@ -328,6 +334,7 @@ fn a_subscriber_that_does_not_read_does_not_hold_up_a_shutdown() {
 
 /// The events of the last second before a power failure may not be on the disk.
 #[test]
+#[ignore = "slow"]
 fn lost_events_are_made_again_from_the_log() {
     let mut agent = agent();
     (0..10).for_each(|number| change(&mut agent.session(), number));
@@ -347,8 +354,9 @@ fn on_small_disk(disk: &SmallDisk) -> Agent {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_small_disk_keeps_fewer_events_and_says_which_have_aged() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let agent = on_small_disk(&disk);
     let mut subscriber = agent.session().subscribed(CHANGES);
     let mut session = agent.session();
@@ -387,8 +395,9 @@ fn a_small_disk_keeps_fewer_events_and_says_which_have_aged() {
 
 /// RFC 5277 cannot tell a client of a gap.
 #[test]
+#[ignore = "needs mounts"]
 fn a_subscriber_that_falls_behind_the_log_loses_its_session() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let agent = on_small_disk(&disk);
     let mut slow = SlowReader::subscribe(&agent, CHANGES);
     // This one is not concerned by the events that it has missed.
@@ -408,6 +417,7 @@ fn a_subscriber_that_falls_behind_the_log_loses_its_session() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_answers_requests_between_the_events_of_a_costly_replay() {
     let mut settings = settings();
     settings.file += "[sessions]\nfilter-budget-ms = 20000\n";

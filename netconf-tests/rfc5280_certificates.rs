@@ -65,21 +65,25 @@ fn check(function: &str, versions: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_algorithm_gets_the_verdict_of_openssl_or_is_named_as_not_supported() {
     check("algorithms", &["-tls1_2", "-tls1_3"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn authorities_get_the_verdict_of_openssl() {
     check("authorities", &["-tls1_3"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn name_constraints_get_the_verdict_of_openssl() {
     check("constraints", &["-tls1_3"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn revocation_lists_get_the_verdict_of_openssl() {
     check("lists", &["-tls1_3"]);
 }
@@ -93,6 +97,7 @@ mod long {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_required_list_must_be_current_and_cover_each_certificate() {
     let files = with_list();
     files.issue("middle", "ca", AUTHORITY, "");
@@ -122,6 +127,7 @@ fn a_required_list_must_be_current_and_cover_each_certificate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_expired_or_forged_list_has_an_alarm_until_it_is_replaced() {
     let files = with_list();
     files.root("namesake", "ca");
@@ -149,6 +155,7 @@ fn an_expired_or_forged_list_has_an_alarm_until_it_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_list_that_replaces_an_expired_one_ends_its_alarm() {
     let files = with_list();
     files.root("namesake", "ca");
@@ -184,6 +191,7 @@ fn only_a_list_that_replaces_an_expired_one_ends_its_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revocation_ends_the_sessions_and_streams_of_that_certificate_only() {
     let files = with_list();
     files.issue("spare", "ca", "", "-subj /CN=boss");
@@ -206,7 +214,7 @@ fn a_revocation_ends_the_sessions_and_streams_of_that_certificate_only() {
         assert!(String::from_utf8_lossy(&stream.until(b"\r\n\r\n").unwrap()).contains(" 200"));
         stream
     });
-    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let mut gnmi = gnmi::Client::at(&agent);
     gnmi.check(&format!(
         "connect {} {} {}
          user
@@ -233,7 +241,7 @@ fn a_revocation_ends_the_sessions_and_streams_of_that_certificate_only() {
 
 /// Returns an agent whose clock follows `set_clock`.
 fn start_with_clock(files: &Certificates, address: &str) -> Agent {
-    needs::FAKE_TIME.require();
+    needs::fake_time();
     set_clock(files, "+0");
     let clock = files.path("clock");
     let variables = [
@@ -252,6 +260,7 @@ fn set_clock(files: &Certificates, time: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_ends_when_its_certificate_expires_and_a_clock_at_1970_does_not_revive_it() {
     let files = with_list();
     files.issue("brief", "ca", "", "-days 1");
@@ -281,6 +290,7 @@ fn a_session_ends_when_its_certificate_expires_and_a_clock_at_1970_does_not_revi
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_clock_far_behind_the_stored_time_is_not_set_until_that_time_is_removed() {
     let files = with_list();
     let address = free_address();

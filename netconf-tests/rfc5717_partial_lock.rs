@@ -113,6 +113,7 @@ fn bad_expressions_lock_nothing() {
 /// 2.4.1. A change can also remove a node through a `when` or a choice. The order of a list belongs
 /// to its parent.
 #[test]
+#[ignore = "slow"]
 fn exactly_the_selected_subtrees_are_protected() {
     check(|_, people| {
         for (select, refused, accepted) in [
@@ -245,6 +246,7 @@ fn a_pending_confirmed_commit_denies_partial_locks() {
 
 /// 2.1 and 3.
 #[test]
+#[ignore = "slow"]
 fn a_lock_ends_with_its_session() {
     let mut agent = Agent::start_with(settings());
     let mut other = agent.session();
@@ -264,6 +266,7 @@ fn a_lock_ends_with_its_session() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn locks_and_their_nodes_are_limited() {
     check(|_, people| {
         let too_many = "resource-denied [quorate:too-many-locks]";
@@ -326,6 +329,7 @@ fn monitoring_shows_each_lock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_holds_on_all_members_and_under_a_new_leader() {
     let mut cluster = Cluster::start_like(3, &settings());
     let (leader, home) = (cluster.leader(), cluster.follower());

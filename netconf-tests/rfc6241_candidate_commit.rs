@@ -83,6 +83,7 @@ fn an_unmodified_candidate_follows_running() {
 
 /// A restart discards the changes of the candidate.
 #[test]
+#[ignore = "slow"]
 fn a_restart_discards_the_candidates_changes() {
     let mut agent = Agent::start();
     let mut session = agent.session();
@@ -278,6 +279,7 @@ fn a_replaced_candidate_conflicts_with_changes_of_running() {
 
 /// Many sessions edit running at the same time. Each edit is answered, and none is lost.
 #[test]
+#[ignore = "slow"]
 fn concurrent_edits_of_running_are_all_applied() {
     let agent = Agent::start();
     let mut sessions: Vec<Session> = (0..8).map(|_| agent.session()).collect();

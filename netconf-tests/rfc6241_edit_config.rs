@@ -277,6 +277,7 @@ fn operations_on_leaf_lists() {
 /// RFC 7950, 7.8.6: the attributes insert and key for entries of a list that is ordered by the
 /// user.
 #[test]
+#[ignore = "slow"]
 fn insert_moves_entries_that_are_ordered_by_the_user() {
     const AB: &str = "<hop><id>a</id></hop><hop><id>b</id></hop>";
     const ABX: &str = "<hop><id>a</id></hop><hop><id>b</id></hop><hop><id>x</id></hop>";

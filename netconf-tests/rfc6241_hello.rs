@@ -89,6 +89,7 @@ fn hello_names_the_yang_library() {
 
 /// 8.1: session-ids are unique, also after a restart of the agent.
 #[test]
+#[ignore = "slow"]
 fn session_ids_are_never_reused() {
     let mut agent = Agent::start();
     let mut seen = Vec::new();

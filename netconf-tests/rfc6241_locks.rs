@@ -195,6 +195,7 @@ fn a_pending_confirmed_commit_denies_the_lock_of_running() {
 
 /// The log contains the lock of running, but a restart ends the session that held it.
 #[test]
+#[ignore = "slow"]
 fn a_restart_releases_all_locks() {
     let mut agent = Agent::start();
     let mut holder = agent.session();

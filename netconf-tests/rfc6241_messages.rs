@@ -89,6 +89,7 @@ fn requests_of_real_clients_are_understood() {
 
 /// 4.5: clients need not wait for replies, and the server answers requests in their order.
 #[test]
+#[ignore = "slow"]
 fn pipelined_requests_are_answered_in_order() {
     let agent = Agent::start();
     let mut session = agent.session();

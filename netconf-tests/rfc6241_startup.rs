@@ -40,6 +40,7 @@ fn only_saved_changes_survive_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn startup_is_copied_validated_and_deleted_but_not_edited() {
     let mut agent = start("true");
     check(
@@ -59,6 +60,7 @@ fn startup_is_copied_validated_and_deleted_but_not_edited() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_lock_on_startup_keeps_others_from_saving() {
     for choice in ["true", "'mirror'"] {
         check(
@@ -89,6 +91,7 @@ fn a_save_needs_no_rights_on_data_and_other_copies_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_file_stops_the_start_and_its_removal_keeps_running() {
     let mut agent = start("true");
     check(&agent, "boss edit box{name=kept} => ok");
@@ -101,6 +104,7 @@ fn a_damaged_file_stops_the_start_and_its_removal_keeps_running() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_models_get_the_saved_configuration() {
     let mut agent = start("true");
     check(
@@ -119,6 +123,7 @@ fn a_node_with_its_own_startup_admits_no_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_mirror_equals_running_on_all_members() {
     let cluster = Cluster::start_with(3, "[datastores]\nstartup = 'mirror'\n");
     cluster.session(1).edit("running", &routes([1])).ok();
@@ -144,6 +149,7 @@ fn a_copy_of_the_mirror_to_running_respects_the_lock_of_another_session() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_command_line_saves_and_an_unconfirmed_commit_is_never_saved() {
     let mut agent = start("true");
     std::fs::write(agent.path("more"), "set box name typed").unwrap();

@@ -15,6 +15,7 @@ fn check(agent: &Agent, script: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_capability_names_its_scheme() {
     let capability = "urn:ietf:params:netconf:capability:url:1.0?scheme=file".to_owned();
     assert!(start().session().capabilities.contains(&capability));

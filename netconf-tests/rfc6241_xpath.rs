@@ -160,6 +160,7 @@ fn an_expression_without_a_node_set_is_refused() {
 
 /// The server stops an expression that takes too long, and the session continues.
 #[test]
+#[ignore = "slow"]
 fn an_endless_expression_is_stopped() {
     let (_agent, mut session) = example();
     let mut endless = "//*[. = 'none']".to_owned();

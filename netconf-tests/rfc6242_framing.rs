@@ -196,6 +196,7 @@ fn chunks_end_between_characters() {
 
 /// A client sends a large request in chunks before it has read the reply to an earlier one.
 #[test]
+#[ignore = "slow"]
 fn a_large_request_in_chunks_is_accepted() {
     let agent = Agent::start();
     let mut session = agent.session();
@@ -219,6 +220,7 @@ fn a_large_request_in_chunks_is_accepted() {
 
 /// A connection can end at any byte. The agent must continue to serve other clients.
 #[test]
+#[ignore = "slow"]
 fn a_connection_may_end_at_any_byte() {
     let agent = Agent::start();
     let framed = chunks(&rpc("1"), [30]);

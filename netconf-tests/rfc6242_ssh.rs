@@ -12,8 +12,9 @@ fn settings(user: &str, ssh: Ssh) -> Settings {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn the_default_port_is_830() {
-    let Some(network) = Network::new(1) else { return };
+    let network = Network::new(1);
     let agent = Agent::start_with(Settings {
         runner: network.place(0).1,
         ..settings("ann", Ssh::AsInFile)

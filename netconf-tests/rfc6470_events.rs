@@ -12,6 +12,7 @@ fn local(id: u32) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_names_its_topmost_nodes_and_their_operations() {
     let agent = Agent::start_with(settings());
     let (mut session, mut subscriber) = (agent.session(), agent.session().subscribed(CHANGES));
@@ -52,6 +53,7 @@ fn a_change_names_its_topmost_nodes_and_their_operations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_step_of_a_confirmed_commit_is_told() {
     let mut agent = Agent::start_with(settings());
     let filter = "<filter><netconf-confirmed-commit/><netconf-config-change/></filter>";
@@ -110,6 +112,7 @@ fn each_step_of_a_confirmed_commit_is_told() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sessions_are_told_with_the_reason_of_their_end() {
     let mut agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
@@ -146,6 +149,7 @@ fn sessions_are_told_with_the_reason_of_their_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_with_other_modules_tells_the_capabilities_and_keeps_earlier_events() {
     let modules = ["quorate-test-access", "ietf-x509-cert-to-name"].map(str::to_owned).to_vec();
     let mut agent = Agent::start_with(Settings { modules: Some(modules), ..settings() });

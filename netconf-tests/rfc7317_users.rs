@@ -51,6 +51,7 @@ fn connect(agent: &Agent) -> Client {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_strong_and_affordable_hashes_are_used() {
     let agent = Agent::start_with(settings());
     for (name, hash, accepted) in [
@@ -69,6 +70,7 @@ fn only_strong_and_affordable_hashes_are_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_hash_with_which_nobody_could_log_in_is_refused() {
     let agent = Agent::start_with(settings());
     let rounds = |count| MOST_ROUNDS.replace("100000", count);
@@ -84,6 +86,7 @@ fn a_new_hash_with_which_nobody_could_log_in_is_refused() {
 
 /// The reader has as many requests as there are threads for them.
 #[test]
+#[ignore = "slow"]
 fn a_reader_with_many_passwords_does_not_delay_an_administrator() {
     let agent = Agent::start_with(settings());
     let users: String =
@@ -104,6 +107,7 @@ fn a_reader_with_many_passwords_does_not_delay_an_administrator() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn strangers_write_few_and_short_lines_to_the_log() {
     let mut agent = Agent::start_with(settings());
     // Such a password is rejected without the time for a hash.
@@ -119,6 +123,7 @@ fn strangers_write_few_and_short_lines_to_the_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_order_of_methods_can_exclude_local_passwords() {
     let agent = Agent::start_with(settings());
     for (method, accepted) in [("local-users", true), ("radius", false)] {
@@ -130,6 +135,7 @@ fn the_order_of_methods_can_exclude_local_passwords() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn users_are_known_on_every_member_at_once_and_the_file_wins() {
     let (mut cluster, keys) = (Cluster::start_like(2, &settings()), Keys::new());
     let (public, private) = (keys.public("ed25519"), keys.private("ed25519"));
@@ -170,6 +176,7 @@ fn users_are_known_on_every_member_at_once_and_the_file_wins() {
 
 /// The limit applies to each kind of warning, and not to the lines for an audit.
 #[test]
+#[ignore = "slow"]
 fn a_repeated_warning_does_not_flood_the_log() {
     const REPEATED_LINES_MAX: usize = 200;
     let agent = Agent::start_with(settings());

@@ -58,6 +58,7 @@ fn three_settings_give_both_versions_and_both_framings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_user_has_the_rights_of_its_name_and_long_messages_pass() {
     let files = Certificates::new();
     files.issue("root", "ca", "", "");
@@ -71,6 +72,7 @@ fn a_user_has_the_rights_of_its_name_and_long_messages_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_refused_handshake_logs_its_reason() {
     let files = Certificates::new();
     files.root("other", "other");
@@ -119,6 +121,7 @@ fn each_refused_handshake_logs_its_reason() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_ec_key_may_lack_its_public_part_or_begin_with_a_zero() {
     let files = Certificates::new();
     for (curve, len) in [("prime256v1", 32), ("secp384r1", 48)] {
@@ -145,6 +148,7 @@ fn an_ec_key_may_lack_its_public_part_or_begin_with_a_zero() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_encoding_of_a_common_name_gives_the_same_user() {
     let files = Certificates::new();
     let server = Server::start(&files, "");
@@ -159,6 +163,7 @@ fn each_encoding_of_a_common_name_gives_the_same_user() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_name_constraint_holds_unless_the_client_itself_is_trusted() {
     let files = Certificates::new();
     for (name, form) in [("hosts", "DNS"), ("mail", "email")] {
@@ -181,6 +186,7 @@ fn a_name_constraint_holds_unless_the_client_itself_is_trusted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn neither_a_trusted_client_nor_an_expired_authority_certifies_others() {
     let files = Certificates::new();
     files.issue("old", "ca", AUTHORITY, EXPIRED);
@@ -199,6 +205,7 @@ fn neither_a_trusted_client_nor_an_expired_authority_certifies_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_entry_of_the_map_that_gives_a_name_counts() {
     let files = Certificates::new();
     let all = "URI:urn:x,DNS:Host.Example,email:Ann@Example.COM,IP:192.0.2.1";
@@ -234,6 +241,7 @@ fn the_first_entry_of_the_map_that_gives_a_name_counts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn certificates_with_the_defaults_of_openssl_work() {
     let files = Certificates::new();
     let server = Server::start(&files, "");
@@ -256,6 +264,7 @@ fn certificates_with_the_defaults_of_openssl_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_are_read_in_the_forms_in_which_tools_save_them() {
     let files = Certificates::new();
     files.issue("gone", "ca", "", "");
@@ -280,6 +289,7 @@ fn files_are_read_in_the_forms_in_which_tools_save_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_says_what_is_wrong_with_the_files() {
     let files = Certificates::new();
     for (content, more, expected) in [
@@ -303,6 +313,7 @@ fn a_start_says_what_is_wrong_with_the_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn changed_files_count_at_once_unless_they_are_damaged() {
     let files = Certificates::new();
     files.issue("gone", "ca", "", "");
@@ -325,6 +336,7 @@ fn changed_files_count_at_once_unless_they_are_damaged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_alarm_comes_before_a_certificate_expires() {
     let files = Certificates::new();
     let server = Server::start(&files, "");
@@ -345,6 +357,7 @@ fn an_alarm_comes_before_a_certificate_expires() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tls_shares_the_limits_of_ssh() {
     let files = Certificates::new();
     files.issue("greedy", "ca", "", "");
@@ -365,7 +378,7 @@ fn tls_shares_the_limits_of_ssh() {
 
 #[test]
 fn ncclient_connects_as_the_manual_says() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let page = std::fs::read_to_string(root().join("src/docs/tls.md")).unwrap();
     let block = |language| page.split("```").find_map(|it| it.strip_prefix(language)).unwrap();
     let files = Certificates::new();

@@ -56,6 +56,7 @@ fn accepted(session: &mut Session, before: &str, edit: &str, after: &str) {
 /// 15.1: the error names the leafs of both entries. Each entry with the same values is reported
 /// together with the first one.
 #[test]
+#[ignore = "slow"]
 fn errors_of_unique_name_the_leafs() {
     let agent = Agent::start();
     let mut session = agent.session();
@@ -416,6 +417,7 @@ fn all_errors_of_a_change_are_reported() {
 
 /// The number of errors in a reply is limited, and the session continues.
 #[test]
+#[ignore = "slow"]
 fn the_number_of_reported_errors_is_limited() {
     const VALIDATION_ERRORS_MAX: usize = 100;
     let agent = Agent::start();

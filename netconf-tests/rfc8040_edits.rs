@@ -83,6 +83,7 @@ fn patch_merges_and_never_creates_its_target() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_body_is_explained() {
     check(
         r#"
@@ -106,6 +107,7 @@ fn a_wrong_body_is_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn insert_and_point_place_an_entry() {
     check(
         r#"
@@ -129,6 +131,7 @@ fn insert_and_point_place_an_entry() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entity_tags_and_timestamps_follow_running() {
     let mut shop = Shop::start("");
     shop.check(
@@ -163,6 +166,7 @@ fn entity_tags_and_timestamps_follow_running() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn locks_and_pending_commits_keep_edits_out() {
     check(
         r#"
@@ -185,6 +189,7 @@ fn locks_and_pending_commits_keep_edits_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_edit_is_committed_and_saved() {
     for access in ["read-write", "through-candidate"] {
         let mut shop =

@@ -8,6 +8,7 @@ use crate::support::xml::Element;
 use serde_json::{Value, json};
 
 #[test]
+#[ignore = "slow"]
 fn an_application_answers_operations_and_actions() {
     let mut shop = Shop::start("");
     let paths =
@@ -85,6 +86,7 @@ fn a_stream_that_ends_with_its_login_gets_an_audit_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn streams_filter_and_replay_events() {
     let mut shop = Shop::start("");
     let mut door = Socket::attach(&shop.agent, "door", json!({}));

@@ -9,6 +9,7 @@ const STOCK: &str = r#"PATCH ~ {"shop:shop":{"name":"n","tag":["y","x"],"item":[
     {"id":"b","kind":"food","box":{"size":"9","open":[null]}}],"shelf":[{"row":"a,/ é","place":1},{"row":"","place":2}]}} => 204"#;
 
 #[test]
+#[ignore = "slow"]
 fn a_client_discovers_the_root_the_modules_and_the_capabilities() {
     let mut shop = Shop::start("");
     let links =
@@ -37,6 +38,7 @@ fn a_client_discovers_the_root_the_modules_and_the_capabilities() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_user_logs_in_over_tls_and_has_the_rights_of_its_name() {
     let certificates = Certificates::new();
     let mut shop =
@@ -106,6 +108,7 @@ fn get_returns_the_target_in_the_accepted_encoding() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn content_depth_and_fields_narrow_a_reply() {
     let mut shop = Shop::start("");
     let _till = shop.open_till();
@@ -134,6 +137,7 @@ fn content_depth_and_fields_narrow_a_reply() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn defaults_are_reported_as_asked() {
     check(
         r#"
@@ -160,6 +164,7 @@ fn defaults_are_reported_as_asked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_list_arrives_whole_or_in_pages() {
     let mut shop = Shop::start("");
     let names = Vec::from_iter((0..3000).map(|it| format!("{it:04} ,&+%{}", "x".repeat(100))));

@@ -28,8 +28,9 @@ m.close_session()
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn ncclient_accepts_the_call_of_each_new_leader() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let managers = [free_address(), free_address()];
     let mut cluster = Cluster::start_like(3, &calling(&managers));
     for manager in managers {
@@ -48,6 +49,7 @@ fn ncclient_accepts_the_call_of_each_new_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_leader_calls_and_it_hangs_up_when_it_hands_over() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let cluster = Cluster::start_like(3, &calling(&[listener.local_addr().unwrap().to_string()]));
@@ -67,6 +69,7 @@ fn only_the_leader_calls_and_it_hangs_up_when_it_hands_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_pauses_between_calls_grow() {
     let agent = Agent::start_with(calling(&[free_address()]));
     let third = eventually("three attempts", || agent.log().find("pause_s=4"));
@@ -74,6 +77,7 @@ fn the_pauses_between_calls_grow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_manager_that_hangs_up_or_does_not_answer_is_reported() {
     let [rude, silent] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     // The kernel ignores further calls while the queue of a listener is full.
@@ -108,13 +112,14 @@ with CallhomeManager(bind_to=host, port=int(port)) as calls:
 "#;
 
 /// Starts `TLS_MANAGER` at this address. Returns `None` if tests with Python are omitted.
-pub(crate) fn tls_manager(files: &Certificates, address: &str) -> Option<Wire> {
-    let mut command = std::process::Command::new(program("python")?);
+pub(crate) fn tls_manager(files: &Certificates, address: &str) -> Wire {
+    let mut command = std::process::Command::new(program("python"));
     command.current_dir(files.path("")).args(["-c", TLS_MANAGER, address]);
-    Some(Wire::command(&mut command).unwrap())
+    Wire::command(&mut command).unwrap()
 }
 
 #[test]
+#[ignore = "slow"]
 fn netconf_client_accepts_the_call_of_each_new_leader_over_tls() {
     let (files, address) = (Certificates::new(), free_address());
     // The manager knows only the root, and the file has the chain in the wrong order.
@@ -122,7 +127,7 @@ fn netconf_client_accepts_the_call_of_each_new_leader_over_tls() {
     files.issue("server", "middle", SERVER, "");
     files.run("cat middle.crt server.key server.crt > server.pem");
     let mut cluster = Cluster::start_like(3, &calling_with_tls(&files, &address, ""));
-    let Some(mut manager) = tls_manager(&files, &address) else { return };
+    let mut manager = tls_manager(&files, &address);
     for _ in 0..2 {
         let caller = String::from_utf8(manager.until(b"\n").expect("a call")).unwrap();
         let leader = cluster.leader();
@@ -132,6 +137,7 @@ fn netconf_client_accepts_the_call_of_each_new_leader_over_tls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_manager_that_does_not_authenticate_loses_the_connection() {
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [ssh, tls] = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
@@ -157,8 +163,9 @@ with CallhomeManager(bind_to="127.0.0.1", port=0) as calls:
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn the_pauses_do_not_grow_after_short_sessions() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let files = Certificates::new();
     let mut command = std::process::Command::new(python);
     command.current_dir(files.path("")).args(["-c", BRIEF_MANAGER]);

@@ -48,6 +48,7 @@ fn passwords_and_nodes_that_a_refine_protects_need_a_rule() {
 
 /// An administrator could commit what a user has put into the candidate with revoked rights.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_may_have_old_rules_does_not_decide_with_them() {
     let mut cluster = Cluster::start_like(3, &settings());
     let (leader, behind) = (cluster.leader(), cluster.follower());
@@ -71,6 +72,7 @@ fn a_member_that_may_have_old_rules_does_not_decide_with_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_denial_does_not_vanish_when_its_module_is_renamed() {
     let mut agent = Agent::start_with(settings());
     let mut people = People::at(&agent);

@@ -208,6 +208,7 @@ impl LeakSearch<'_> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_reply_contains_hidden_data() {
     let rounds = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 100 } else { 5 };
     let agent = Agent::start_with(settings());
@@ -265,6 +266,7 @@ impl LeakSearch<'_> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restconf_reveals_no_hidden_data_in_replies_headers_or_events() {
     let mut settings = settings();
     settings.file += http::TABLE;

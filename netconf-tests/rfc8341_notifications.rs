@@ -43,6 +43,7 @@ fn check(cases: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_rule_for_a_notification_decides_and_otherwise_the_default() {
     check(&[
         ("nothing", "overheated celsius down reason flapped"),
@@ -70,6 +71,7 @@ fn the_first_rule_for_a_notification_decides_and_otherwise_the_default() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_notification_in_a_data_node_needs_the_right_to_read_its_instance() {
     check(&[
         ("deny read /a:ports/a:port[a:name='a']", "overheated celsius flapped"),
@@ -86,6 +88,7 @@ fn a_notification_in_a_data_node_needs_the_right_to_read_its_instance() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_rules_apply_to_an_open_subscription_and_denials_are_counted() {
     let agent = agent();
     let (mut people, mut socket) =

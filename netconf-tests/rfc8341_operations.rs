@@ -10,6 +10,7 @@ const GROUPS: &str = "groups{group{name=admin user-name=admin user-name=andy} \
 
 /// 3.4.4.
 #[test]
+#[ignore = "slow"]
 fn every_operation_is_authorized() {
     check(
         "with exec-default=deny; write-default=permit
@@ -51,6 +52,7 @@ fn kill_session_and_delete_config_need_a_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operations_of_the_cluster_need_an_administrator_and_no_denying_rule() {
     check(
         "with for admin; permit *; groups{group{name=admin user-name=ann}}
@@ -118,6 +120,7 @@ fn rules_grant_history_and_rollback() {
 
 /// A.2 and A.3.
 #[test]
+#[ignore = "slow"]
 fn the_examples_of_rules_for_modules_and_operations_work() {
     check(
         &"with GROUPS; for guest; deny * module-name=ietf-netconf-monitoring; \
@@ -143,6 +146,7 @@ fn the_examples_of_rules_for_modules_and_operations_work() {
 
 /// A.4 and A.5.
 #[test]
+#[ignore = "slow"]
 fn the_examples_of_rules_for_data_and_notifications_work() {
     check(
         &"data interfaces{interface{name=dummy x=1} interface{name=eth0 x=1}}

@@ -25,6 +25,7 @@ fn filters_see_only_readable_data() {
 
 /// 3.4.5, steps 1 to 7.
 #[test]
+#[ignore = "slow"]
 fn the_first_matching_rule_of_the_groups_of_the_user_decides() {
     check(
         "data box{name=n}
@@ -82,6 +83,7 @@ fn the_deny_extensions_cover_all_descendants() {
 
 /// 3.5.2, `node-instance-identifier`.
 #[test]
+#[ignore = "slow"]
 fn paths_can_name_the_user_and_leave_out_keys() {
     check(
         "data box{item{id=ann} item{id=bob} pair{x=1 y=1} pair{x=1 y=2} pair{x=2 y=2} tag=a tag=b}

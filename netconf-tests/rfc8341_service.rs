@@ -37,6 +37,7 @@ fn check_counters(people: &mut People<'_>, operations: u32, writes: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_agent_lets_only_administrators_write() {
     let agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
@@ -55,6 +56,7 @@ fn a_new_agent_lets_only_administrators_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rules_in_the_initial_configuration_replace_the_first_rules() {
     for (rules, writer, reader) in [("nothing", "boss", "ann"), ("permit *", "ann", "boss")] {
         let mut agent = Agent::stopped(settings());
@@ -71,6 +73,7 @@ fn rules_in_the_initial_configuration_replace_the_first_rules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lockout_is_logged_and_lasts_until_a_recovery_session_repairs_it() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).check("boss edit box{name=n} n:nacm@replace{rule-list{name=empty}} => ok");
@@ -85,6 +88,7 @@ fn a_lockout_is_logged_and_lasts_until_a_recovery_session_repairs_it() {
 
 /// The rule would not protect anything.
 #[test]
+#[ignore = "slow"]
 fn a_path_with_a_misspelt_namespace_is_refused() {
     let agent = Agent::start_with(settings());
     let rules = crate::support::access::nacm("deny * /absent:box");
@@ -92,8 +96,9 @@ fn a_path_with_a_misspelt_namespace_is_refused() {
 }
 
 #[test]
+#[ignore = "slow, needs accounts"]
 fn the_rules_are_the_same_for_every_transport() {
-    let Some(agent) = agent_with_name_service(settings()) else { return };
+    let agent = agent_with_name_service(settings());
     let mut relay = needs::command("python3");
     relay.args(["-c", RELAY, ACCOUNT]).arg(agent.socket());
     let socket = Wire::command(&mut relay).expect("python");
@@ -112,6 +117,7 @@ fn the_rules_are_the_same_for_every_transport() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revoked_right_is_gone_for_the_next_write_on_every_member() {
     let cluster = Cluster::start_like(3, &settings());
     let mut members = Vec::from_iter(cluster.nodes.iter().map(|node| People::at(&node.agent)));
@@ -137,6 +143,7 @@ fn a_revoked_right_is_gone_for_the_next_write_on_every_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commits_and_denials_are_counted_and_logged_without_values() {
     let mut agent = Agent::start_with(settings());
     let mut people = People::at(&agent);
@@ -174,6 +181,7 @@ fn commits_and_denials_are_counted_and_logged_without_values() {
 
 /// The origin is killed while its clients write, so that some of their changes are on their way.
 #[test]
+#[ignore = "slow"]
 fn the_leader_logs_the_changes_of_an_origin_that_fails() {
     let mut cluster = Cluster::start_like(3, &settings());
     let (leader, origin) = (cluster.leader(), cluster.follower());
@@ -190,6 +198,7 @@ fn the_leader_logs_the_changes_of_an_origin_that_fails() {
 /// The request arrives at the paused leader. Without the third member, it is committed only when its
 /// origin runs again.
 #[test]
+#[ignore = "slow"]
 fn the_leader_logs_a_change_whose_origin_has_restarted() {
     let mut cluster = Cluster::start_like(3, &settings());
     let (leader, origin) = (cluster.leader(), cluster.follower());
@@ -219,6 +228,7 @@ fn check_audit(cluster: &Cluster, node: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_recovery_sessions_open_after_new_models_have_set_rules_aside() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("deny read /a:box comment=text", "box{name=n}");

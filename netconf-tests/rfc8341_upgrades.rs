@@ -15,6 +15,7 @@ fn status(agent: &Agent) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_from_before_access_control_get_the_first_rules_once() {
     let mut agent = Agent::stopped(settings()).with_arguments(&["--module", "example-config"]);
     copy_data("level-7", &agent);
@@ -57,6 +58,7 @@ fn data_from_before_access_control_get_the_first_rules_once() {
 
 /// Without its path, the rule would permit everything.
 #[test]
+#[ignore = "slow"]
 fn a_permit_rule_that_no_longer_fits_is_removed_and_locks_nobody_out() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("permit * /a:box/b:added", "box{name=a}");
@@ -71,6 +73,7 @@ fn a_permit_rule_that_no_longer_fits_is_removed_and_locks_nobody_out() {
 
 /// The data that the rule has hidden may have another path now.
 #[test]
+#[ignore = "slow"]
 fn only_recovery_sessions_are_served_after_rules_were_set_aside() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("deny * /a:box/b:added", "box{name=a}");
@@ -94,6 +97,7 @@ fn only_recovery_sessions_are_served_after_rules_were_set_aside() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_rules_stay_if_a_converter_leaves_them_out() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("deny read /a:box", "box{name=a}");
@@ -109,6 +113,7 @@ fn the_rules_stay_if_a_converter_leaves_them_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_number_of_rules_is_limited() {
     let lists: String =
         (0..100_000).map(|n| format!("<rule-list><name>{n}</name></rule-list>")).collect();
@@ -120,6 +125,7 @@ fn the_number_of_rules_is_limited() {
 
 /// Each commit writes a line, and a pipe holds some hundreds of them.
 #[test]
+#[ignore = "slow"]
 fn commits_continue_while_nobody_reads_the_log() {
     let directory = tempfile::tempdir().expect("a directory");
     let pipe = directory.path().join("log");

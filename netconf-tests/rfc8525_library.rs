@@ -59,6 +59,7 @@ fn the_module_set_lists_the_implemented_modules() {
 /// Section 3: the features of ietf-netconf match the capabilities of the hello, because libnetconf2
 /// compares them.
 #[test]
+#[ignore = "slow"]
 fn features_of_ietf_netconf_agree_with_hello() {
     for (file, features) in [
         (
@@ -115,6 +116,7 @@ fn datastores_name_their_schema() {
 /// Section 2: the content-id is the same in the hello and after a restart. It changes with the
 /// modules.
 #[test]
+#[ignore = "slow"]
 fn the_content_id_depends_on_the_modules() {
     let id_of = |session: &mut Session| -> String {
         let library = read(session, "yang-library");

@@ -70,6 +70,7 @@ fn edit_data_changes_everything_or_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_datastore_that_does_not_support_an_operation_is_an_invalid_value() {
     check(
         "root get-data startup => invalid-value /nc:rpc/nmda:get-data/nmda:datastore
@@ -216,6 +217,7 @@ fn passwords_are_hashed_and_the_audit_names_the_operation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_through_one_member_is_in_the_datastores_of_the_others() {
     let cluster = Cluster::start(3);
     let edit = operation("edit-data running config=HERE").replace("HERE", &routes(0..2000));

@@ -3,6 +3,7 @@
 use crate::support::restconf::{Shop, check};
 
 #[test]
+#[ignore = "slow"]
 fn each_datastore_is_a_resource() {
     check(
         r#"
@@ -29,6 +30,7 @@ fn each_datastore_is_a_resource() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operational_has_defaults_in_use_and_origins() {
     let mut shop = Shop::start("");
     let _till = shop.open_till();

@@ -71,6 +71,7 @@ fn a_replay_tells_its_real_start_and_its_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_ends_silently_at_its_stop_time() {
     let agent = agent();
     let mut own = Subscriber::at(&agent);
@@ -207,6 +208,7 @@ fn has_no_room(own: &mut Subscriber) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_has_at_most_a_thousand_subscriptions() {
     let agent = agent();
     let (mut own, id) = filled(Subscriber::at(&agent));

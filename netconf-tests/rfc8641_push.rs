@@ -83,6 +83,7 @@ fn excluded_changes_and_the_first_update_can_be_left_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn periodic_updates_repeat_the_data_of_each_datastore() {
     let agent = agent();
     for datastore in ["running", "intended", "operational", "candidate"] {
@@ -99,6 +100,7 @@ fn periodic_updates_repeat_the_data_of_each_datastore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn updates_wait_for_a_multiple_of_the_period_from_the_anchor() {
     let agent = agent();
     let mut own = Subscriber::at(&agent);
@@ -124,6 +126,7 @@ fn updates_wait_for_a_multiple_of_the_period_from_the_anchor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn equal_subscriptions_share_a_question_and_a_failure_makes_the_update_incomplete() {
     let agent = agent();
     let mut provider = provider(&agent);
@@ -150,6 +153,7 @@ fn equal_subscriptions_share_a_question_and_a_failure_makes_the_update_incomplet
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dampening_period_delays_the_next_patch() {
     let agent = agent();
     let mut own = Subscriber::at(&agent);
@@ -247,6 +251,7 @@ fn a_provider_that_attaches_ends_a_subscription_to_the_changes_of_its_state() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provider_that_hangs_does_not_stop_the_samples_of_other_data() {
     let agent = agent();
     edit(&agent, "site{zone=a}");
@@ -324,6 +329,7 @@ fn users_with_equal_subscriptions_part_when_their_groups_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicated_state_reaches_the_subscribers_of_another_member() {
     let cluster = Cluster::start_like(2, &settings());
     let mut own = Subscriber::at(&cluster.nodes[1].agent);
@@ -428,6 +434,7 @@ fn on_change_leaves_out_providers_and_the_capabilities_say_so() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stalled_subscribers_get_long_updates_whole_and_as_of_their_time() {
     let agent = agent();
     let kind = "é".repeat(300);

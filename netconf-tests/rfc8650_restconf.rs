@@ -113,6 +113,7 @@ fn a_subscription_in_json_is_received_modified_resynced_and_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subtree_filter_in_json_selects_periodic_updates() {
     let (agent, client) = start();
     edit(&agent, "rack{label=a port{name=a kind=x} port{name=b}} site{zone=a}");
@@ -185,6 +186,7 @@ fn a_stream_is_replayed_and_ends_when_it_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_has_one_user_and_one_get_and_ends_with_it() {
     let (agent, client) = start();
     agent.session().edit("running", &nacm("permit read,exec")).ok();
@@ -239,6 +241,7 @@ fn errors_have_the_status_and_the_hint_of_the_rfc() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_update_is_one_event() {
     let (agent, client) = start();
     let set_kinds = |kind: &str| {

@@ -43,6 +43,7 @@ fn names_and_operations_need_no_namespace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_containers_apply_in_order() {
     check(
         "",
@@ -115,8 +116,9 @@ fn the_own_prefix_of_a_module_needs_no_declaration() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn netconf_console_sets_leafs_and_saves_what_is_durable() {
-    let Some(program) = crate::interop::program("netconf-console2") else { return };
+    let program = crate::interop::program("netconf-console2");
     let agent = Agent::start_with(access::settings());
     let mut command = std::process::Command::new(program);
     command.args(["--port", &agent.ssh_port().to_string(), "-p", PASSWORD]);

@@ -240,7 +240,7 @@ fn a_long_reason_does_not_make_a_committed_change_look_failed() {
     assert!(reason.len() <= 1024 && reason.ends_with("..."), "{reason}");
 
     // The client refuses long metadata only with some probability.
-    let Some(mut client) = gnmi::Client::at(&agent) else { return };
+    let mut client = gnmi::Client::at(&agent);
     for number in 0..20 {
         client.check(&format!("set update /tunnels/tunnel[name=g]/note {number}"));
     }

@@ -4,8 +4,9 @@ use crate::interop::{output_text, program, without_keys};
 use crate::support::agent::root;
 
 #[test]
+#[ignore = "slow"]
 fn racing_requests_are_serializable() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let output = without_keys(&python)
         .arg("-B")
         .arg(root().join("netconf-tests/serializability/races.py"))

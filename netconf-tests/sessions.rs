@@ -4,8 +4,9 @@ use crate::interop::{output_text, program, without_keys};
 use crate::support::agent::root;
 
 #[test]
+#[ignore = "slow"]
 fn sequences_of_operations_agree_with_the_model() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let output = without_keys(&python)
         .arg("-B")
         .arg(root().join("netconf-tests/sessions/sequences.py"))

@@ -134,6 +134,7 @@ fn file_of(settings: &[(&str, String)]) -> String {
 /// A flag has priority over a variable, and a variable over the file. A list replaces the whole
 /// list of a source with lower priority.
 #[test]
+#[ignore = "slow"]
 fn flags_have_priority_over_variables_and_variables_over_the_file() {
     for (priority, highest) in SOURCES.iter().enumerate() {
         let mut agent = without_flags("");

@@ -44,6 +44,7 @@ fn is_refused(session: &mut Session, operation: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_small_configuration_needs_at_most_8_mib() {
     let agent = Agent::start();
     let empty = disk_usage(&agent.path("data"));
@@ -60,6 +61,7 @@ fn a_small_configuration_needs_at_most_8_mib() {
 
 /// Like squashfs, procfs cannot sync a directory.
 #[test]
+#[ignore = "slow"]
 fn the_file_system_around_the_data_directory_need_not_sync() {
     let directory = tempfile::tempdir().unwrap();
     let runner = ["env", "-C", directory.path().to_str().unwrap()].map(str::to_owned).to_vec();
@@ -71,6 +73,7 @@ fn the_file_system_around_the_data_directory_need_not_sync() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_reserve_cannot_be_compressed_even_if_it_had_zeros() {
     let mut agent = Agent::start();
     let reserve = agent.path("data/reserve");
@@ -86,6 +89,7 @@ fn the_reserve_cannot_be_compressed_even_if_it_had_zeros() {
 
 /// On flash, a full disk also refuses to overwrite. strace fails the first write to one file.
 #[test]
+#[ignore = "slow"]
 fn a_start_survives_if_there_is_no_space_to_overwrite() {
     let mut agent = Agent::start();
     agent.session().ok(&set("stored"));
@@ -127,8 +131,9 @@ fn files(disk: &SmallDisk, prefix: &str) -> BTreeSet<String> {
 
 /// While the agent writes a snapshot, there are two. This must not fill the disk.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn snapshots_of_4_mib_fit_on_a_disk_of_16() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let data = disk.data().display().to_string();
     let arguments = vec!["--data-dir".to_owned(), data];
     let agent = Agent::start_with(Settings { arguments, ..Settings::default() });
@@ -166,9 +171,10 @@ fn delete(numbers: std::ops::Range<u32>) -> String {
 /// Deletions are accepted, whether the agent or another program has filled the disk. Afterwards
 /// there is free space.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn deletions_free_space_on_a_full_disk() {
     for is_filled_by_others in [false, true] {
-        let Some(disk) = SmallDisk::mount() else { return };
+        let disk = SmallDisk::mount();
         let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
         let mut agent = Agent::start_with(Settings { arguments, ..Settings::default() });
         let mut session = agent.session();
@@ -214,8 +220,9 @@ fn deletions_free_space_on_a_full_disk() {
 
 /// The change and its snapshot would not fit on the disk together.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_change_that_the_disk_cannot_hold_is_refused() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
     let agent = Agent::start_with(Settings { arguments, ..Settings::default() });
     let mut session = agent.session();
@@ -233,8 +240,9 @@ fn a_change_that_the_disk_cannot_hold_is_refused() {
 
 /// The reserve is used for a snapshot, which frees the space of the log.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_snapshot_frees_the_log_on_a_full_disk() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let data = disk.data().display().to_string();
     let arguments = vec!["--data-dir".to_owned(), data];
     let agent = Agent::start_with(Settings { arguments, ..Settings::default() });
@@ -253,8 +261,9 @@ fn a_snapshot_frees_the_log_on_a_full_disk() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn an_agent_runs_on_16_mib_and_survives_a_full_disk() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let data = disk.data().display().to_string();
     let arguments = vec!["--data-dir".to_owned(), data];
     let mut agent = Agent::start_with(Settings { arguments, ..Settings::default() });
@@ -294,8 +303,9 @@ fn an_agent_runs_on_16_mib_and_survives_a_full_disk() {
 /// A member whose disk is full falls behind the others, also after a crash. It catches up when
 /// there is free space.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_member_without_space_falls_behind_and_catches_up() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
     let mut cluster = Cluster::start_in(&[first, second, disk.data()]);
@@ -349,8 +359,9 @@ fn a_member_without_space_falls_behind_and_catches_up() {
 /// Clients of this member get correct answers: refused changes have no effect, and reads never
 /// return old data.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn clients_of_a_member_that_falls_behind_are_refused() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
     let cluster = Cluster::start_in(&[first, second, disk.data()]);
@@ -374,9 +385,9 @@ fn clients_of_a_member_that_falls_behind_are_refused() {
 
 /// The leader has space, but a majority does not. Changes are refused, and no member ends.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn changes_are_refused_if_a_majority_has_no_space() {
-    let disks = [SmallDisk::mount(), SmallDisk::mount()];
-    let [Some(second), Some(third)] = &disks else { return };
+    let (second, third) = (SmallDisk::mount(), SmallDisk::mount());
     let directory = tempfile::tempdir().expect("a directory");
     let places = [directory.path().join("data"), second.data(), third.data()];
     let cluster = Cluster::start_in(&places);
@@ -406,8 +417,9 @@ fn changes_are_refused_if_a_majority_has_no_space() {
 /// The disk of the leader has space for many earlier revisions, and the one of the new node does
 /// not.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_node_with_a_small_disk_joins_after_many_large_changes() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut cluster = Cluster::start(1);
     let mut session = cluster.session(0);
     for number in 0..30 {
@@ -425,8 +437,9 @@ fn a_node_with_a_small_disk_joins_after_many_large_changes() {
 
 /// The recording ends before it has taken the space that the agent needs.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_recording_does_not_fill_the_disk() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let file = disk.data().with_file_name("recording");
     let (data, recording) = (disk.data().display().to_string(), file.display().to_string());
     let mut agent = Agent::stopped(Settings::default()).with_arguments(&[
@@ -465,7 +478,7 @@ mod long {
     #[test]
     #[ignore = "takes long: `tools/check --long` runs it"]
     fn a_member_with_a_small_disk_keeps_space_for_its_own_snapshot() {
-        let Some(disk) = SmallDisk::mount() else { return };
+        let disk = SmallDisk::mount();
         let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
         let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
         let cluster = Cluster::start_in(&[first, second, disk.data()]);

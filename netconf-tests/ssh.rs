@@ -111,6 +111,7 @@ fn run(command: &mut Command) -> Output {
 /// Keys of all common types (RFC 4252, 7), the subsystem `netconf` (RFC 6242, 3), and both
 /// framings.
 #[test]
+#[ignore = "slow"]
 fn a_user_logs_in_with_a_key() {
     let keys = Keys::new();
     let agent = agent(&keys, "");
@@ -142,6 +143,7 @@ fn unknown_users_and_keys_are_refused() {
 
 /// Password authentication with both methods (RFC 4252, 8, and RFC 4256).
 #[test]
+#[ignore = "slow"]
 fn a_user_logs_in_with_a_password() {
     let keys = Keys::new();
     let agent = agent(&keys, "");
@@ -177,6 +179,7 @@ fn a_user_logs_in_with_a_password() {
 /// A source with wrong passwords has to wait, on all its connections. Keys and other sources are
 /// not delayed. The right password does not reset the delay.
 #[test]
+#[ignore = "slow"]
 fn a_source_with_wrong_passwords_is_delayed() {
     const GUESSES: u32 = 6;
     // The first two failures cause no delay. The third one causes a quarter of a second, and each
@@ -220,6 +223,7 @@ fn a_source_with_wrong_passwords_is_delayed() {
 
 /// These guesses would get their turns within minutes.
 #[test]
+#[ignore = "slow"]
 fn guesses_that_wait_for_their_turn_do_not_delay_the_end() {
     let mut agent = agent(&Keys::new(), "");
     let clients: Vec<_> =
@@ -301,6 +305,7 @@ fn each_channel_of_a_connection_is_a_session() {
 
 /// The first start creates the host key. Only its owner can read it. Later starts use the same key.
 #[test]
+#[ignore = "slow"]
 fn the_host_key_does_not_change() {
     let keys = Keys::new();
     let mut agent = agent(&keys, "");
@@ -323,6 +328,7 @@ fn the_host_key_does_not_change() {
 /// RFC 5656 and RFC 8332: the server offers all configured types of host keys, and no others. RSA
 /// keys sign only with SHA-2.
 #[test]
+#[ignore = "slow"]
 fn all_configured_host_keys_are_offered() {
     let keys = Keys::new();
     let directory = tempfile::tempdir().expect("a directory");
@@ -412,6 +418,7 @@ fn sessions_over_ssh_are_listed_with_their_source() {
 
 /// A large reply with multi-byte characters does not fit into the SSH window.
 #[test]
+#[ignore = "slow"]
 fn large_replies_pass_through_ssh() {
     let keys = Keys::new();
     let agent = agent(&keys, "");
@@ -463,6 +470,7 @@ fn lost_and_killed_ssh_sessions_end() {
 /// The server closes connections of clients that do not use SSH, and other clients are not
 /// affected.
 #[test]
+#[ignore = "slow"]
 fn connections_without_ssh_are_closed() {
     with_short_timer(1, |timer| {
         use std::io::{Read, Write};

@@ -29,6 +29,7 @@ fn refuses(started: Result<Agent, NotStarted>, names: &[&str]) {
 
 /// `--initial-config` provides the content for an empty datastore.
 #[test]
+#[ignore = "slow"]
 fn initial_configuration_fills_an_empty_datastore() {
     for document in [
         format!("<config xmlns=\"urn:ietf:params:xml:ns:netconf:base:1.0\">{NAMED}</config>"),
@@ -51,6 +52,7 @@ fn initial_configuration_fills_an_empty_datastore() {
 /// The agent does not start with an invalid `--initial-config`. It reports the reason, and stores
 /// nothing.
 #[test]
+#[ignore = "slow"]
 fn an_invalid_initial_configuration_is_refused() {
     for (document, reason) in [
         (
@@ -113,6 +115,7 @@ fn bad_model(model: &str, reason: &str) {
 /// Some modules are valid only with certain features. The error names features that make the module
 /// valid.
 #[test]
+#[ignore = "slow"]
 fn the_error_names_features_that_a_module_needs() {
     for (condition, features) in
         [("two or three", &["wants:two"][..]), ("one and three", &["wants:one", "wants:three"])]
@@ -241,6 +244,7 @@ fn an_address_in_use_is_reported() {
 
 /// Only one agent can use a data directory.
 #[test]
+#[ignore = "slow"]
 fn a_data_directory_in_use_is_refused() {
     let agent = Agent::start();
     let data = agent.path("data").to_string_lossy().into_owned();
@@ -255,6 +259,7 @@ fn a_data_directory_in_use_is_refused() {
 /// The agent refuses a host key if it is missing, invalid, readable by others, encrypted, too
 /// short, or if there are two of the same type.
 #[test]
+#[ignore = "slow"]
 fn an_invalid_host_key_is_reported() {
     let agent = Agent::stopped(Settings::default());
     let key = |name: &str, arguments: &[&str]| {
@@ -294,6 +299,7 @@ fn an_invalid_host_key_is_reported() {
 
 /// If a log is damaged in the middle, the agent does not truncate it, and refuses to start.
 #[test]
+#[ignore = "slow"]
 fn a_damaged_log_is_refused() {
     let mut agent = Agent::start();
     let mut session = agent.session();
@@ -335,6 +341,7 @@ fn files_below(directory: &std::path::Path) -> Vec<std::path::PathBuf> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_data_are_private_whatever_the_umask_is() {
     let runner = ["sh", "-c", "umask 0; exec \"$@\"", "sh"].map(str::to_owned).to_vec();
     let mut agent = Agent::start_with(Settings { runner, ssh: Ssh::On, ..Settings::default() });
@@ -350,6 +357,7 @@ fn the_data_are_private_whatever_the_umask_is() {
 /// After SIGTERM, the agent answers pending requests, closes all sessions, and exits with status 0.
 /// No data are lost.
 #[test]
+#[ignore = "slow"]
 fn sigterm_ends_the_agent_normally() {
     let mut agent = Agent::start();
     let mut session = agent.session();
@@ -375,6 +383,7 @@ fn sigterm_does_not_wait_for_idle_clients() {
 
 /// With `--log-format json`, each log line is a JSON object, including the last error.
 #[test]
+#[ignore = "slow"]
 fn each_line_of_a_json_log_is_an_object() {
     let mut agent = Agent::start_with(arguments(&["--log-format", "json"]));
     let pid = agent.pid();

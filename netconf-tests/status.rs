@@ -66,6 +66,7 @@ fn troubled_cluster() -> (Cluster, Device, Shown) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_commands_and_their_json_show_the_same_roles_and_alarms() {
     let (cluster, _device, expected) = troubled_cluster();
     let agent = &cluster.nodes[0].agent;

@@ -42,6 +42,7 @@ pub(crate) fn collect(agent: &Agent, flags: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_archive_has_all_members_and_no_secrets() {
     let cluster = Cluster::start_like(3, &settings());
     let agent = &cluster.nodes[1].agent;
@@ -82,6 +83,7 @@ fn the_archive_has_all_members_and_no_secrets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_needs_no_leader_and_names_the_members_that_do_not_answer() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[1].agent.kill();

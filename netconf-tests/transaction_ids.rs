@@ -56,6 +56,7 @@ fn a_read_leaves_out_what_the_client_has() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ids_are_equal_on_all_members_and_guard_edits_through_each() {
     let mut cluster = Cluster::start_like(3, &settings());
     let first = edit(&mut cluster.session(0), "box{name=a}");

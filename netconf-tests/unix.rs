@@ -21,9 +21,10 @@ fn connect(agent: &Agent) -> Wire {
 pub(crate) const ACCOUNT: &str = "54321";
 
 /// Starts an agent whose name service knows `ACCOUNT` as `remote`, in the groups `staff` and
-/// `no admin`. The result is `None` if such tests are omitted.
-pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
-    needs::ACCOUNTS.is_met().then_some(())?;
+/// `no admin`.
+pub(crate) fn agent_with_name_service(mut settings: Settings) -> Agent {
+    needs::ACCOUNTS.require();
+
     settings.file += "[unix]\nmode = \"0666\"\n";
     let agent = Agent::stopped(settings);
     let open = |name| std::fs::set_permissions(agent.path(name), PermissionsExt::from_mode(0o755));
@@ -39,7 +40,7 @@ pub(crate) fn agent_with_name_service(mut settings: Settings) -> Option<Agent> {
     let path = agent.path("").display().to_string();
     let mut agent = agent.with_variables(&[("PATH", path)]);
     agent.run();
-    Some(agent)
+    agent
 }
 
 /// Runs `quorate netconf` as `ACCOUNT`, as the OpenSSH server runs a subsystem.
@@ -53,8 +54,9 @@ pub(crate) fn connect_as_account(agent: &Agent) -> Wire {
 }
 
 #[test]
+#[ignore = "needs accounts"]
 fn the_name_service_identifies_all_accounts_except_those_for_recovery() {
-    let Some(agent) = agent_with_name_service(Settings::default()) else { return };
+    let agent = agent_with_name_service(Settings::default());
     let has_user = |name: &str| {
         let reply = Session::open(connect_as_account(&agent), Speaks::Base11).request("<get/>");
         reply.raw.contains(&format!("<username>{name}</username>"))
@@ -69,10 +71,11 @@ fn the_name_service_identifies_all_accounts_except_those_for_recovery() {
 }
 
 #[test]
+#[ignore = "slow, needs accounts and mounts"]
 fn a_session_ends_when_its_account_loses_the_group_admin() {
-    if !needs::ACCOUNTS.is_met() || !needs::MOUNTS.is_met() {
-        return;
-    }
+    needs::ACCOUNTS.require();
+    needs::MOUNTS.require();
+
     let mut agent = Agent::stopped(Settings {
         file: "[unix]\nmode = '0666'\n".to_owned(),
         ..Settings::default()
@@ -132,6 +135,7 @@ fn an_environment_variable_can_select_the_socket() {
 
 /// The mode of the socket determines who can be a user.
 #[test]
+#[ignore = "slow"]
 fn the_socket_has_the_configured_mode() {
     for (file, mode) in [("", 0o660), ("[unix]\nmode = \"0600\"\n", 0o600)] {
         let agent = Agent::start_with(Settings { file: file.to_owned(), ..Settings::default() });
@@ -143,6 +147,7 @@ fn the_socket_has_the_configured_mode() {
 
 /// An agent replaces the socket of a killed agent, but not the socket of a running one.
 #[test]
+#[ignore = "slow"]
 fn a_stale_socket_is_replaced() {
     let mut agent = Agent::start();
     agent.kill();
@@ -170,6 +175,7 @@ fn a_clean_end_removes_the_socket() {
 
 /// `quorate netconf` forwards everything between a script and the agent.
 #[test]
+#[ignore = "slow"]
 fn quorate_netconf_connects_a_script_to_the_agent() {
     let agent = Agent::start();
     for speaks in [Speaks::Base10, Speaks::Base11] {

@@ -75,6 +75,7 @@ fn verify(agent: &Agent, directory: &Path, more: &[&str], status: i32) -> String
 
 /// Describes an undamaged directory as text and as JSON.
 #[test]
+#[ignore = "slow"]
 fn an_undamaged_directory_is_described() {
     let agent = stopped();
     let data = agent.path("data");
@@ -109,6 +110,7 @@ fn an_undamaged_directory_is_described() {
 
 /// If the directory cannot be checked, the exit status is neither success nor damage.
 #[test]
+#[ignore = "slow"]
 fn a_failed_check_has_its_own_exit_status() {
     let mut agent = Agent::start();
     let data = agent.path("data");
@@ -135,6 +137,7 @@ type Damage = (&'static str, fn(&Path), i32, &'static [&'static str]);
 /// Each kind of damage is found and named. A write that was incomplete when the agent ended is no
 /// damage.
 #[test]
+#[ignore = "slow"]
 fn damage_is_found_and_named() {
     let agent = stopped();
     let data = agent.path("data");
@@ -192,6 +195,7 @@ fn damage_is_found_and_named() {
 
 /// Somebody may delete files because they look like those of a log output.
 #[test]
+#[ignore = "slow"]
 fn an_agent_does_not_start_if_a_part_of_its_data_is_missing() {
     let named = "<top xmlns=\"urn:quorate:test\"><name>kept</name></top>";
     let mut agent = Agent::start();
@@ -214,6 +218,7 @@ fn an_agent_does_not_start_if_a_part_of_its_data_is_missing() {
 
 /// The file with the last changes is gone, but not the earlier ones. The agent was killed.
 #[test]
+#[ignore = "slow"]
 fn an_agent_does_not_start_without_the_end_of_its_log() {
     let mut agent = stopped();
     agent.run();
@@ -231,6 +236,7 @@ fn an_agent_does_not_start_without_the_end_of_its_log() {
 
 /// In this way, the configuration gets into a node with other settings, or into another program.
 #[test]
+#[ignore = "slow"]
 fn a_new_node_can_start_with_the_saved_configuration() {
     let named = "<top xmlns=\"urn:quorate:test\"><name>acknowledged</name></top>";
     let mut agent = Agent::start();
@@ -272,6 +278,7 @@ fn remove_all(data: &Path, prefix: &str) {
 /// Data that do not fit the modules are not reported as damage, because the next start serves the
 /// rest. The output contains the path of each part that does not fit.
 #[test]
+#[ignore = "slow"]
 fn data_that_do_not_fit_other_models_are_named_with_their_paths() {
     let model = |leafs: &str| {
         format!(

@@ -31,6 +31,7 @@ fn pages_have_the_natural_order_and_short_inner_lists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_or_a_revision_is_shown_before_it_is_committed() {
     check(
         r#"

@@ -21,6 +21,7 @@ fn check(target: &str, after: &[&str]) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pushes_share_what_they_do_not_change() {
     assert!(check("running", &[]));
     assert!(check("candidate", &["<commit/>"]));
@@ -28,6 +29,7 @@ fn pushes_share_what_they_do_not_change() {
 
 /// The leafs of an entry are stored together, so each of these short changes holds 4 MiB.
 #[test]
+#[ignore = "slow"]
 fn the_history_is_limited_by_the_memory_that_it_holds() {
     let agent = Agent::start();
     let mut session = agent.session();

@@ -4,10 +4,6 @@
     allow(dead_code, reason = "the lower modules have parts for RESTCONF")
 )]
 
-#[cfg(test)]
-#[macro_use]
-extern crate quorate_test_attribute;
-
 pub(crate) mod application;
 pub mod cli;
 pub(crate) mod credentials;

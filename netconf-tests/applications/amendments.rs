@@ -7,6 +7,7 @@ use crate::support::socket::{Socket, await_listed};
 use serde_json::json;
 
 #[test]
+#[ignore = "slow"]
 fn amendments_are_part_of_the_transaction() {
     let cluster = Cluster::start(3);
     let agent = &cluster.nodes[cluster.follower()].agent;
@@ -40,6 +41,7 @@ fn amendments_are_part_of_the_transaction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refusal_has_its_own_tag() {
     let cluster = Cluster::start(3);
     let mut socket = follower(
@@ -59,6 +61,7 @@ fn a_refusal_has_its_own_tag() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_amendment_can_make_a_change_valid() {
     let cluster = Cluster::start_like(
         3,

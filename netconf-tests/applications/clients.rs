@@ -111,17 +111,20 @@ fn check_features(language: Language) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_python_library_votes_applies_provides_and_calls() {
     check_features(Language::Python);
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_c_library_votes_applies_provides_and_calls() {
     check_features(Language::C);
 }
 
 /// The programs in Rust are processes that run this test again, so that they need no build.
 #[test]
+#[ignore = "slow"]
 fn the_rust_library_votes_applies_provides_and_calls() {
     match std::env::var(RUST_PROGRAM).as_deref() {
         Ok("probe") => probe::application().run().unwrap(),
@@ -135,6 +138,7 @@ fn the_rust_library_votes_applies_provides_and_calls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_libraries_follow_whole_changes_and_take_xml() {
     for language in Language::ALL {
         let mut agent = super::device::agent();
@@ -177,6 +181,7 @@ fn the_libraries_follow_whole_changes_and_take_xml() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_libraries_own_an_entry_amend_check_logins_and_listen() {
     for language in Language::ALL {
         let agent = logins::agent();
@@ -201,6 +206,7 @@ fn the_libraries_own_an_entry_amend_check_logins_and_listen() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_that_the_agent_refuses_ends_with_the_reason() {
     let agent = Agent::start();
     for command in [Language::Python.probe(), Language::C.probe(), Language::C.example()] {
@@ -221,6 +227,7 @@ fn check_damaged_input(sessions: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_c_library_survives_damaged_input() {
     check_damaged_input(1000);
 }

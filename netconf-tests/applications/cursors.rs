@@ -280,7 +280,7 @@ fn an_entry_that_only_a_hung_provider_knows_is_not_reported_as_missing() {
         "{wider:?}"
     );
 
-    let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+    let mut gnmi = gnmi::Client::at(&agent);
     gnmi.check(
         "get /ribs/rib[name=main] => UNAVAILABLE ~
          subscribe once /ribs/rib[name=main] => UNAVAILABLE ~

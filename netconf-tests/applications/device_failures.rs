@@ -59,6 +59,7 @@ pub(super) fn check(agent: &Agent, fault: Fault) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_process_leaves_no_partial_state_and_delays_no_other_provider() {
     let agent = agent();
     FAULTS.into_iter().for_each(|fault| check(&agent, fault));

@@ -77,6 +77,7 @@ fn leave_alone(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_member_has_its_own_state_and_executes_its_own_operations() {
     let cluster = cluster("");
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -101,6 +102,7 @@ fn each_member_has_its_own_state_and_executes_its_own_operations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_leader_serves_only_state_that_needs_no_configuration() {
     let mut cluster = cluster("read-wait-ms = 50");
     leave_alone(&mut cluster);
@@ -120,6 +122,7 @@ fn a_member_without_a_leader_serves_only_state_that_needs_no_configuration() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_minority_reads_it_serves_all_state_and_operations() {
     let mut cluster = cluster("read-wait-ms = 50\nminority-reads = 'allow'");
     leave_alone(&mut cluster);

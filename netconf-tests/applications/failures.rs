@@ -173,6 +173,7 @@ fn check(members: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_required_application_fails_on_one_node() {
     check(1);
 }

@@ -122,6 +122,7 @@ fn apply(copy: &mut BTreeMap<String, Value>, request: &Value) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_entries_of_all_revisions_add_up_to_the_whole_content() {
     let (agent, mut random) = (agent_with_actions(), RandomNumbers::new(16));
     let paths = [PORT.to_owned(), format!("{PORT}/queue")].map(|path| json!({ "path": path }));
@@ -158,6 +159,7 @@ fn the_entries_of_all_revisions_add_up_to_the_whole_content() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_change_comes_in_parts_and_waits_for_its_reader_alone() {
     let agent = Agent::start();
     let (mut socket, mut session) = (follower(&agent, json!({})), agent.session());
@@ -184,6 +186,7 @@ fn a_long_change_comes_in_parts_and_waits_for_its_reader_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_that_falls_too_far_behind_gets_the_whole_content_again() {
     let agent = Agent::start();
     let (mut socket, mut session) = (follower(&agent, json!({})), agent.session());
@@ -298,6 +301,7 @@ fn no_ok_waits_for_an_application_that_was_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_places_of_entries_and_of_items_give_the_order_of_running() {
     let path = |x: usize| format!("{BOX}/step[x='{x}']");
     for form in ["entries", "items"] {

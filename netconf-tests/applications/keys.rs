@@ -15,6 +15,7 @@ fn paths(request: &Value, form: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_gets_only_its_entry_and_delays_no_other() {
     for (form, changed) in [("entries", "[name='a']"), ("items", "[name='a']/speed")] {
         let agent = agent();

@@ -27,6 +27,7 @@ fn miss_deletion(agent: &mut Agent, params: &Value, restarts: bool) -> (Socket, 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missed_deletion_is_named_until_an_operator_ends_the_alarm() {
     for restarts in [false, true] {
         let mut agent = Agent::start_with(plant::settings());
@@ -45,6 +46,7 @@ fn a_missed_deletion_is_named_until_an_operator_ends_the_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_gets_its_missed_deletions_if_it_asks_for_them() {
     for restarts in [false, true] {
         let mut agent = Agent::start_with(plant::settings());
@@ -56,6 +58,7 @@ fn a_program_gets_its_missed_deletions_if_it_asks_for_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_sweeps_or_remembers_has_no_leftovers() {
     for params in [
         json!({ "leftovers": "sweep" }),
@@ -69,6 +72,7 @@ fn a_program_that_sweeps_or_remembers_has_no_leftovers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repair_does_not_prove_a_deletion_that_has_failed() {
     let agent = Agent::start_with(plant::settings());
     let mut session = agent.session();
@@ -88,6 +92,7 @@ fn a_repair_does_not_prove_a_deletion_that_has_failed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crashed_validator_has_an_alarm_across_a_restart_until_it_is_forgotten() {
     let mut agent = Agent::start_with(plant::settings());
     let mut socket = Socket::attach(
@@ -115,6 +120,7 @@ fn a_crashed_validator_has_an_alarm_across_a_restart_until_it_is_forgotten() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missed_deletion_inside_an_entry_is_named() {
     for leftovers in ["report", "send"] {
         let subscriptions = json!([{ "path": "/plant:plant", "form": "entries" }]);
@@ -130,6 +136,7 @@ fn a_missed_deletion_inside_an_entry_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_entry_that_a_new_process_could_not_apply_is_named_when_it_is_deleted() {
     let agent = Agent::start_with(plant::settings());
     set(&mut agent.session(), "lan lan/a1 lan/a2");

@@ -23,6 +23,7 @@ fn start(directory: &Path, application: Application) -> anyhow::Result<RunningAg
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_linked_application_does_what_another_one_does() {
     let (directory, application, (sender, events)) =
         (tempfile::tempdir().unwrap(), Application::new("box"), std::sync::mpsc::channel());

@@ -25,6 +25,7 @@ fn notify(socket: &mut Socket) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stream_has_only_its_notifications() {
     for (notifications, expected) in [
         ("box", &["ports", "ports", "opened"][..]),
@@ -55,6 +56,7 @@ fn a_stream_has_only_its_notifications() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_stream_stops_the_start() {
     for (name, notifications, reason) in [
         ("NETCONF", "box", "already a stream"),
@@ -67,6 +69,7 @@ fn a_wrong_stream_stops_the_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_gets_each_event_once_and_in_order() {
     let (agent, end) = (
         Agent::start_with(with_stream("doors", "/box:opened")),
@@ -90,6 +93,7 @@ fn an_application_gets_each_event_once_and_in_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_hears_of_a_new_leader_and_of_its_loss() {
     let mut cluster = Cluster::start(3);
     let (leader, own) = (cluster.leader(), cluster.follower());

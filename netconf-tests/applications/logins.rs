@@ -36,6 +36,7 @@ fn answered<T: Send>(
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_groups_of_the_application_decide_about_the_rights() {
     let agent = agent();
     let mut users = Socket::attach(&agent, "users", json!({ "logins": true }));
@@ -88,6 +89,7 @@ fn the_application_is_asked_once_about_a_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_or_silent_application_keeps_out_only_its_own_users() {
     let agent = agent();
     assert!(session(&agent, "olga", "secret").is_none());
@@ -119,7 +121,7 @@ mod long {
         let offer = json!({ "logins": true, "deadline-ms": 60_000 });
         let mut users = Socket::attach(&agent, "users", offer);
         let web = http::Client::at(&agent);
-        let Some(mut gnmi) = gnmi::Client::at(&agent) else { return };
+        let mut gnmi = gnmi::Client::at(&agent);
         let get = |user: &str, version: &str| {
             assert_eq!(web.user(user).with(&[version]).get("/restconf").status, 200);
         };

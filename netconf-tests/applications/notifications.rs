@@ -40,9 +40,7 @@ fn a_notification_is_sent_with_its_defaults_and_stored_before_its_result() {
 
 #[test]
 fn an_invalid_or_forged_notification_is_refused_and_not_sent() {
-    let mut settings = settings();
-    settings.file += "[applications]\ngroup = 'daemon'\n";
-    let agent = if needs::ACCOUNTS.is_met() { Agent::start_with(settings) } else { agent() };
+    let agent = agent();
     let mut socket = Socket::attach(&agent, "sender", json!({}));
     let start = json!({ "username": "root", "session-id": 1 });
     for (params, tag) in [
@@ -68,16 +66,26 @@ fn an_invalid_or_forged_notification_is_refused_and_not_sent() {
     let wrong =
         socket.request("notify", json!({ "event": { "down": { "wanted": "x" } }, "path": PORT_A }));
     assert_eq!(wrong.unwrap_err()["data"]["path"], format!("{PORT_A}/down/wanted"));
-    if needs::ACCOUNTS.is_met() {
-        let mut stranger = Relay::of_account(&agent, "nobody");
-        stranger.socket.try_attach("stranger", json!({})).unwrap();
-        let error = stranger.socket.request("notify", json!({ "event": { "box:opened": {} } }));
-        assert_eq!(error.unwrap_err()["data"]["tag"], "access-denied");
-    }
     assert_eq!(
         agent.session().replay(&format!("<filter><overheated/><opened/><ports/></filter>{ALL}")),
         []
     );
+}
+
+#[test]
+#[ignore = "needs accounts"]
+fn an_account_that_may_not_take_part_sends_no_notification() {
+    needs::ACCOUNTS.require();
+
+    let mut settings = settings();
+    settings.file += "[applications]\ngroup = 'daemon'\n";
+    let agent = Agent::start_with(settings);
+    let mut stranger = Relay::of_account(&agent, "nobody");
+    stranger.socket.try_attach("stranger", json!({})).unwrap();
+
+    let error = stranger.socket.request("notify", json!({ "event": { "box:opened": {} } }));
+    assert_eq!(error.unwrap_err()["data"]["tag"], "access-denied");
+    assert_eq!(agent.session().replay(&format!("<filter><opened/></filter>{ALL}")), []);
 }
 
 #[test]
@@ -108,6 +116,7 @@ fn a_notification_that_could_refer_to_anything_asks_providers_only_if_it_must() 
 
 /// The events have 40 MB. The reader takes one byte for each thousand of them.
 #[test]
+#[ignore = "slow"]
 fn a_slow_reader_delays_nobody_takes_no_memory_and_misses_nothing() {
     let agent = agent();
     let mut slow = SlowReader::subscribe(&agent, "<filter><opened/></filter>");

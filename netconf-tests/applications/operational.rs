@@ -180,6 +180,7 @@ fn a_long_entry_at_the_top_has_one_origin_and_a_reported_case_replaces_the_confi
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_value_costs_only_its_entry_and_the_provider_is_told() {
     let counters = |name: &str, value: Value| json!({ "keys": { "name": name }, "value": value });
     for (path, filter, data, expected, told) in [

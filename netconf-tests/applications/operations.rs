@@ -85,6 +85,7 @@ fn an_action_needs_the_when_condition_of_its_uses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_input_never_reaches_the_application() {
     let agent = agent();
     let (mut session, mut socket) = (agent.session(), handler(&agent));
@@ -224,6 +225,7 @@ fn operations_need_the_right_to_execute_and_actions_the_right_to_read_their_inst
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_user_cannot_keep_a_handler_from_the_others() {
     let agent = agent();
     let mut socket = handler(&agent);

@@ -109,6 +109,7 @@ fn the_agent_stops_reading_while_too_many_requests_have_no_response() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn connections_and_listed_applications_are_limited() {
     let agent = Agent::start();
     let follow = json!({ "subscriptions": [{ "path": ROUTE }] });
@@ -141,6 +142,7 @@ fn damage(value: &mut Value, random: &mut RandomNumbers) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_messages_affect_only_their_own_connection() {
     let long = crate::support::is_long_run();
     let (agent, mut random) = (Agent::start(), RandomNumbers::new(16));

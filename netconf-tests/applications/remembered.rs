@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use std::fs;
 
 #[test]
+#[ignore = "slow"]
 fn the_failure_and_the_missed_deletion_that_an_earlier_release_has_stored_are_kept() {
     let mut agent = Agent::stopped(plant::settings());
     copy_data("applications-0.1.7", &agent);
@@ -43,6 +44,7 @@ fn has_unknown_leftovers(agent: &Agent) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_restore_an_alarm_names_the_subscription_once() {
     let mut agent = Agent::start_with(plant::settings());
     set(&mut agent.session(), "lan lan/a1");
@@ -63,6 +65,7 @@ fn after_a_restore_an_alarm_names_the_subscription_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_replaces_a_lost_volume_names_the_subscription_but_no_other_join_does() {
     let mut cluster = Cluster::start_like(3, &plant::settings());
     set(&mut cluster.session(0), "lan lan/a1");
@@ -81,6 +84,7 @@ fn a_node_that_replaces_a_lost_volume_names_the_subscription_but_no_other_join_d
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_member_that_has_lost_its_data_before_a_restore_names_the_subscription() {
     let mut cluster = Cluster::start_like(2, &plant::settings());
     set(&mut cluster.session(0), "lan lan/a1");
@@ -95,6 +99,7 @@ fn each_member_that_has_lost_its_data_before_a_restore_names_the_subscription() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_takeover_the_members_get_their_missed_deletions_and_raise_nothing() {
     let mut cluster = Cluster::start_like(2, &plant::settings());
     set(&mut cluster.session(0), "lan lan/a1 lan/a2");
@@ -119,6 +124,7 @@ fn after_a_takeover_the_members_get_their_missed_deletions_and_raise_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_number_in_another_cluster_is_not_taken_for_the_same_history() {
     let mut cluster = Cluster::start_like(2, &plant::settings());
     set(&mut cluster.session(0), "lan lan/a1");
@@ -134,6 +140,7 @@ fn the_same_number_in_another_cluster_is_not_taken_for_the_same_history() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commits_that_concern_no_application_are_stored_before_the_history_loses_them() {
     let mut agent = Agent::start_with(plant::settings());
     let mut session = agent.session();
@@ -170,6 +177,7 @@ fn commits_that_concern_no_application_are_stored_before_the_history_loses_them(
 }
 
 #[test]
+#[ignore = "slow"]
 fn absent_applications_do_not_use_up_the_memory() {
     let mut settings = plant::settings();
     settings.file = format!("memory-mib = 64\n{}", settings.file);

@@ -116,6 +116,7 @@ fn failed_items_come_again_after_a_success_a_repetition_or_a_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_of_the_agent_forgets_no_failure() {
     let mut agent = Agent::start_with(plant::settings());
     let (mut socket, _) = ports(&agent, json!({ "wait": true }));
@@ -138,6 +139,7 @@ fn a_restart_of_the_agent_forgets_no_failure() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_that_applies_for_longer_than_its_deadline_keeps_its_vote() {
     let agent = Agent::start_with(plant::settings());
     let (mut socket, _) =
@@ -159,6 +161,7 @@ fn an_application_that_applies_for_longer_than_its_deadline_keeps_its_vote() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_commit_without_an_answer_raises_an_alarm_and_blocks_no_change_for_good() {
     let agent = Agent::start_with(plant::settings());
     let (mut socket, _) =

@@ -51,6 +51,7 @@ fn age(cluster: &Cluster, node: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_push_on_a_joining_node_waits_for_the_data_of_the_cluster() {
     let mut cluster = Cluster::start_like(1, &settings());
     let new = cluster.add_like(&settings());
@@ -63,6 +64,7 @@ fn a_push_on_a_joining_node_waits_for_the_data_of_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicated_state_outlives_its_member_and_restarts_of_the_others() {
     let mut cluster = three_voters();
     let mut device = attach(&cluster.nodes[2].agent);
@@ -101,6 +103,7 @@ fn adopt(socket: &mut Socket, member: &str) -> Result<Value, Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_adopts_the_state_of_a_dead_member() {
     let mut cluster = three_voters();
     let mut first = attach(&cluster.nodes[2].agent);
@@ -139,6 +142,7 @@ fn an_application_adopts_the_state_of_a_dead_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_newest_value_counts_and_the_access_rules_apply() {
     let cluster = three_voters();
     let mut devices = [1, 2].map(|node| attach(&cluster.nodes[node].agent));
@@ -158,6 +162,7 @@ fn the_newest_value_counts_and_the_access_rules_apply() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_majority_the_outcome_of_a_push_is_unknown_and_nothing_else_waits() {
     let mut cluster = three_voters();
     let mut device = attach(&cluster.nodes[2].agent);
@@ -173,6 +178,7 @@ fn without_a_majority_the_outcome_of_a_push_is_unknown_and_nothing_else_waits() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn wrong_paths_and_too_much_state_are_refused() {
     let agent = Agent::start_with(settings());
     for (offers, reason) in [

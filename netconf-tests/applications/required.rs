@@ -54,6 +54,7 @@ fn check(path: &str, [start, harmless, change]: [&str; 3], expected: &Value) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_when_on_other_data_does_not_switch_a_default_behind_its_back() {
     let start = element("port", "<id>1</id><mtu>9000</mtu>");
     let [harmless, change] = ["plain", "jumbo"].map(|mode| element("mode", mode));
@@ -135,6 +136,7 @@ fn attach_all(cluster: &Cluster, deadline_ms: u64) -> [Socket; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_does_not_pass_a_member_whose_connection_is_reset() {
     let links = [(); 3].map(|()| Link::default());
     let cluster = Cluster::start_behind(&links, REQUIRED);
@@ -154,8 +156,9 @@ fn a_change_does_not_pass_a_member_whose_connection_is_reset() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_member_with_a_full_disk_follows_a_policy_that_it_could_not_store() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let others = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let [first, second] = others.each_ref().map(|directory| directory.path().join("data"));
     let cluster = Cluster::start_in_with(&[first, second, disk.data()], REQUIRED);

@@ -53,6 +53,7 @@ fn await_named(session: &mut Session, words: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_reply_and_the_state_of_each_member_name_the_failure_of_another() {
     let cluster = Cluster::start_like(3, &plant::settings());
     let items = json!({ "wait": true, "subscriptions": [{ "path": PORT, "form": "items" }], "leftovers": "sweep" });
@@ -88,6 +89,7 @@ fn the_reply_and_the_state_of_each_member_name_the_failure_of_another() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_change_repairs_the_device_of_another_member() {
     let cluster = Cluster::start_like(3, &plant::settings());
     let driver =
@@ -103,6 +105,7 @@ fn a_repeated_change_repairs_the_device_of_another_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_restarts_alone_keeps_the_last_change_and_its_hook_can_read_it() {
     let mut cluster = Cluster::start_like(3, &plant::settings());
     let (mut socket, _) = ports(&cluster.nodes[1].agent, json!({}));
@@ -127,6 +130,7 @@ fn a_member_that_restarts_alone_keeps_the_last_change_and_its_hook_can_read_it()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_whose_required_application_is_stuck_hands_over_to_a_voter_that_has_applied() {
     let required = "[[applications.required]]\nname = 'ports'\npaths = ['/plant:plant/port']\n";
     let settings =
@@ -151,6 +155,7 @@ fn a_leader_whose_required_application_is_stuck_hands_over_to_a_voter_that_has_a
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_of_another_member_that_has_missed_a_deadline_is_named_at_once() {
     let cluster = Cluster::start_like(3, &plant::settings());
     let (mut socket, _) =
@@ -176,8 +181,9 @@ fn an_application_of_another_member_that_has_missed_a_deadline_is_named_at_once(
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_member_with_a_full_disk_is_named_with_that_reason_until_it_has_caught_up() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut cluster = Cluster::start_like(2, &plant::settings());
     let node = cluster.add_like(&plant::settings());
     cluster.nodes[node].agent.add_arguments(&["--data-dir", disk.data().to_str().unwrap()]);

@@ -71,6 +71,7 @@ fn an_application_has_a_session_whose_locks_end_with_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_socket_is_closed_to_others_unless_it_has_a_group() {
     let mode = |agent: &Agent| {
         let socket = std::fs::metadata(agent.path("applications.sock")).unwrap();
@@ -91,10 +92,10 @@ fn the_socket_is_closed_to_others_unless_it_has_a_group() {
 }
 
 #[test]
+#[ignore = "slow, needs accounts"]
 fn only_listed_accounts_take_part_and_all_others_are_under_access_control() {
-    if !needs::ACCOUNTS.is_met() {
-        return;
-    }
+    needs::ACCOUNTS.require();
+
     let agent = agent_with(&format!(
         "[applications]\ngroup = 'daemon'\naccounts = ['bin']\n{REQUIRED}user = 'root'"
     ));

@@ -177,6 +177,7 @@ fn an_agent_that_dies_after_prepare_tells_afterwards_what_was_decided() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_applications_of_all_members_vote_and_survive_the_leader() {
     let mut cluster = Cluster::start_with(3, REQUIRED);
     let mut sockets: Vec<Socket> =
@@ -208,6 +209,7 @@ fn the_applications_of_all_members_vote_and_survive_the_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_is_paused_blocks_nobody_and_its_application_misses_nothing() {
     let cluster = Cluster::start_with(3, REQUIRED);
     let mut sockets: Vec<Socket> =
@@ -280,6 +282,7 @@ fn check_failing_processes(agent: &Agent, mut session: Session) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_process_that_is_killed_paused_or_deaf_refuses_one_change() {
     let agent = Agent::start();
     check_failing_processes(&agent, agent.session());
@@ -298,6 +301,7 @@ fn a_process_that_is_killed_paused_or_deaf_refuses_one_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_holds_on_a_follower_of_three_members() {
     let cluster = Cluster::start(3);
     let session = cluster.session(cluster.leader());

@@ -51,6 +51,7 @@ fn with_device() -> (Cluster, Socket) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_member_reports_the_missing_application_of_a_follower() {
     let mut cluster = Cluster::start(3);
     for (node, required) in [(1, ""), (2, REQUIRED)] {
@@ -85,6 +86,7 @@ fn every_member_reports_the_missing_application_of_a_follower() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_starting_member_is_unready_and_blocks_nobody_while_another_one_validates() {
     let mut cluster = Cluster::start_with(3, REQUIRED);
     cluster.nodes[2].agent.settings().file +=
@@ -122,6 +124,7 @@ fn a_starting_member_is_unready_and_blocks_nobody_while_another_one_validates() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn nobody_stands_in_for_node_local_data_or_with_the_policy_fully_synchronous() {
     let paths = ["/bench-routes:routes", "/quorate-test:top"];
     let cluster = Cluster::start_with(
@@ -149,6 +152,7 @@ fn nobody_stands_in_for_node_local_data_or_with_the_policy_fully_synchronous() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_witness_requires_no_application() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[2].agent.settings().file = format!("{REQUIRED}[cluster]\nleads = false\n");
@@ -159,6 +163,7 @@ fn a_witness_requires_no_application() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_says_for_whom_a_commit_waits() {
     let cluster = Cluster::start_like(3, &Settings::default());
     let mut application = voter(&cluster.nodes[2].agent, 60_000);
@@ -175,6 +180,7 @@ fn status_says_for_whom_a_commit_waits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_names_a_member_that_hangs_during_a_commit() {
     let (cluster, mut id) = (Cluster::start(3), 0);
     cluster.nodes[0].cluster_command(&["policy", "fully-synchronous"]);
@@ -194,6 +200,7 @@ fn status_names_a_member_that_hangs_during_a_commit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_attribute_member_reads_the_state_of_that_member() {
     let (cluster, mut device) = with_device();
     let mut session = cluster.session(1);
@@ -241,6 +248,7 @@ fn the_attribute_member_reads_the_state_of_that_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn that_member_executes_an_operation_under_the_access_rules() {
     let (cluster, mut device) = with_device();
     let mut people = People::at(&cluster.nodes[1].agent);
@@ -259,6 +267,7 @@ fn that_member_executes_an_operation_under_the_access_rules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operation_on_a_member_that_dies_has_an_unknown_outcome() {
     let (mut cluster, mut device) = with_device();
     let mut session = cluster.session(1);

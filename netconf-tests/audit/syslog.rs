@@ -4,7 +4,7 @@ use super::{await_line, count, metric, start, vault};
 use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::eventually;
-use crate::support::needs::Need;
+use crate::support::needs;
 use crate::support::tls::Certificates;
 use crate::support::wire::PATIENCE;
 use rustix::net::sockopt;
@@ -45,9 +45,7 @@ struct Rsyslog<'a> {
 impl<'a> Rsyslog<'a> {
     fn start(files: &'a Certificates) -> Self {
         let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("rsyslog");
-        let name = "rsyslog, which `tools/test --all` unpacks";
-        let probe = &format!("test -d {unpacked:?}");
-        Need { name, probe, variable: Some("QUORATE_INTEROP") }.require();
+        needs::client("rsyslog", &format!("test -d {unpacked:?}"));
 
         let libraries = fs::read_dir(unpacked.join("usr/lib")).unwrap();
         let mut modules = libraries.map(|it| it.unwrap().path().join("rsyslog"));
@@ -95,6 +93,7 @@ fn commit(agent: &Agent, door: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
     let files = Certificates::new();
     let extensions = format!("subjectAltName=IP:{HOST}\nextendedKeyUsage=serverAuth");
@@ -143,6 +142,7 @@ fn rsyslog_gets_the_lines_in_every_way_and_after_its_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_receiver_needs_a_listed_certificate_or_one_for_its_name() {
     let files = Certificates::new();
     files.root("listed", "listed");
@@ -169,6 +169,7 @@ fn a_receiver_needs_a_listed_certificate_or_one_for_its_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_receiver_that_hangs_stops_nobody_and_learns_what_it_has_lost() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("socket");
@@ -241,6 +242,7 @@ fn hang_up_in_long_line(listener: &TcpListener) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unacknowledged_lines_of_a_broken_connection_are_sent_again() {
     let (agent, listener) = start_with_small_receiver();
     fill_receiver(&agent);
@@ -252,6 +254,7 @@ fn unacknowledged_lines_of_a_broken_connection_are_sent_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lines_that_a_receiver_has_left_unread_are_sent_again() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     sockopt::set_socket_timeout(&listener, sockopt::Timeout::Recv, Some(PATIENCE)).unwrap();
@@ -274,6 +277,7 @@ fn lines_that_a_receiver_has_left_unread_are_sent_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lines_over_which_two_connections_break_are_counted_as_lost() {
     let (agent, listener) = start_with_small_receiver();
     fill_receiver(&agent);

@@ -2,7 +2,7 @@
 
 use crate::support::agent::{Agent, PASSWORD};
 use crate::support::eventually;
-use crate::support::needs::Need;
+use crate::support::needs;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::net::UdpSocket;
@@ -25,9 +25,7 @@ impl LoginServer {
     /// `PASSWORD`. `high` has the privilege level 15, and `low` has 1.
     pub(super) fn radius(agent: &Agent) -> Self {
         let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("radius");
-        let name = "FreeRADIUS, which `tools/test --all` unpacks";
-        let probe = &format!("test -d {unpacked:?}");
-        Need { name, probe, variable: Some("QUORATE_INTEROP") }.require();
+        needs::client("FreeRADIUS", &format!("test -d {unpacked:?}"));
 
         let libraries = unpacked.join("usr/lib/freeradius");
         let port = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
@@ -89,7 +87,7 @@ impl LoginServer {
     /// Starts `quorate-pam` with these settings.
     pub(super) fn pam(agent: &Agent, settings: &str) -> Self {
         let probe = "LD_PRELOAD=libnss_wrapper.so grep nss_wrapper /proc/self/maps";
-        Need { name: "libnss-wrapper", probe, variable: None }.require();
+        needs::software("libnss-wrapper", probe);
 
         let mut command = pam_command(agent, settings);
         command.env("LD_PRELOAD", "libnss_wrapper.so");

@@ -117,19 +117,19 @@ const LOSSES: [Loss; 11] = [
 ];
 
 impl Site {
-    fn start(address: &'static str) -> Option<Self> {
-        let bridge = Bridge::new(3)?;
+    fn start(address: &'static str) -> Self {
+        let bridge = Bridge::new(3);
         let file = format!("{ATTENDED}[monitor]\nlisten = '[::]:8831'\n");
         let cluster = Cluster::start_at_with((0..3).map(|node| bridge.network.place(node)), &file);
         let mut command = bridge.command(bridge.outside, "python3");
         command.arg(root().join("netconf-tests/cluster/watch_address.py"));
         command
-            .args([address.split('/').next()?, "8831"])
+            .args([address.split('/').next().unwrap(), "8831"])
             .args((0..3).map(|node| bridge.network.of(node)));
         let watcher = Background::start(&mut command, cluster.nodes[0].agent.path("watcher.log"));
         let mut site = Self { attends: Vec::new(), watcher, cluster, bridge, address };
         site.attends = (0..3).map(|node| site.attend(node)).collect();
-        Some(site)
+        site
     }
 
     /// Starts `quorate attend` with only the two capabilities.
@@ -217,8 +217,9 @@ impl Site {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_member_with_the_address_leads_and_the_others_take_it_from_the_cluster() {
-    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+    let mut site = Site::start("10.77.0.100/24");
     let (first, _) = site.holder(None);
     let [second, third] = [1, 2].map(|step| (first + step) % 3);
     let start = |site: &Site, node, more: &[&str]| {
@@ -249,8 +250,9 @@ fn a_member_with_the_address_leads_and_the_others_take_it_from_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_address_follows_the_leader() {
-    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+    let mut site = Site::start("10.77.0.100/24");
     site.change(Loss::Handover);
 
     // A busy machine may delay one election, but without the gate every change takes over 3 s.
@@ -278,8 +280,9 @@ fn the_address_follows_the_leader() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_next_leader_outlasts_a_holder_without_a_gate() {
-    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+    let mut site = Site::start("10.77.0.100/24");
 
     // The rules cannot be installed while a set of another type has their name.
     let rules = "flush ruleset; add table arp quorate; add set arp quorate guarded { type mark; }";
@@ -296,8 +299,9 @@ fn the_next_leader_outlasts_a_holder_without_a_gate() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_kernel_mutes_the_addresses_of_a_paused_process() {
-    let Some(bridge) = Bridge::new(1) else { return };
+    let bridge = Bridge::new(1);
     let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
     let flags = ["--address", "10.77.0.100/24", "--address", "fd77::100/64"];
     let attend = attend(bridge.command(0, program()), &agent, &flags);
@@ -329,8 +333,9 @@ fn the_kernel_mutes_the_addresses_of_a_paused_process() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn an_address_that_cannot_be_set_is_reported() {
-    let Some(bridge) = Bridge::new(1) else { return };
+    let bridge = Bridge::new(1);
     let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
     let start = |address| attend(bridge.command(0, program()), &agent, &["--address", address]);
     start("10.77.0.1/24").await_output("has the address 10.77.0.1 already");
@@ -353,8 +358,9 @@ fn an_address_that_cannot_be_set_is_reported() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_own_address_and_its_routes_outlive_the_virtual_one() {
-    let Some(bridge) = Bridge::new(1) else { return };
+    let bridge = Bridge::new(1);
     let ip = |words: &str| {
         let output = bridge.command(0, "ip").args(words.split(' ')).output().unwrap();
         String::from_utf8(output.stdout).unwrap()
@@ -385,6 +391,7 @@ fn the_own_address_and_its_routes_outlive_the_virtual_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_without_data_gets_no_address() {
     let mut cluster = Cluster { nodes: Vec::new(), file: ATTENDED.to_owned() };
     cluster.add();
@@ -407,6 +414,7 @@ fn a_node_without_data_gets_no_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endless_answer_ends_the_connection() {
     let agent = Agent::stopped(Settings::default());
     let listener = UnixListener::bind(agent.path("attend.sock")).unwrap();
@@ -416,8 +424,9 @@ fn an_endless_answer_ends_the_connection() {
 
 /// The test answers in the name of the agent.
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_agent_chooses_addresses_only_if_none_were_given() {
-    needs::NETWORKS.require();
+    needs::NAMESPACES.require();
 
     // There is no such interface, so nothing is set.
     for (given, named, expected) in [
@@ -443,8 +452,9 @@ fn the_agent_chooses_addresses_only_if_none_were_given() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_flip_to_a_site_without_the_address_needs_force_and_raises_an_alarm() {
-    needs::NETWORKS.require();
+    needs::NAMESPACES.require();
 
     let mut cluster = Cluster::start_with(1, &format!("{ATTENDED}site = 'east'\n"));
     cluster.file = "[cluster]\nsite = 'west'\n".to_owned();
@@ -506,8 +516,9 @@ fn a_flip_to_a_site_without_the_address_needs_force_and_raises_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn other_addresses_raise_an_alarm() {
-    needs::NETWORKS.require();
+    needs::NAMESPACES.require();
 
     let cluster = Cluster::start_with(2, ATTENDED);
     // There is no such interface, so nothing is set.
@@ -528,6 +539,7 @@ fn other_addresses_raise_an_alarm() {
 
 /// The test reports in the name of `quorate attend`, with the address that loopback has anyway.
 #[test]
+#[ignore = "slow"]
 fn the_sessions_on_the_address_end_before_it_may_move() {
     let file = format!(
         "{ATTENDED}[[users]]\nname = 'pass'\npassword-hash = {:?}\n",
@@ -558,6 +570,7 @@ fn the_sessions_on_the_address_end_before_it_may_move() {
 
 /// The gate would drop the last packets of a connection that is closed any later.
 #[test]
+#[ignore = "slow"]
 fn the_sessions_on_the_address_end_before_its_permit_runs_out() {
     let file = format!(
         "{ATTENDED}round-trip-ms = 200\n[[users]]\nname = 'pass'\npassword-hash = {:?}\n",
@@ -584,6 +597,7 @@ fn the_sessions_on_the_address_end_before_its_permit_runs_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endless_report_or_silence_ends_the_connection() {
     let agent = Agent::start_with(Settings { file: ATTENDED.to_owned(), ..Settings::default() });
     let connect = || UnixStream::connect(agent.path("attend.sock")).unwrap();
@@ -592,6 +606,7 @@ fn an_endless_report_or_silence_ends_the_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hooks_learn_each_state_and_a_failing_check_hands_over() {
     let mut cluster = Cluster::start_with(3, ATTENDED);
     // Until one member is attended, they pass the leadership on (VA5). Then that member gets it.
@@ -656,7 +671,7 @@ mod long {
     #[test]
     #[ignore = "takes long: `tools/check --long` runs it"]
     fn sixty_changes_never_give_two_holders() {
-        let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+        let mut site = Site::start("10.77.0.100/24");
         for loss in LOSSES {
             eprintln!("{loss:?}: {:.2?} s", [(); 6].map(|()| site.change(loss)));
         }
@@ -665,7 +680,7 @@ mod long {
     #[test]
     #[ignore = "takes long: `tools/check --long` runs it"]
     fn an_ipv6_address_follows_the_leader() {
-        let Some(mut site) = Site::start("fd77::100/64") else { return };
+        let mut site = Site::start("fd77::100/64");
         for loss in [Loss::Handover, Loss::MachineDies, Loss::BothHang] {
             eprintln!("{loss:?} with IPv6: {:.2} s", site.change(loss));
         }

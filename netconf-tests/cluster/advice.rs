@@ -43,6 +43,7 @@ pub(super) fn follow(node: &Node, page: &str, words: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shell_takes_any_name_in_the_advice_as_text() {
     let mut cluster = Cluster::start(2);
     for name in ["x;$(id)'", "-x"] {
@@ -65,6 +66,7 @@ fn a_shell_takes_any_name_in_the_advice_as_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_advice_helps_to_remove_a_lost_member() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();
@@ -104,6 +106,7 @@ fn the_advice_helps_to_remove_a_lost_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_advice_helps_to_leave_a_policy_that_refuses_every_change() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();
@@ -128,6 +131,7 @@ fn the_advice_helps_to_leave_a_policy_that_refuses_every_change() {
 
 /// `<kill-session>` is an operation of NETCONF, so the test sends it as a client.
 #[test]
+#[ignore = "slow"]
 fn the_advice_helps_against_a_forgotten_lock_and_a_forgotten_confirmed_commit() {
     let cluster = Cluster::start(3);
     let mut other = cluster.session(0);
@@ -167,6 +171,7 @@ fn the_advice_helps_against_a_forgotten_lock_and_a_forgotten_confirmed_commit() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_majority_the_advice_names_the_members_to_start() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[1].agent.kill();
@@ -195,6 +200,7 @@ fn without_a_majority_the_advice_names_the_members_to_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_cluster_at_the_address_of_a_member_is_named_as_the_reason() {
     let mut cluster = Cluster::start(3);
     let other = cluster.follower();
@@ -220,11 +226,9 @@ fn another_cluster_at_the_address_of_a_member_is_named_as_the_reason() {
 
 /// A majority is connected, but it cannot store anything.
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_full_disk_and_a_missing_member_stop_changes_at_once() {
-    let disks: Vec<SmallDisk> = (0..3).map_while(|_| SmallDisk::mount()).collect();
-    if disks.len() < 3 {
-        return;
-    }
+    let disks: Vec<SmallDisk> = (0..3).map(|_| SmallDisk::mount()).collect();
     let data: Vec<_> = disks.iter().map(SmallDisk::data).collect();
     let mut cluster = Cluster::start_in(&data);
     let (leader, full) = (cluster.leader(), cluster.follower());
@@ -238,11 +242,9 @@ fn a_full_disk_and_a_missing_member_stop_changes_at_once() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn every_member_reports_full_disks() {
-    let disks: Vec<SmallDisk> = (0..3).map_while(|_| SmallDisk::mount()).collect();
-    if disks.len() < 3 {
-        return;
-    }
+    let disks: Vec<SmallDisk> = (0..3).map(|_| SmallDisk::mount()).collect();
     let data: Vec<_> = disks.iter().map(SmallDisk::data).collect();
     let cluster = Cluster::start_in(&data);
     let first = cluster.follower();

@@ -19,6 +19,7 @@ fn touch(directory: &Path, file: &str) {
 /// The member is needed for a majority. While its application starts, it votes, shows its state and
 /// reacts to SIGTERM.
 #[test]
+#[ignore = "slow"]
 fn a_member_takes_part_while_its_application_starts() {
     if run_if_asked() {
         return;
@@ -58,6 +59,7 @@ fn a_member_takes_part_while_its_application_starts() {
 /// The application of this member refuses the change. The member starts while the application of
 /// another member is still being asked.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_comes_up_during_a_vote_can_refuse_the_change() {
     if run_if_asked() {
         return;
@@ -110,6 +112,7 @@ fn knows_commit(cluster: &Cluster, node: usize) -> bool {
 /// The applications need the last change that was acknowledged before the power failure to connect
 /// the members.
 #[test]
+#[ignore = "slow"]
 fn members_connected_by_their_applications_recover_from_a_power_failure() {
     if run_if_asked() {
         return;

@@ -262,6 +262,7 @@ fn check_that_the_log_stays_short(attacker: &Attacker, victim: &Victim, node: &N
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_disk_of_a_removed_member_gives_no_access() {
     let mut cluster = Cluster::start(4);
     cluster.session(0).edit("running", &routes([1])).ok();

@@ -31,6 +31,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_known_member_is_enough_to_learn_about_new_members() {
     let mut cluster = Cluster::without_the_third();
     cluster.remove(0);
@@ -43,6 +44,7 @@ fn a_known_member_is_enough_to_learn_about_new_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_known_member_a_node_must_join_again() {
     let mut cluster = Cluster::without_the_third();
     cluster.remove(0);
@@ -77,6 +79,7 @@ fn without_a_known_member_a_node_must_join_again() {
 
 /// A script that restarts one member after the other waits for the exit status 0.
 #[test]
+#[ignore = "slow"]
 fn a_new_leader_does_not_report_a_missing_member_as_connected() {
     let mut cluster = Cluster::start(3);
     let gone = cluster.follower();
@@ -89,6 +92,7 @@ fn a_new_leader_does_not_report_a_missing_member_as_connected() {
 
 /// One member of five cannot prove that it was not removed, but it need not be started.
 #[test]
+#[ignore = "slow"]
 fn status_says_why_a_member_is_not_trusted_yet() {
     let mut cluster = Cluster::start(5);
     cluster.await_same_data();

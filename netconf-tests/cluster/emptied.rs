@@ -30,6 +30,7 @@ fn await_vote(node: &Node) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_member_can_lose_its_disk_without_loss_of_acknowledged_changes() {
     let mut cluster = Cluster::start(3);
     // Until all three members have a vote, the loss of one could stop the cluster.

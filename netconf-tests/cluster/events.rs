@@ -19,6 +19,7 @@ fn change(session: &mut Session, number: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_manager_that_moves_to_another_member_gets_each_change_once_and_in_order() {
     let mut cluster = Cluster::start_like(3, &access::settings());
     let (first, second) = (cluster.leader(), cluster.follower());
@@ -42,6 +43,7 @@ fn a_manager_that_moves_to_another_member_gets_each_change_once_and_in_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_of_node_local_data_is_told_by_its_member_alone() {
     let settings = Settings { modules: Some(vec!["site".to_owned()]), ..Settings::default() };
     let mut cluster = Cluster::start_like(3, &settings);
@@ -74,6 +76,7 @@ fn a_change_of_node_local_data_is_told_by_its_member_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_event_stands_for_the_changes_in_a_snapshot() {
     let mut cluster = Cluster::start_like(2, &access::settings());
     let mut session = cluster.session(0);
@@ -97,6 +100,7 @@ fn one_event_stands_for_the_changes_in_a_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_that_is_killed_through_another_member_names_its_killer() {
     let cluster = Cluster::start_like(3, &access::settings());
     let filter = "<filter><netconf-session-end><killed-by/></netconf-session-end></filter>";
@@ -111,6 +115,7 @@ fn a_session_that_is_killed_through_another_member_names_its_killer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_majority_still_serves_subscriptions() {
     let mut cluster = Cluster::start_like(3, &access::settings());
     change(&mut cluster.session(0), 1);
@@ -119,6 +124,7 @@ fn a_member_without_a_majority_still_serves_subscriptions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_manager_can_resume_with_the_time_of_the_end_of_a_replay() {
     let mut cluster = Cluster::start_like(3, &access::settings());
     change(&mut cluster.session(0), 1);

@@ -44,6 +44,7 @@ fn names(nodes: &[usize]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_joins_while_others_write() {
     let await_further_entries = |cluster: &Cluster| {
         let count = || read_ids(&mut cluster.session(0)).len();
@@ -67,6 +68,7 @@ fn a_node_joins_while_others_write() {
 
 /// Usually they get their votes in one change. The unit tests of the agent check this.
 #[test]
+#[ignore = "slow"]
 fn two_nodes_that_join_at_the_same_time_get_their_votes() {
     let mut cluster = Cluster::start(1);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -93,6 +95,7 @@ fn two_nodes_that_join_at_the_same_time_get_their_votes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_leaves_the_cluster_ends() {
     let mut cluster = Cluster::start(4);
     cluster.session(3).edit("running", &routes([1])).ok();
@@ -122,6 +125,7 @@ fn a_member_that_leaves_the_cluster_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removed_member_ends_and_joins_again_only_with_a_token() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[0].cluster_command(&["remove", "node-2"]);
@@ -150,6 +154,7 @@ fn a_removed_member_ends_and_joins_again_only_with_a_token() {
 
 /// A member that was removed while it was stopped learns this at its next start.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_was_removed_while_stopped_ends_at_its_next_start() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[2].agent.kill();
@@ -161,6 +166,7 @@ fn a_member_that_was_removed_while_stopped_ends_at_its_next_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removal_that_too_few_members_confirm_is_shown_until_enough_do() {
     let mut cluster = Cluster::start(4);
     cluster.nodes[3].agent.kill();
@@ -185,6 +191,7 @@ fn a_removal_that_too_few_members_confirm_is_shown_until_enough_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_token_is_valid_for_one_node_of_one_cluster_and_for_limited_time() {
     let mut cluster = Cluster::start(1);
     let used = cluster.nodes[0].token();
@@ -213,6 +220,7 @@ fn a_token_is_valid_for_one_node_of_one_cluster_and_for_limited_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_supervisor_learns_that_a_node_asks_to_join_and_that_it_has_stopped() {
     let mut cluster = Cluster::start(1);
     let (token, address) = (Cluster::start(1).nodes[0].token(), cluster.nodes[0].address.clone());
@@ -226,6 +234,7 @@ fn the_supervisor_learns_that_a_node_asks_to_join_and_that_it_has_stopped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_the_name_of_a_member_is_refused() {
     let mut cluster = Cluster::start(2);
     let token = cluster.nodes[0].token();
@@ -241,6 +250,7 @@ fn a_node_with_the_name_of_a_member_is_refused() {
 /// A node with its own configuration joins only with --discard-local-data, and saves the
 /// configuration to a file.
 #[test]
+#[ignore = "slow"]
 fn local_data_are_saved_before_they_are_discarded() {
     let mut cluster = Cluster::start(1);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -286,6 +296,7 @@ fn exports(cluster: &Cluster, node: usize) -> Vec<PathBuf> {
 /// The log begins with a cluster of two members. After the restart, the last member must not wait
 /// for the other one.
 #[test]
+#[ignore = "slow"]
 fn the_last_member_of_a_cluster_serves_again_after_a_restart() {
     let mut cluster = Cluster::start(2);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -302,6 +313,7 @@ fn the_last_member_of_a_cluster_serves_again_after_a_restart() {
 
 /// A supervisor repeats the same command.
 #[test]
+#[ignore = "slow"]
 fn a_node_that_is_interrupted_while_it_joins_can_try_again_with_its_token() {
     let mut cluster = Cluster::start(1);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -334,6 +346,7 @@ fn a_node_that_is_interrupted_while_it_joins_can_try_again_with_its_token() {
 
 /// The new node hears of the leader before it has the names of the members.
 #[test]
+#[ignore = "slow"]
 fn a_join_is_not_shown_as_a_commit_and_logs_no_leader_without_a_name() {
     let mut cluster = Cluster::start(1);
     cluster.session(0).edit("running", &routes([1])).ok();

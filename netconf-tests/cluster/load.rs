@@ -217,6 +217,7 @@ fn pause(ms: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_of_the_leader_loses_no_acknowledged_change_and_little_time() {
     // A busy machine can prolong one election. The data are checked in each attempt.
     assert!((0..3).any(|_| crash_the_leader() < UNAVAILABLE_MAX));
@@ -249,6 +250,7 @@ fn crash_the_leader() -> Duration {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_crashes_and_pauses_of_members_lose_no_data() {
     let variable = |name| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let seed = variable("QUORATE_SEED").unwrap_or_else(|| {

@@ -89,6 +89,7 @@ fn file_with(node: &Node, content: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_has_lost_its_disk_gets_its_own_data_back() {
     let mut cluster = site();
     let local = hostname("h1") + &interface("eth0", "<address>10.1.1.1</address>");
@@ -117,6 +118,7 @@ fn a_member_that_has_lost_its_disk_gets_its_own_data_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_must_leave_the_views_of_the_other_members_valid() {
     let mut cluster = site();
     let vrf = element("services", "<vrf>red</vrf>");
@@ -157,6 +159,7 @@ fn a_change_must_leave_the_views_of_the_other_members_valid() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_member_with_an_invalid_view_blocks_only_itself() {
     let mut cluster = site();
     cluster.session(0).edit("running", &route("eth0")).ok();
@@ -193,6 +196,7 @@ fn a_new_member_with_an_invalid_view_blocks_only_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn candidates_conflict_and_rollbacks_restore_only_in_their_own_view() {
     let cluster = site();
     let revision = cluster.nodes[2].status()["revision"].to_string();
@@ -221,6 +225,7 @@ fn candidates_conflict_and_rollbacks_restore_only_in_their_own_view() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_layout_names_the_member_or_the_nearest_path() {
     let mut cluster = site();
     cluster.session(2).edit("running", &hostname("h0")).ok();
@@ -253,6 +258,7 @@ fn a_refused_layout_names_the_member_or_the_nearest_path() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_can_share_a_single_leaf() {
     let cluster = site();
     cluster.nodes[0].cluster_command(&["layout", "local", "/", "--except", "/site:system/domain"]);
@@ -268,6 +274,7 @@ fn a_cluster_can_share_a_single_leaf() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn applications_hear_only_what_concerns_the_view_of_their_member() {
     let cluster = site();
     let params = json!({ "phases": ["validate", "commit"], "subscriptions": [{ "path": "/site:system" }], "deadline-ms": 60_000 });
@@ -296,6 +303,7 @@ fn applications_hear_only_what_concerns_the_view_of_their_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_attributes_are_refused_where_they_would_be_ignored() {
     let cluster = site();
     let mut session = cluster.session(0);
@@ -321,6 +329,7 @@ fn the_attributes_are_refused_where_they_would_be_ignored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renamed_member_keeps_its_data_and_no_rollback_takes_them_away() {
     let mut cluster = site();
     let revision = cluster.nodes[2].status()["revision"].to_string();

@@ -103,6 +103,7 @@ fn upgrade(order: [usize; 3], entries: u32, takes: Duration) -> [Duration; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn standby_witness_and_leader_get_new_models_while_clients_write() {
     upgrade([1, 2, 0], 100, Duration::from_millis(300));
 }
@@ -147,6 +148,7 @@ fn pause_of_a_switch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_names_the_modules_and_each_member_can_go_back() {
     let mut cluster = start(|_, _| {});
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
@@ -165,6 +167,7 @@ fn status_names_the_modules_and_each_member_can_go_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_starts_alone_configures_an_application_for_the_new_models() {
     let mut cluster = start(|_, _| {});
     cluster.await_same_data();
@@ -183,6 +186,7 @@ fn a_member_that_starts_alone_configures_an_application_for_the_new_models() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_confirmed_commit_and_a_lock_delay_the_switch() {
     let mut cluster = start(|_, _| {});
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
@@ -203,6 +207,7 @@ fn a_confirmed_commit_and_a_lock_delay_the_switch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
     let mut cluster = start(|_, _| {});
     (0..2).for_each(|node| reboot(&mut cluster.nodes[node], NEW, Duration::ZERO));
@@ -224,6 +229,7 @@ fn a_member_that_has_missed_the_switch_gets_the_models_from_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_follows_the_switch_without_a_majority_waits_for_one() {
     let mut cluster = start(|_, _| {});
     let late = add(&mut cluster, OLD);
@@ -245,6 +251,7 @@ fn a_member_that_follows_the_switch_without_a_majority_waits_for_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_offered_models_joins_before_the_switch() {
     let mut cluster = start(|_, _| {});
     reboot(&mut cluster.nodes[1], NEW, Duration::ZERO);
@@ -257,6 +264,7 @@ fn a_node_with_offered_models_joins_before_the_switch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_linked_participant_stays_through_the_switch() {
     if application::run_if_asked() {
         return;
@@ -277,6 +285,7 @@ fn a_linked_participant_stays_through_the_switch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_agent_inside_a_program_stays_through_the_switch_with_its_applications() {
     let (directory, seeds) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
     let path = |name: String| directory.path().join(name);

@@ -6,9 +6,8 @@ use std::process::Command;
 
 #[track_caller]
 fn check(case: &str) {
-    if !needs::NETWORKS.is_met() || !needs::MOUNTS.is_met() {
-        return;
-    }
+    needs::NAMESPACES.require();
+    needs::MOUNTS.require();
 
     let output = Command::new("unshare")
         .args(["--net", "--mount", "--uts", "python3", "-B"])
@@ -20,41 +19,49 @@ fn check(case: &str) {
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn seeds_and_members_pass_a_filtered_address() {
     check("filtered_seeds");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn a_join_passes_a_filtered_address() {
     check("filtered_join");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn call_home_and_syslog_pass_a_filtered_address() {
     check("filtered_receivers");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn syslog_over_udp_leaves_an_address_with_a_closed_port() {
     check("closed_syslog_port");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn a_cluster_forms_and_restarts_beside_a_dead_name_server() {
     check("dead_name_server");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn a_seed_with_an_older_disk_rejoins_under_its_entry() {
     check("older_disk");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn a_seed_that_does_not_know_its_entry_finds_it_before_it_rejoins() {
     check("older_disk_without_entry");
 }
 
 #[test]
+#[ignore = "slow, needs mounts and namespaces"]
 fn link_local_addresses_can_name_their_interface() {
     check("zone_names");
 }

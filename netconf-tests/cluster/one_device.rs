@@ -19,6 +19,7 @@ fn check_candidate(session: &mut Session, ids: &[u32]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_edit_through_one_member_is_committed_through_another() {
     let mut cluster = Cluster::start_with(3, SHARED);
     cluster.session(0).edit("candidate", &routes([1])).ok();
@@ -41,6 +42,7 @@ fn an_edit_through_one_member_is_committed_through_another() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_lock_holds_on_all_members_and_its_end_discards_the_changes() {
     let cluster = Cluster::start_with(3, SHARED);
     let (mut owner, mut other) = (cluster.session(1), cluster.session(2));
@@ -62,6 +64,7 @@ fn the_lock_holds_on_all_members_and_its_end_discards_the_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn conflicts_and_confirmed_commits_work_as_on_one_node() {
     let cluster = Cluster::start_with(3, SHARED);
     let [mut first, mut second] = [1, 2].map(|node| cluster.session(node));
@@ -89,6 +92,7 @@ fn conflicts_and_confirmed_commits_work_as_on_one_node() {
 
 /// PROTOCOL Q4. The random sequences of `sessions` have no snapshots and no long edits.
 #[test]
+#[ignore = "slow"]
 fn an_undone_commit_stays_in_the_candidate_only_for_its_author_across_a_failover() {
     for author_commits in [true, false] {
         let mut cluster = Cluster::start_with(3, SHARED);
@@ -137,6 +141,7 @@ fn scan(agent: &Agent) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_share_host_keys_also_after_their_replacement_and_a_restore() {
     let settings = Settings { ssh: Ssh::On, file: SHARED.to_owned(), ..Settings::default() };
     let cluster = Cluster::start_like(2, &settings);
@@ -170,6 +175,7 @@ fn members_share_host_keys_also_after_their_replacement_and_a_restore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_with_the_setting_keeps_its_own_host_keys() {
     let file = "[ssh]\nhost-keys = ['own_key']\n".to_owned();
     let cluster = Cluster::start_like(2, &Settings { ssh: Ssh::On, file, ..Settings::default() });

@@ -206,47 +206,56 @@ fn check(name: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_unit_reads_the_file_that_the_pages_write() {
     let unit = fs::read_to_string(root().join("conf/quorate.service")).unwrap();
     assert!(unit.contains(&format!("\nEnvironmentFile=-{ENVIRONMENT}\n")));
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_a_lost_disk_is_true() {
     check("lost-disk");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_a_lost_member_is_true() {
     check("lost-member");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_a_lost_majority_is_true() {
     check("lost-majority");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_separated_members_is_true() {
     check("separated");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_a_move_is_true() {
     check("move");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_a_new_key_is_true() {
     check("new-key");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_an_upgrade_is_true() {
     check("upgrade");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_about_format_2_is_true() {
     check("migrate");
 }

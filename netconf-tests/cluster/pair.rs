@@ -58,6 +58,7 @@ fn check_fence_runs(chassis: &Chassis, expected: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_that_stops_leaves_no_lock_and_the_only_voter_starts_without_it() {
     let mut chassis = Chassis::start_like(&with_file(LONG_LEASE));
     for is_active in [true, false] {
@@ -82,6 +83,7 @@ fn a_card_that_stops_leaves_no_lock_and_the_only_voter_starts_without_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_cards_get_new_models_in_turn_and_a_spare_with_the_old_ones_joins() {
     let mut chassis = with_old_models();
     chassis.start_both();
@@ -113,6 +115,7 @@ fn both_cards_get_new_models_in_turn_and_a_spare_with_the_old_ones_joins() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_survivor_of_a_crash_keeps_its_clients_and_ends_the_locks_of_its_partner() {
     let mut chassis = Chassis::start_like(&with_file(LONG_LEASE));
     let survivor = chassis.cluster.follower();
@@ -150,6 +153,7 @@ fn the_survivor_of_a_crash_keeps_its_clients_and_ends_the_locks_of_its_partner()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fence_that_hangs_or_fails_lets_nobody_write_until_the_partner_is_back() {
     let mut chassis = Chassis::start();
     let active = chassis.cluster.leader();

@@ -102,6 +102,7 @@ impl Member {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_refusal_aborts_the_change_on_all_members() {
     let mut members = vec![Member::start(0, &[])];
     members[0].cluster_command(&["init", "--name", "lab"]);

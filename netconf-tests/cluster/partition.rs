@@ -16,8 +16,9 @@ fn others(cluster: &Cluster, cut_off: &[usize]) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_majority_continues_and_the_minority_refuses_requests() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let cluster = network.cluster();
     let mut expected = BTreeSet::new();
     for (id, alone) in [cluster.leader(), cluster.follower()].into_iter().enumerate() {
@@ -58,8 +59,9 @@ fn the_majority_continues_and_the_minority_refuses_requests() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn partitions_under_load_lose_no_data() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let mut cluster = network.cluster();
     let ledgers = under_load(&mut cluster, |cluster| {
         let rounds = if is_long_run() { 6 } else { 3 };
@@ -81,8 +83,9 @@ fn partitions_under_load_lose_no_data() {
 
 /// If no two members are connected, there is no leader. When the network works again, there is one.
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn without_any_connection_no_member_accepts_changes() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let cluster = network.cluster();
     let mut sessions: Vec<_> = (0..3).map(|node| cluster.session(node)).collect();
     sessions[0].edit("running", &routes([1])).ok();
@@ -109,8 +112,9 @@ fn without_any_connection_no_member_accepts_changes() {
 /// The third member reaches both sides, so it takes over. Otherwise, clients of the member without
 /// the link would be refused until the link works again.
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_broken_link_to_the_leader_stops_no_member_for_long() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let cluster = network.cluster();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     network.cut(leader, follower);
@@ -130,8 +134,9 @@ fn a_broken_link_to_the_leader_stops_no_member_for_long() {
 
 /// The new node reaches only one of three voters, so it stays a learner.
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn an_unfinished_join_does_not_count_as_a_failed_voter() {
-    let Some(network) = Network::new(4) else { return };
+    let network = Network::new(4);
     let mut cluster = Cluster::start_at((0..3).map(|node| network.place(node)));
     let has_votes = |node: &Node, votes: &[bool]| {
         let status = node.try_status()?;
@@ -156,8 +161,9 @@ fn an_unfinished_join_does_not_count_as_a_failed_voter() {
 
 /// No member reaches more than the leader, so the link stays in the way.
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_member_that_only_the_leader_cannot_reach_is_not_replaced() {
-    let Some(network) = Network::new(4) else { return };
+    let network = Network::new(4);
     let cluster = network.cluster();
     let leader = cluster.leader();
     let [apart, one, other] = others(&cluster, &[leader])[..] else { panic!() };
@@ -189,8 +195,9 @@ fn a_member_that_only_the_leader_cannot_reach_is_not_replaced() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_node_that_the_leader_cannot_reach_completes_its_join() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let mut cluster = Cluster::start_at((0..2).map(|node| network.place(node)));
     let (leader, follower) = (cluster.leader(), cluster.follower());
     network.cut(leader, 2);

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "slow"]
 fn fully_synchronous_needs_all_members() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[0].cluster_command(&["policy", "fully-synchronous"]);
@@ -40,6 +41,7 @@ fn fully_synchronous_needs_all_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_locks_of_a_lost_member_are_released_after_the_session_lease() {
     with_short_timer(1, |timer| {
         let file = format!("[cluster]\nsession-lease-s = {}\n", timer.seconds);

@@ -26,6 +26,7 @@ fn send_read(session: &mut Session, consistency: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_linearizable_read_contains_all_acknowledged_changes() {
     let cluster = Cluster::start(3);
     cluster.nodes[0].cluster_command(&["policy", "majority"]);
@@ -41,6 +42,7 @@ fn a_linearizable_read_contains_all_acknowledged_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_minority_refuses_linearizable_reads() {
     let file = "[cluster]\nreads = \"linearizable\"\nminority-reads = \"allow\"\n";
     let mut cluster = Cluster::start_with(3, file);
@@ -111,8 +113,9 @@ fn write_and_read(
 
 /// Every member has a client, so the followers commit before the leader does.
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn no_read_goes_back_while_links_are_cut_and_leaders_die() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let mut cluster = network.cluster();
     let sockets = Vec::from_iter(cluster.nodes.iter().map(|node| node.agent.socket()));
     let (shown, stop) = (&Shown::default(), &AtomicBool::new(false));

@@ -11,6 +11,7 @@ use std::time::Instant;
 /// On SIGTERM, the leader transfers leadership before its process ends, so the cluster is never
 /// without a leader.
 #[test]
+#[ignore = "slow"]
 fn a_leader_transfers_leadership_before_it_ends() {
     let mut cluster = Cluster::start(3);
     for round in 0..3 {
@@ -34,6 +35,7 @@ fn a_leader_transfers_leadership_before_it_ends() {
 
 /// A leader without other members does not wait for a successor.
 #[test]
+#[ignore = "slow"]
 fn a_leader_without_other_members_ends_at_once() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();
@@ -45,6 +47,7 @@ fn a_leader_without_other_members_ends_at_once() {
 
 /// The leader crashes, and the timeout ends before there is a new one.
 #[test]
+#[ignore = "slow"]
 fn the_next_leader_refuses_a_late_confirmation() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();
@@ -70,6 +73,7 @@ fn the_next_leader_refuses_a_late_confirmation() {
 /// The log gets the new address only when a majority works. The member must have the snapshot before
 /// that, so it is sent to the address that the member states when it connects.
 #[test]
+#[ignore = "slow"]
 fn a_member_with_a_new_address_can_complete_the_majority_with_a_snapshot() {
     let mut cluster = Cluster::start_with(3, "[storage]\nlog-segment-kib = 64\n");
     let leader = cluster.leader();
@@ -98,6 +102,7 @@ fn a_member_with_a_new_address_can_complete_the_majority_with_a_snapshot() {
 
 /// A site moves: each member knows only old addresses of the others.
 #[test]
+#[ignore = "slow"]
 fn members_with_new_addresses_find_each_other_through_their_contacts() {
     let mut cluster = Cluster::start(3);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -122,6 +127,7 @@ fn members_with_new_addresses_find_each_other_through_their_contacts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_ran_alone_keeps_its_data_when_it_founds_a_cluster() {
     let mut agent = Agent::start();
     agent.session().edit("running", &routes([1])).ok();
@@ -136,6 +142,7 @@ fn a_node_that_ran_alone_keeps_its_data_when_it_founds_a_cluster() {
 
 /// Without this setting, it would found a cluster of its own if it lost its data.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_does_not_listen_is_warned_at_its_start() {
     let mut cluster = Cluster::start_single(&[]);
     let agent = &mut cluster.nodes[0].agent;

@@ -50,6 +50,7 @@ fn restore_older_disk(cluster: &mut Cluster) -> usize {
 /// The member has forgotten changes that it had acknowledged. A majority may depend on them, so the
 /// member must not vote with its old identity.
 #[test]
+#[ignore = "slow"]
 fn a_restored_member_leaves_and_joins_again_by_itself() {
     let mut cluster = Cluster::start(3);
     let restored = restore_older_disk(&mut cluster);
@@ -78,6 +79,7 @@ fn a_restored_member_leaves_and_joins_again_by_itself() {
 
 /// The cluster may have accepted the node before the node has stored its new identity.
 #[test]
+#[ignore = "slow"]
 fn a_quarantined_node_joins_although_it_is_interrupted_again_and_again() {
     let mut cluster = Cluster::start(3);
     let restored = restore_older_disk(&mut cluster);
@@ -105,6 +107,7 @@ fn a_quarantined_node_joins_although_it_is_interrupted_again_and_again() {
 /// which was away, it accepts other changes than it did with member 0, perhaps in the same term. The
 /// majority goes on without the changes of member 0, which keeps them until an operator decides.
 #[test]
+#[ignore = "slow"]
 fn a_member_gives_way_to_the_majority_after_another_disk_was_restored() {
     let mut cluster = Cluster::start(3);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -181,6 +184,7 @@ fn start_copy(cluster: &mut Cluster, copied: usize) -> usize {
 
 /// A second machine is started from an image of a member. The running member stays in the cluster.
 #[test]
+#[ignore = "slow"]
 fn a_copy_of_a_running_member_is_refused() {
     let mut cluster = Cluster::start(3);
     let copied = cluster.follower();
@@ -196,6 +200,7 @@ fn a_copy_of_a_running_member_is_refused() {
 /// The member was removed. It tries to join again at an address where nobody answers, as if there
 /// were no leader. It must end, so that a supervisor starts it again, but not too often.
 #[test]
+#[ignore = "slow"]
 fn a_quarantined_node_that_cannot_join_ends_and_can_be_started_again() {
     let mut cluster = Cluster::start(3);
     cluster.session(0).edit("running", &routes([1])).ok();
@@ -226,6 +231,7 @@ fn a_quarantined_node_that_cannot_join_ends_and_can_be_started_again() {
 
 /// Each node wants to join through the others before it can answer them.
 #[test]
+#[ignore = "slow"]
 fn quarantined_nodes_that_start_together_do_not_wait_for_each_other() {
     let mut cluster = Cluster::start(3);
     let token = cluster.nodes[0].token();

@@ -22,6 +22,7 @@ fn with_witness(mut cluster: Cluster) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pair_with_a_witness_loses_nothing_if_any_of_the_three_fails() {
     let mut cluster = with_witness(Cluster::start(3));
     let ledgers = under_load(&mut cluster, |cluster| {
@@ -41,8 +42,9 @@ fn a_pair_with_a_witness_loses_nothing_if_any_of_the_three_fails() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn an_acknowledged_change_survives_if_only_the_witness_has_it() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let mut cluster = with_witness(network.cluster());
     let leader = cluster.leader();
     let other = 1 - leader;
@@ -59,6 +61,7 @@ fn an_acknowledged_change_survives_if_only_the_witness_has_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_learner_serves_clients_and_does_not_count_for_the_majority() {
     let mut cluster = Cluster::start(2);
     assert_eq!(
@@ -81,6 +84,7 @@ fn a_learner_serves_clients_and_does_not_count_for_the_majority() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_learner_notices_that_its_leader_has_lost_the_majority() {
     let mut cluster = Cluster::start(3);
     cluster.await_role(1, "voter");
@@ -102,6 +106,7 @@ fn a_learner_notices_that_its_leader_has_lost_the_majority() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_only_cluster_refuses_changes_on_all_members() {
     let mut cluster = Cluster::start(2);
     let mut session = cluster.session(1);

@@ -85,6 +85,7 @@ fn lose_volume(node: &mut Node) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cluster_forms_whichever_seed_starts_last() {
     for last in [0, 2] {
         let mut cluster = seeds(300);
@@ -102,6 +103,7 @@ fn the_cluster_forms_whichever_seed_starts_last() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_seed_brings_its_configuration() {
     for was_single in [false, true] {
         let mut cluster = seeds(300);
@@ -122,6 +124,7 @@ fn the_first_seed_brings_its_configuration() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_founder_serves_nobody_alone() {
     let mut cluster = seeds(300);
     cluster.nodes[1..]
@@ -136,6 +139,7 @@ fn the_founder_serves_nobody_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_factory_reset_says_that_the_seed_has_joined_again() {
     let cluster = formed(300);
 
@@ -147,6 +151,7 @@ fn a_factory_reset_says_that_the_seed_has_joined_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_seed_comes_back_without_its_volume() {
     let mut cluster = formed(300);
     let ledgers = under_load(&mut cluster, |cluster| {
@@ -161,6 +166,7 @@ fn each_seed_comes_back_without_its_volume() {
 
 /// Too few of the voters that the learner knows are left to confirm its removal.
 #[test]
+#[ignore = "slow"]
 fn a_removed_learner_rejoins_after_the_voters_were_replaced() {
     let mut cluster = formed(2);
     start_learners(&mut cluster, 1);
@@ -183,6 +189,7 @@ fn a_removed_learner_rejoins_after_the_voters_were_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_empty_seeds_wait_for_the_third_and_follow_its_takeover() {
     let mut cluster = formed(300);
     cluster.session(2).edit("running", &routes([1])).ok();
@@ -201,6 +208,7 @@ fn two_empty_seeds_wait_for_the_third_and_follow_its_takeover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_seeds_found_no_cluster_beside_a_learner_and_follow_its_takeover() {
     let mut cluster = formed(300);
     start_learners(&mut cluster, 1);
@@ -221,6 +229,7 @@ fn empty_seeds_found_no_cluster_beside_a_learner_and_follow_its_takeover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_required_application_of_a_learner_counts_from_its_first_attachment() {
     let mut cluster = formed(300);
     cluster.file +=
@@ -239,6 +248,7 @@ fn a_required_application_of_a_learner_counts_from_its_first_attachment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_secret_or_a_used_name_admits_nobody() {
     let mut cluster = formed(300);
     for (secret, name, reason) in [
@@ -255,6 +265,7 @@ fn a_wrong_secret_or_a_used_name_admits_nobody() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_is_replaced_while_most_members_are_dead_learners() {
     let mut cluster = formed(600);
     start_learners(&mut cluster, 4);
@@ -274,6 +285,7 @@ fn a_seed_is_replaced_while_most_members_are_dead_learners() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_with_another_secret_is_an_alarm() {
     let mut cluster = formed(0);
     assert!(cluster.nodes[1].agent.terminate().success());
@@ -283,6 +295,7 @@ fn a_member_with_another_secret_is_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_too_little_memory_waits_and_says_why() {
     let mut cluster = formed(300);
     let long = format!("<description>{}</description></route>", "x".repeat(3 << 20));
@@ -316,6 +329,7 @@ fn scale_to(members: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn learners_come_and_go_without_a_failed_write() {
     scale_to(8);
 }
@@ -369,6 +383,7 @@ mod long {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_token_admits_a_learner_also_after_a_snapshot() {
     let mut cluster = Cluster::start(1);
     let token = cluster.nodes[0].cluster_command(&["token", "--role", "learner"]);
@@ -394,6 +409,7 @@ fn is_ok(address: &str, path: &str) -> Option<bool> {
 
 /// Only addresses and directories differ from the files.
 #[test]
+#[ignore = "slow"]
 fn the_settings_and_probes_for_containers_work() {
     for name in ["compose", "statefulset"] {
         let text = fs::read_to_string(root().join(format!("conf/{name}.yaml"))).unwrap();

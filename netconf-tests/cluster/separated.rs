@@ -38,13 +38,13 @@ fn configure_links(network: &Arc<Network>, cluster: &Cluster) {
     }
 }
 
-fn start() -> Option<(Arc<Network>, Cluster)> {
-    let network = Arc::new(Network::new(3)?);
+fn start() -> (Arc<Network>, Cluster) {
+    let network = Arc::new(Network::new(3));
     let cluster = network.cluster();
     cluster.await_role(2, "voter");
     cluster.session(0).edit("running", &routes([1])).ok();
     configure_links(&network, &cluster);
-    Some((network, cluster))
+    (network, cluster)
 }
 
 /// Waits until all members serve the first route alone.
@@ -57,8 +57,9 @@ fn await_reunion(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_cluster_that_an_unconfirmed_commit_has_separated_heals_itself() {
-    let Some((network, cluster)) = start() else { return };
+    let (network, cluster) = start();
     let (leader, mut session) = (cluster.leader(), cluster.session(cluster.leader()));
     session.edit("candidate", &routes([FATAL])).ok();
     let began = Instant::now();
@@ -87,7 +88,7 @@ mod long {
     #[test]
     #[ignore = "waits for starts without a leader: `tools/check --long` runs it"]
     fn a_fallback_by_hand_outlasts_a_power_cut_and_reunites_the_members() {
-        let Some((network, mut cluster)) = start() else { return };
+        let (network, mut cluster) = start();
         cluster.session(0).edit("running", &routes([FATAL])).ok();
         for node in &cluster.nodes {
             eventually("no leader", || node.status()["leader"].is_null().then_some(()));
@@ -121,7 +122,7 @@ mod long {
     #[test]
     #[ignore = "waits for starts without a leader: `tools/check --long` runs it"]
     fn the_links_come_up_after_a_power_cut_of_all_nodes() {
-        let Some((network, mut cluster)) = start() else { return };
+        let (network, mut cluster) = start();
         for node in 0..3 {
             cluster.nodes[node].agent.kill();
             network.set_links(node, false);

@@ -20,6 +20,7 @@ fn a_node_with_other_datastores_cannot_join() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_with_other_settings_raises_an_alarm() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[1].agent.settings().file =
@@ -34,6 +35,7 @@ fn a_restart_with_other_settings_raises_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_difference_is_an_alarm_or_a_note_by_its_class() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[1].agent.settings().file = "logins.lockout-failures = 3\n".to_owned();

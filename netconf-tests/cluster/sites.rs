@@ -19,6 +19,7 @@ fn await_members(cluster: &Cluster, nodes: &[usize]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_learners_follow_the_one_that_takes_over_and_become_voters_with_one_command() {
     let mut cluster = Cluster::start(6);
     let refused =
@@ -41,6 +42,7 @@ fn the_learners_follow_the_one_that_takes_over_and_become_voters_with_one_comman
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_takeover_that_status_advises_works_beside_two_members_from_old_images() {
     let mut cluster = Cluster::start(3);
     for node in &mut cluster.nodes[1..] {
@@ -73,6 +75,7 @@ fn the_takeover_that_status_advises_works_beside_two_members_from_old_images() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flip_moves_the_votes_to_a_site_that_is_ready() {
     let mut cluster = Cluster::start_with(3, "cluster.site = 'east'\n");
     cluster.file = "cluster.site = 'west'\n".to_owned();

@@ -21,6 +21,7 @@ fn slow_flushes(ms: u32) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_through_all_members_outlast_a_crash_of_all() {
     let settings = Settings { runner: slow_flushes(10), ..Settings::default() };
     let mut cluster = Cluster::start_like(3, &settings);
@@ -80,6 +81,7 @@ fn connect(agent: &Agent, address: u8) -> Client {
 
 /// The ok does not wait for the slow disk.
 #[test]
+#[ignore = "slow"]
 fn a_new_session_at_a_slow_member_sees_what_was_answered_with_ok() {
     let (cluster, mut writer) = with_slow_member(60);
     for number in 0..3 {
@@ -90,6 +92,7 @@ fn a_new_session_at_a_slow_member_sees_what_was_answered_with_ok() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_deleted_user_stays_out_although_the_majority_is_lost_after_the_ok() {
     let (mut cluster, mut writer) = with_slow_member(10);
     edit_user(&mut writer, "create", "cleo");
@@ -102,6 +105,7 @@ fn a_deleted_user_stays_out_although_the_majority_is_lost_after_the_ok() {
 
 /// The lease of the slow member ends, and the ok comes without it.
 #[test]
+#[ignore = "slow"]
 fn a_login_waits_for_a_disk_that_hangs() {
     let (cluster, mut writer) = with_slow_member(400);
     let mut client = connect(&cluster.nodes[SLOW].agent, 3);
@@ -123,7 +127,7 @@ mod long {
 
     impl HangingDisk {
         fn of(agent: &Agent) -> Self {
-            let mut strace = crate::support::needs::command("strace");
+            let mut strace = crate::support::needs::tracer();
             strace.args(["-qfo", "/dev/null", "-e", "inject=fdatasync:delay_exit=600s", "-p"]);
             let disk = Self(strace.arg(agent.pid().to_string()).spawn().expect("strace"));
 

@@ -11,6 +11,7 @@ const READS: usize = 15;
 
 /// Read leases are too short for long delays, so followers ask the leader for a read index instead.
 #[test]
+#[ignore = "slow"]
 fn followers_answer_reads_with_every_delay_to_the_leader() {
     let link = Link::default();
     let cluster = Cluster::start_behind(&[(); 3].map(|()| link.clone()), "");

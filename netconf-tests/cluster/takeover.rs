@@ -40,6 +40,7 @@ fn await_superseded(cluster: &mut Cluster, node: usize) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_survivor_without_a_configuration_warns_that_its_revision_cannot_jump() {
     let mut cluster = Cluster::start(3);
     (1..3).for_each(|node| cluster.nodes[node].agent.kill());
@@ -50,6 +51,7 @@ fn a_survivor_without_a_configuration_warns_that_its_revision_cannot_jump() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_survivor_goes_on_and_the_lost_members_join_again() {
     let mut cluster = Cluster::start(3);
     assert!(cluster.nodes[0].refused_command(&WITHOUT_OTHERS).contains("no takeover is needed"));
@@ -145,7 +147,7 @@ mod long {
     #[test]
     #[ignore = "waits for two takeovers: `tools/check --long` runs it"]
     fn a_majority_that_was_only_cut_off_keeps_its_changes_until_it_is_told_to_join() {
-        let Some(network) = Network::new(4) else { return };
+        let network = Network::new(4);
         let mut cluster = Cluster::start_at((0..3).map(|node| network.place(node)));
         cluster.await_role(2, "voter");
         cluster.session(0).edit("running", &routes([1])).ok();

@@ -84,6 +84,7 @@ fn members_are_upgraded_one_after_the_other_while_clients_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_status_shows_the_version_of_each_connected_member() {
     let mut cluster = Cluster::start(3);
     await_versions(&cluster, [Some(VERSION); 3]);

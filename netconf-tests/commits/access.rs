@@ -41,13 +41,11 @@ struct Clients {
 }
 
 #[test]
+#[ignore = "slow"]
 fn access_ends_in_every_front_end() {
     let cluster = Cluster::start_like(2, &settings(""));
     let agent = &cluster.nodes[1].agent;
-    let mut gnmi: Vec<_> = ["on_change", "poll"]
-        .into_iter()
-        .filter_map(|mode| Some((gnmi::Client::at(agent)?, mode)))
-        .collect();
+    let mut gnmi = ["on_change", "poll"].map(|mode| (gnmi::Client::at(agent), mode));
 
     for removal in CASES {
         eprintln!("{removal:?}");

@@ -64,8 +64,7 @@ impl FrontEnd {
 pub(super) struct Device {
     pub(super) agent: Agent,
     https: http::Client,
-    /// `None` if the tests with Python are omitted.
-    gnmi: Option<Mutex<gnmi::Client>>,
+    gnmi: Mutex<gnmi::Client>,
     /// A revision that has the change.
     revision: String,
 }
@@ -83,11 +82,11 @@ impl Device {
         let https = http::Client::at(&agent);
         let response = https.request("PUT", RESOURCE, &[], VALUE);
         let revision = response.header("quorate-revision").unwrap().to_owned();
-        Self { gnmi: gnmi::Client::at(&agent).map(Mutex::new), agent, https, revision }
+        Self { gnmi: Mutex::new(gnmi::Client::at(&agent)), agent, https, revision }
     }
 
     pub(super) fn front_ends(&self) -> Vec<FrontEnd> {
-        let mut all = vec![
+        vec![
             FrontEnd::NetconfEdit,
             FrontEnd::NetconfCommit,
             FrontEnd::NetconfPrivateCommit,
@@ -103,9 +102,7 @@ impl Device {
             FrontEnd::ApplicationCommit,
             FrontEnd::ClusterLocalEdit,
             FrontEnd::ClusterRollback,
-        ];
-        all.retain(|front_end| *front_end != FrontEnd::Gnmi || self.gnmi.is_some());
-        all
+        ]
     }
 
     /// Returns the log as soon as it has the lines of all earlier requests.
@@ -166,7 +163,7 @@ impl Device {
                 self.restconf("POST", path, &input.to_string())
             }
             FrontEnd::Gnmi => {
-                let mut client = self.gnmi.as_ref().unwrap().lock().unwrap();
+                let mut client = self.gnmi.lock().unwrap();
                 let answer = client.ask("set update /shop:shop/name new");
                 if answer == "ok" { Ok(()) } else { Err(answer) }
             }

@@ -131,6 +131,7 @@ fn restore(agent: &Agent, session: &mut Session, user: &str, way: Way) -> Result
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_administrator_cannot_delete_what_the_exporter_did_not_see() {
     for dialect in ["standard", "netopeer2"] {
         check(dialect, "permit *", "box{name=b}", "boss", None);
@@ -143,12 +144,14 @@ fn one_deny_rule_for_the_administrator_makes_no_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_that_deletes_nothing_is_accepted() {
     let rules = "deny read module-name=ietf-netconf-acm; permit *";
     check("standard", rules, "box{name=b secret@delete}", "boss", Some("box{name=a}"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn users_restore_their_own_backups_and_hidden_data_stay() {
     for dialect in ["standard", "netopeer2"] {
         check(dialect, "permit *", "box{name=b item{id=new}}", "ann", Some(DATA));

@@ -41,6 +41,7 @@ fn accept(application: &mut Socket) -> Message {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_application_gets_the_messages_and_a_new_start_after_each_failure() {
     let agent = agent();
     let refusal = agent.session().edit("running", &subscription()).error();

@@ -20,6 +20,7 @@ fn cluster() -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_member_sends_shared_data_and_its_successor_starts_again() {
     let mut cluster = cluster();
     let (leader, mut collector) = (cluster.leader(), Collector::new());
@@ -42,6 +43,7 @@ fn one_member_sends_shared_data_and_its_successor_starts_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_member_sends_its_own_state_and_node_local_data() {
     let cluster = cluster();
     let (leader, mut collector) = (cluster.leader(), Collector::new());
@@ -85,6 +87,7 @@ fn each_member_sends_its_own_state_and_node_local_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shared_event_comes_once_and_the_event_of_a_member_from_that_member() {
     let cluster = cluster();
     let mut collector = Collector::new();
@@ -112,6 +115,7 @@ fn a_shared_event_comes_once_and_the_event_of_a_member_from_that_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_is_cut_off_says_so_and_resumes_with_a_start() {
     let cluster = Cluster::start_like(2, &settings());
     let (leader, mut collector) = (cluster.leader(), Collector::new());
@@ -127,6 +131,7 @@ fn a_leader_that_is_cut_off_says_so_and_resumes_with_a_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_also_has_state_says_when_it_stops_sending_shared_data() {
     let cluster = Cluster::start_like(2, &settings());
     let (leader, mut collector) = (cluster.leader(), Collector::new());
@@ -141,6 +146,7 @@ fn a_leader_that_also_has_state_says_when_it_stops_sending_shared_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_follower_reports_a_dead_receiver_and_announces_the_gap() {
     let cluster = cluster();
     let follower = &cluster.nodes[(cluster.leader() + 1) % 3].agent;

@@ -11,6 +11,7 @@ use crate::support::socket::Socket;
 use serde_json::{Value, json};
 
 #[test]
+#[ignore = "slow"]
 fn the_publisher_id_differs_between_devices_and_outlives_a_restart() {
     let [one, other] = [agent(), agent()].map(|mut agent| {
         let mut collector = Collector::new();
@@ -30,6 +31,7 @@ fn the_publisher_id_differs_between_devices_and_outlives_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_changes_are_divided_and_a_long_snapshot_raises_an_alarm() {
     let agent = Agent::start_with(settings_for("enveloped"));
     let mut collector = Collector::new();
@@ -58,6 +60,7 @@ fn long_changes_are_divided_and_a_long_snapshot_raises_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_envelope_counts_messages_and_the_start_names_the_modules() {
     let agent = Agent::start_with(settings_for("enveloped"));
     let mut collector = Collector::new();
@@ -84,6 +87,7 @@ fn the_envelope_counts_messages_and_the_start_names_the_modules() {
 
 /// Managers may use the published text of the module, in which `module-version` depends on the feature.
 #[test]
+#[ignore = "slow"]
 fn the_feature_for_module_versions_is_announced_and_the_schema_id_is_that_of_the_release() {
     const RELEASED: &str = "b8b8bfe5f01b77a1a3ce1b53f36b2b6cf655ece22f466fd35c3a3c59b1dbb971";
     let agent = Agent::start_with(Settings {
@@ -99,6 +103,7 @@ fn the_feature_for_module_versions_is_announced_and_the_schema_id_is_that_of_the
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_has_the_events_from_before_a_restart() {
     let mut agent = agent();
     let event = json!({ "event": { "rack:bell": { "note": "early" } } });
@@ -115,8 +120,9 @@ fn a_replay_has_the_events_from_before_a_restart() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn the_start_of_a_replay_names_the_last_event_that_has_aged() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut settings = super::settings();
     settings.arguments.extend(["--data-dir".to_owned(), disk.data().display().to_string()]);
     let agent = Agent::start_with(settings);
@@ -135,6 +141,7 @@ fn the_start_of_a_replay_names_the_last_event_that_has_aged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_copy_of_a_device_has_another_publisher_id() {
     let [mut original, mut copy] = [agent(), agent()];
     let mut collector = Collector::new();

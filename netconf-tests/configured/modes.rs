@@ -27,6 +27,7 @@ fn with_own_models(mode: &str) -> Settings {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_setting_chooses_the_models() {
     for (mode, has_push, has_configured) in
         [("off", false, false), ("dynamic", true, false), ("configured", true, true)]
@@ -44,6 +45,7 @@ fn the_setting_chooses_the_models() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_that_nothing_serves_is_refused_or_raises_an_alarm() {
     let mut agent = Agent::start_with(with_own_models("dynamic"));
     let mut collector = Collector::new();
@@ -72,6 +74,7 @@ fn a_subscription_that_nothing_serves_is_refused_or_raises_an_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_begins_the_subscriptions_of_startup() {
     let file = settings().file + "[datastores]\nstartup = true\n";
     let mut agent = Agent::start_with(Settings { file, ..settings() });
@@ -88,6 +91,7 @@ fn a_restart_begins_the_subscriptions_of_startup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_survives_new_models_and_stops_if_its_filter_does_not_fit() {
     let mut agent = Agent::start_with(settings());
     let mut collector = follow_rack(&agent);

@@ -79,6 +79,7 @@ fn nobody_can_name_another_owner() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_follows_the_rules_and_pauses_while_they_deny_it() {
     let (agent, mut collector) = with_subscription_of_ann();
     set_rules(&agent, MAY_SUBSCRIBE);
@@ -95,6 +96,7 @@ fn a_subscription_follows_the_rules_and_pauses_while_they_deny_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscription_ends_with_the_access_of_its_owner_until_somebody_takes_it_over() {
     let text = "major subscriptions: * (subscription 1: the access of its owner ann has ended)\n*";
     for ends_logins in [true, false] {
@@ -192,6 +194,7 @@ fn an_administrator_hands_a_subscription_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_account_does_not_inherit_the_subscription_of_a_removed_one() {
     let (mut agent, mut collector) = with_subscription_of_ann();
     let text = std::fs::read_to_string(agent.path("quorate.toml")).unwrap();

@@ -101,6 +101,7 @@ fn a_long_message_has_segments_or_suspends_its_receiver() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_receiver_delays_nobody_and_gets_all_data_when_it_returns() {
     let agent = agent();
     let address = free_address();
@@ -118,6 +119,7 @@ fn a_dead_receiver_delays_nobody_and_gets_all_data_when_it_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reset_and_a_restart_begin_the_stream_again() {
     let mut agent = agent();
     let mut collector = follow_rack(&agent);

@@ -68,6 +68,7 @@ fn assert_unchanged(node: &Node) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_log_and_a_snapshot_open_whole() {
     for mut node in ["log", "snapshot"].map(node) {
         let report = verify(&node);
@@ -80,11 +81,13 @@ fn a_log_and_a_snapshot_open_whole() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pending_confirmed_commit_is_rolled_back_as_after_any_restart() {
     check(&mut node("pending"), &[1], 1);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_does_not_go_on_alone_until_it_is_restored() {
     for mut node in ["n1", "n2", "n3"].map(node) {
         assert!(node.agent.try_run().unwrap_err().log.contains("man quorate-migrate"));
@@ -98,6 +101,7 @@ fn a_member_does_not_go_on_alone_until_it_is_restored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_with_other_models_changes_nothing() {
     for mut node in ["log", "snapshot"].map(node) {
         let modules = node.agent.settings().modules.replace(vec!["example-config".to_owned()]);
@@ -111,6 +115,7 @@ fn a_start_with_other_models_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_is_found() {
     for (file, offset) in [("identity", 30), ("log-0000000000000001", 600)] {
         let mut node = node("log");
@@ -124,27 +129,24 @@ fn damage_is_found() {
     }
 }
 
-mod long {
-    use super::{check, node, verify};
-
-    /// A sync follows each write and each change of a name.
-    #[test]
-    fn a_migration_survives_a_kill_at_each_sync() {
-        for call in ["fsync", "fdatasync"] {
-            for count in 1.. {
-                let mut node = node("snapshot");
-                let strace =
-                    format!("strace -D -o /dev/null -e inject={call}:signal=KILL:when={count}");
-                node.agent.settings().runner = strace.split(' ').map(str::to_owned).collect();
-                node.agent.try_run().unwrap_err();
-                let report = verify(&node);
-                assert_eq!(report["sound"], true, "{call} {count}: {report}");
-                node.agent.settings().runner.clear();
-                check(&mut node, &[1, 2, 3], 0);
-                if !report["notes"].to_string().contains("format 2") {
-                    assert!(count > 3);
-                    break;
-                }
+/// A sync follows each write and each change of a name.
+#[test]
+#[ignore = "slow"]
+fn a_migration_survives_a_kill_at_each_sync() {
+    for call in ["fsync", "fdatasync"] {
+        for count in 1.. {
+            let mut node = node("snapshot");
+            let strace =
+                format!("strace -D -o /dev/null -e inject={call}:signal=KILL:when={count}");
+            node.agent.settings().runner = strace.split(' ').map(str::to_owned).collect();
+            node.agent.try_run().unwrap_err();
+            let report = verify(&node);
+            assert_eq!(report["sound"], true, "{call} {count}: {report}");
+            node.agent.settings().runner.clear();
+            check(&mut node, &[1, 2, 3], 0);
+            if !report["notes"].to_string().contains("format 2") {
+                assert!(count > 3);
+                break;
             }
         }
     }

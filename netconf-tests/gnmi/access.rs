@@ -5,11 +5,12 @@ use crate::support::agent::Agent;
 use crate::support::tls::Certificates;
 
 #[test]
+#[ignore = "slow"]
 fn a_user_logs_in_with_a_password_or_a_certificate() {
     let (files, mut settings) = (Certificates::new(), settings());
     settings.file += &format!("client-authorities = {:?}\n", files.path("ca.crt"));
     let agent = Agent::start_with(settings);
-    let Some(mut client) = Client::at(&agent) else { return };
+    let mut client = Client::at(&agent);
     client.check(&format!(
         "set update /box/text password
         user
@@ -35,7 +36,7 @@ fn a_user_logs_in_with_a_password_or_a_certificate() {
 
 #[test]
 fn access_rules_apply_to_each_request_and_each_update() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     assert!(set_rules(&agent, "deny * /a:ports/a:port[a:name='b']; permit * /a:ports"));
     client.check(
         "user ann
@@ -70,7 +71,7 @@ fn access_rules_apply_to_each_request_and_each_update() {
 
 #[test]
 fn a_reader_cannot_end_the_confirmed_commit_of_somebody_else() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     assert!(set_rules(&agent, "permit read,exec"));
     client.check(
         "set commit=x update /box/small 1

@@ -7,7 +7,7 @@ use std::process::Command;
 
 #[track_caller]
 fn check(case: &str, sessions: &str) {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let mut settings = settings();
     settings.file += &format!("[sessions]\n{sessions}\n");
     let agent = Agent::start_with(settings);
@@ -19,26 +19,31 @@ fn check(case: &str, sessions: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stream_beyond_the_limit_is_refused_and_other_calls_go_on() {
     check("many_streams", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn ended_calls_free_their_sessions() {
     check("ended_calls", "max = 32");
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_reads_have_each_value_once() {
     check("long_reads", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_updates_have_each_change_once() {
     check("long_changes", "");
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_can_have_gzip_and_their_unpacked_size_counts() {
     check("gzip", "received-mib = 4");
 }

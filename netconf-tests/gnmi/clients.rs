@@ -14,7 +14,7 @@ fn check(command: &mut Command, expected: &str) {
 
 #[test]
 fn pygnmi_works() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let agent = Agent::start_with(settings());
     let script = root().join("netconf-tests/gnmi/with_pygnmi.py");
     check(Command::new(python).arg(script).args(endpoint(&agent)).arg(PASSWORD), "");

@@ -7,9 +7,10 @@ use crate::support::socket::Socket;
 use serde_json::json;
 
 #[test]
+#[ignore = "slow"]
 fn any_member_confirms_a_commit_and_a_member_that_is_cut_off_ends_its_streams() {
     let cluster = Cluster::start_like(3, &settings());
-    let Some(mut client) = Client::at(&cluster.nodes[1].agent) else { return };
+    let mut client = Client::at(&cluster.nodes[1].agent);
     client.check("set commit=x update /box/small 1");
     client.check(&connect(&cluster.nodes[2].agent));
     client.check(
@@ -28,9 +29,10 @@ fn any_member_confirms_a_commit_and_a_member_that_is_cut_off_ends_its_streams() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_set_and_restconf_name_the_member_whose_application_has_not_applied_the_change() {
     let cluster = Cluster::start_like(3, &settings());
-    let Some(mut client) = Client::at(&cluster.nodes[1].agent) else { return };
+    let mut client = Client::at(&cluster.nodes[1].agent);
     let subscriptions = json!([{ "path": "/openconfig-lab:box" }]);
     let params = json!({ "wait": true, "deadline-ms": 20, "subscriptions": subscriptions });
     let _silent = Socket::attach(&cluster.nodes[2].agent, "box", params);

@@ -15,7 +15,7 @@ fn start() -> Agent {
 #[track_caller]
 fn check(script: &str) {
     let agent = start();
-    let Some(mut client) = Client::at(&agent) else { return };
+    let mut client = Client::at(&agent);
     client.check(&script.replace('%', "/hall/"));
 }
 

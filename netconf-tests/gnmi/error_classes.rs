@@ -42,7 +42,7 @@ fn check(agent: &Agent, gnmi: &mut Client, Expected { app_tag, status, code, tex
 #[test]
 fn all_front_ends_say_whether_to_try_again() {
     let mut cluster = Cluster::start_like(3, &settings());
-    let Some(mut gnmi) = Client::at(&cluster.nodes[0].agent) else { return };
+    let mut gnmi = Client::at(&cluster.nodes[0].agent);
     gnmi.check("set update /box/small 1");
 
     let command = |cluster: &Cluster, words: &[&str]| cluster.nodes[0].cluster_command(words);
@@ -63,7 +63,7 @@ fn all_front_ends_say_whether_to_try_again() {
 #[test]
 fn all_front_ends_report_a_refusal_as_final() {
     let agent = Agent::start_with(settings());
-    let Some(mut gnmi) = Client::at(&agent) else { return };
+    let mut gnmi = Client::at(&agent);
     let subscriptions = json!([{ "path": "/openconfig-lab:box" }]);
     let mut voter = Socket::attach(
         &agent,
@@ -91,7 +91,7 @@ fn all_front_ends_report_an_unknown_outcome_as_such() {
     let mut settings = settings();
     settings.file += "[datastores]\nstartup = true\n";
     let agent = Agent::start_with(settings);
-    let Some(mut gnmi) = Client::at(&agent) else { return };
+    let mut gnmi = Client::at(&agent);
 
     std::fs::remove_file(agent.path("data/startup.xml")).ok();
     std::fs::create_dir_all(agent.path("data/startup.xml/in-the-way")).unwrap();

@@ -13,8 +13,9 @@ fn capabilities_name_the_version_the_encodings_and_the_models() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_type_is_read_and_written_in_each_encoding() {
-    let Some((_agent, mut client)) = start() else { return };
+    let (_agent, mut client) = start();
     let table = r#"text 7 string:7 "7" "7"
         text ä"< string:ä"< "\u00e4\"<" "\u00e4\"<"
         small -128 int:-128 -128 -128
@@ -80,7 +81,7 @@ fn nodes_with_the_same_name_have_different_paths() {
 
 #[test]
 fn the_type_the_depth_and_the_models_narrow_a_subtree() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     let mut links = application(&agent);
     push(&mut links, "b", json!({ "octets": "5" }));
     let events = json!({ "path": "/openconfig-lab:health/event", "value": [{ "text": "x" }] });
@@ -131,6 +132,7 @@ fn a_bad_get_has_the_status_of_the_standard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_have_limits() {
     let paths = " @a/name".repeat(1_000);
     let deep = "/ports".repeat(251);

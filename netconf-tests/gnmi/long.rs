@@ -14,8 +14,8 @@ fn receivers_equal_a_get_with_more_seeds() {
 #[test]
 #[ignore = "slow: `tools/check --long` runs it"]
 fn a_client_that_stops_reading_delays_nobody_and_holds_bounded_memory() {
-    let Some((agent, mut client)) = start() else { return };
-    let mut stalled = Client::at(&agent).unwrap();
+    let (agent, mut client) = start();
+    let mut stalled = Client::at(&agent);
     let mut links = super::application(&agent);
     stalled.check("subscribe on_change @a/state => sync");
     client.check("subscribe on_change @a/state => sync");
@@ -39,7 +39,7 @@ fn a_client_that_stops_reading_delays_nobody_and_holds_bounded_memory() {
 #[test]
 #[ignore = "slow: `tools/check --long` runs it"]
 fn large_data_are_split_into_notifications_and_have_limits() {
-    let Some((_agent, mut client)) = start() else { return };
+    let (_agent, mut client) = start();
     let note = "x".repeat(100_000);
     let port = |it| format!(" update @{it}/config/name {it} update @{it}/config/note {note}");
     client.check(&format!("set {}", String::from_iter((0..100).map(port))));
@@ -52,9 +52,9 @@ fn large_data_are_split_into_notifications_and_have_limits() {
 #[test]
 #[ignore = "slow: `tools/check --long` runs it"]
 fn the_subscriptions_of_a_user_have_a_limit_and_end_with_their_client() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     let others = Vec::from_iter((0..12).map(|_| {
-        let mut other = Client::at(&agent).unwrap();
+        let mut other = Client::at(&agent);
         other.check(&format!("subscribe on_change {} => sync", " /box".repeat(1_000)));
         other
     }));

@@ -57,11 +57,11 @@ pub(super) fn check(seed: u64, rounds: u64) {
     let mut random = RandomNumbers::new(seed);
     let mut cluster = Cluster::start_like(3, &settings());
     let member = cluster.follower();
-    let Some(mut writer) = Client::at(&cluster.nodes[member].agent) else { return };
+    let mut writer = Client::at(&cluster.nodes[member].agent);
     let mut links = application(&cluster.nodes[member].agent);
     let mut receivers = [0, 1, 2].map(|it| {
         let node = if it == 2 { cluster.leader() } else { member };
-        let mut receiver = Client::at(&cluster.nodes[node].agent).unwrap();
+        let mut receiver = Client::at(&cluster.nodes[node].agent);
         receiver.check(&format!("user ann\n{} =>> ~sync", SUBSCRIPTIONS[it]));
         receiver
     });
@@ -96,6 +96,7 @@ pub(super) fn check(seed: u64, rounds: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn receivers_equal_a_get_after_edits_state_rules_pauses_and_a_failover() {
     check(1, 30);
 }

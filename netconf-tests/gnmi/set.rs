@@ -21,6 +21,7 @@ fn a_set_deletes_then_replaces_then_updates_in_one_transaction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lists_leaf_lists_and_the_root_are_updated_and_replaced() {
     check(
         r#"set update /box/numbers list:1,2 update /box/numbers list:3,2
@@ -99,13 +100,14 @@ fn a_bad_set_has_the_status_of_the_standard_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_set_respects_locks_and_other_writers() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     let mut session = agent.session();
     session.ok(&operation("lock{target{running}}"));
     client.check("set delete @a => FAILED_PRECONDITION ~lock~");
     session.ok(&operation("unlock{target{running}}"));
-    let writers = [1, 2, 3].map(|it| (it, Client::at(&agent).unwrap()));
+    let writers = [1, 2, 3].map(|it| (it, Client::at(&agent)));
     std::thread::scope(|scope| {
         for (number, mut writer) in writers {
             scope.spawn(move || {
@@ -123,6 +125,7 @@ fn a_set_respects_locks_and_other_writers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_confirmed_commit_is_confirmed_cancelled_or_rolled_back() {
     check(
         "set confirm=x => FAILED_PRECONDITION ~
@@ -153,6 +156,7 @@ fn a_confirmed_commit_is_confirmed_cancelled_or_rolled_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_update_replaces_the_leaf_lists_in_its_value() {
     check(
         r#"set update @a/config/tag list:x,y update /box/numbers list:1
@@ -176,7 +180,7 @@ fn a_union_prefers_the_identity_with_a_name_to_a_string() {
 
 #[test]
 fn a_text_without_quotes_is_stored_as_it_was_sent() {
-    let Some((_agent, mut client)) = start() else { return };
+    let (_agent, mut client) = start();
     for text in ["4711e12", "1.50", "[core]uplink", "[1]", "{}", r#"{"a":1}"#, r#""a"b"#] {
         client.check(&format!(
             "set update /box/text json:{text} update /box/either json_ietf:{text}
@@ -212,8 +216,9 @@ fn a_key_in_quotes_is_refused_if_only_the_entry_without_them_exists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_set_is_one_transaction_and_needs_rights_before_its_values_are_parsed() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     let updates = String::from_iter((0..257).map(|id| format!(" update @{id}/config/note n")));
     client.check(&format!(
         "set{updates} update /box/small 999 => INVALID_ARGUMENT ~

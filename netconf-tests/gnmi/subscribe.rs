@@ -51,8 +51,9 @@ fn on_change_sends_changed_leafs_deletes_and_returns_to_the_default() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn samples_and_heartbeats_repeat_values_unless_they_are_suppressed() {
-    let Some((_agent, mut client)) = start() else { return };
+    let (_agent, mut client) = start();
     for mode in [
         "sample interval=200",
         "on_change heartbeat=200",
@@ -78,7 +79,7 @@ fn samples_and_heartbeats_repeat_values_unless_they_are_suppressed() {
 
 #[test]
 fn pushed_state_arrives_on_change_and_leaves_with_its_application() {
-    let Some((mut agent, mut client)) = start() else { return };
+    let (mut agent, mut client) = start();
     client.check("subscribe target_defined @*/state => sync");
     let mut links = application(&agent);
     for (port, state, update) in [
@@ -97,8 +98,9 @@ fn pushed_state_arrives_on_change_and_leaves_with_its_application() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provider_is_sampled_in_each_mode() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     let path = json!({ "path": "/openconfig-lab:health/load", "deadline-ms": 60_000 });
     let mut provider = Socket::attach(&agent, "load", json!({ "providers": [path] }));
     let answers = std::thread::spawn(move || {
@@ -127,9 +129,10 @@ fn a_provider_is_sampled_in_each_mode() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_data_of_a_failed_provider_are_neither_deleted_nor_repeated() {
     for mode in ["sample", "on_change"] {
-        let Some((agent, mut client)) = start() else { return };
+        let (agent, mut client) = start();
         let path = json!({ "path": "/openconfig-lab:health/load", "deadline-ms": 60_000 });
         let mut provider = Socket::attach(&agent, "load", json!({ "providers": [path] }));
         let answers = std::thread::spawn(move || {
@@ -156,7 +159,7 @@ fn the_data_of_a_failed_provider_are_neither_deleted_nor_repeated() {
 
 #[test]
 fn an_operator_sees_and_kills_a_stream() {
-    let Some((agent, mut client)) = start() else { return };
+    let (agent, mut client) = start();
     client.check("subscribe on_change /box => sync");
     let mut operator = Subscriber::at(&agent);
     let data = operator.read("operational", "sn:subscriptions");

@@ -29,7 +29,7 @@ fn check(agent: &Agent, client: &mut Command, names: &[&str]) -> String {
 
 #[test]
 fn ncclient_and_netconf_console2_commit_after_unrelated_keys() {
-    let Some(python) = program("python") else { return };
+    let python = program("python");
     let keys = Keys::new();
     let file = format!(
         "[[users]]\nname = {USER:?}\npassword-hash = {PASSWORD_HASH:?}\nadmin = true\n\

@@ -9,7 +9,7 @@ const KERNEL: &str = "(ip route; ip route show table 7; ip -6 route; ip -oneline
 /// Each line has the arguments of `ip`, and after `=>` a text that `adopt` must print.
 #[track_caller]
 fn check(cases: &str) {
-    let Some((_bridge, agent, mut device)) = start(None) else { return };
+    let (_bridge, agent, mut device) = start(None);
     let cases = cases.lines().map(|line| line.split_once(" => ").unwrap_or((line, "")));
     for (arguments, _) in cases.clone() {
         device.sh(&format!("ip {arguments}"));
@@ -31,6 +31,7 @@ fn check(cases: &str) {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn routes_keep_their_metric_and_their_link() {
     check(
         "route add default via 10.77.0.2 => Added route 0.0.0.0/0 via 10.77.0.2
@@ -50,6 +51,7 @@ fn routes_keep_their_metric_and_their_link() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn routes_that_the_model_cannot_express_stay_and_are_named() {
     check(
         "route add 10.1.0.0/16 via 10.77.0.2 mtu 1300 => its `mtu`, `hoplimit` or options for TCP
@@ -72,6 +74,7 @@ fn routes_that_the_model_cannot_express_stay_and_are_named() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn addresses_that_the_model_cannot_express_stay_and_are_named() {
     check(
         "address add fe80::5/64 dev eth0 => fe80::5/64 of eth0: it is link-local
@@ -90,8 +93,9 @@ fn addresses_that_the_model_cannot_express_stay_and_are_named() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_rollback_is_announced_and_spares_what_was_set_by_hand_again() {
-    let Some((_bridge, agent, device)) = start(None) else { return };
+    let (_bridge, agent, device) = start(None);
     device.sh("ip route add default via 10.77.0.2 dev eth0 onlink");
     for flags in ["--dry-run", ""] {
         let output = device.adopt(&agent, flags);
@@ -105,8 +109,9 @@ fn a_rollback_is_announced_and_spares_what_was_set_by_hand_again() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn an_equal_route_of_another_program_is_not_replaced_without_adopt() {
-    let Some((_bridge, agent, device)) = start(None) else { return };
+    let (_bridge, agent, device) = start(None);
     let set = format!("set {STATIC} ipv4 route 0.0.0.0/0");
     device.sh("ip route add default via 10.77.0.2");
     commit(&agent, &format!("{set} metric 0 next-hop next-hop-address 10.77.0.2"));

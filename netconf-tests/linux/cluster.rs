@@ -9,8 +9,8 @@ use crate::support::eventually;
 
 const PING: &str = "ping -c1 -W1 198.51.100.1";
 
-fn start() -> Option<(Bridge, Cluster, [Device; 3])> {
-    let (bridge, python) = (Bridge::new(3)?, program("python")?);
+fn start() -> (Bridge, Cluster, [Device; 3]) {
+    let (bridge, python) = (Bridge::new(3), program("python"));
     let file = format!(
         "[ssh]\nlisten = '0.0.0.0:830'\n[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n"
     );
@@ -41,12 +41,13 @@ fn start() -> Option<(Bridge, Cluster, [Device; 3])> {
             format!("192.0.2.{number}/24")
         );
     }
-    Some((bridge, cluster, devices))
+    (bridge, cluster, devices)
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn links_that_a_confirmed_commit_takes_down_come_back() {
-    let Some((_bridge, mut cluster, devices)) = start() else { return };
+    let (_bridge, mut cluster, devices) = start();
     // The leader is cut off, and the other two then lack a majority, too.
     let (leader, other) = (cluster.leader(), cluster.follower());
     cluster.nodes[other].agent.kill();
@@ -65,8 +66,9 @@ fn links_that_a_confirmed_commit_takes_down_come_back() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_kernel_agrees_with_running_after_each_process_was_killed() {
-    let Some((_bridge, mut cluster, mut devices)) = start() else { return };
+    let (_bridge, mut cluster, mut devices) = start();
     cluster.nodes[0].agent.kill();
     devices[1].kill();
     devices.iter().for_each(|device| device.until(PING));
@@ -79,6 +81,7 @@ fn the_kernel_agrees_with_running_after_each_process_was_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_second_member_starts_without_the_interfaces_of_the_first() {
     let mut cluster = Cluster::start_at_with([], "");
     let add = |cluster: &mut Cluster, node: usize| {

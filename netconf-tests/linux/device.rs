@@ -56,15 +56,15 @@ pub(super) fn warnings(agent: &Agent, commands: &str) -> String {
 }
 
 /// Starts an agent and a device. Others have given its `eth0` the addresses 10.77.0.1/24 and fd77::1/64.
-pub(super) fn start(mounts: Option<String>) -> Option<(Bridge, Agent, Device)> {
-    let (bridge, mut settings) = (Bridge::new(1)?, Settings::default());
+pub(super) fn start(mounts: Option<String>) -> (Bridge, Agent, Device) {
+    let (bridge, mut settings) = (Bridge::new(1), Settings::default());
     add_models(&mut settings);
     let (agent, mut device) = (Agent::start_with(settings), Device::new(&bridge, 0));
     device.mounts = mounts;
     device.until("ip link show eth0 | grep 'state UP'");
     device.start(&agent);
     commit(&agent, &format!("set {ETH0} type ethernetCsmacd"));
-    Some((bridge, agent, device))
+    (bridge, agent, device)
 }
 
 /// Runs a script of the command line, and returns its standard error.

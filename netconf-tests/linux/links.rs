@@ -7,8 +7,9 @@ use crate::support::alarms::{await_alarm, await_no_alarm};
 const BRIDGE: &str = "interfaces interface br0";
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_commit_and_an_alarm_name_what_waits() {
-    let Some((_bridge, agent, device)) = start(None) else { return };
+    let (_bridge, agent, device) = start(None);
     let text = warnings(
         &agent,
         &format!(
@@ -36,8 +37,9 @@ fn the_commit_and_an_alarm_name_what_waits() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn ping_crosses_a_bridge_that_ends_with_its_configuration() {
-    let Some((bridge, agent, mut device)) = start(None) else { return };
+    let (bridge, agent, mut device) = start(None);
     Device::new(&bridge, bridge.outside).sh("ip address add 192.0.2.254/24 dev eth0");
     device.sh("ip link add name foreign type bridge");
     let commands = format!(
@@ -75,8 +77,9 @@ fn ping_crosses_a_bridge_that_ends_with_its_configuration() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn routes_of_others_return_with_their_link_also_after_a_crash() {
-    let Some((_bridge, agent, mut device)) = start(None) else { return };
+    let (_bridge, agent, mut device) = start(None);
     device.sh("ip route add default via 10.77.0.2; ip route add 10.3.0.0/16 dev eth0 proto static
                ip route add 10.4.0.0/16 via 10.3.0.1 table 7 proto dhcp; ip route add default via fd77::2");
     let routes = "ip route; ip route show table 7; ip -6 route show default";
@@ -101,8 +104,9 @@ fn routes_of_others_return_with_their_link_also_after_a_crash() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_route_has_only_its_newest_metric() {
-    let Some((_bridge, agent, mut device)) = start(None) else { return };
+    let (_bridge, agent, mut device) = start(None);
     let set = |metric: u32| {
         format!(
             "set {STATIC} ipv4 route 10.9.0.0/16 metric {metric} next-hop next-hop-address 10.77.0.2
@@ -125,8 +129,9 @@ fn a_route_has_only_its_newest_metric() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn dnsmasq_gives_a_lease_that_outlasts_a_crash() {
-    let Some((bridge, agent, mut device)) = start(None) else { return };
+    let (bridge, agent, mut device) = start(None);
     let mut server = Device::new(&bridge, bridge.outside);
     server.serve_dhcp("10.77.0.53");
     device.sh("ip -4 address flush dev eth0");
@@ -152,8 +157,9 @@ fn dnsmasq_gives_a_lease_that_outlasts_a_crash() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_lease_brings_its_classless_routes_and_its_mtu() {
-    let Some((bridge, agent, device)) = start(None) else { return };
+    let (bridge, agent, device) = start(None);
     let mut server = Device::new(&bridge, bridge.outside);
     let routes =
         "classless-static-route,10.5.0.0/16,10.77.0.8,10.6.0.0/24,0.0.0.0,0.0.0.0/0,10.77.0.9";
@@ -179,8 +185,9 @@ fn a_lease_brings_its_classless_routes_and_its_mtu() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_lease_keeps_ipv6_and_can_route_through_its_own_address() {
-    let Some((bridge, agent, device)) = start(None) else { return };
+    let (bridge, agent, device) = start(None);
     let mut server = Device::new(&bridge, bridge.outside);
     server.serve_dhcp_with(&["classless-static-route,10.5.0.0/16,10.77.0.100", "mtu,576"]);
     device.sh("ip address add 2001:db8::5/64 dev eth0 nodad");
@@ -194,8 +201,9 @@ fn a_lease_keeps_ipv6_and_can_route_through_its_own_address() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_commit_names_an_address_that_cannot_work() {
-    let Some((bridge, agent, device)) = start(None) else { return };
+    let (bridge, agent, device) = start(None);
     Device::new(&bridge, bridge.outside).sh("ip address add 2001:db8::7/64 dev eth0 nodad");
     let address = |ip| format!("{ETH0} ipv6 address {ip}");
 
@@ -218,8 +226,9 @@ fn the_commit_names_an_address_that_cannot_work() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_commit_says_that_the_application_has_not_attached_since_the_start() {
-    let Some((_bridge, mut agent, mut device)) = start(None) else { return };
+    let (_bridge, mut agent, mut device) = start(None);
     device.kill();
     agent.crash();
 
@@ -234,8 +243,9 @@ fn a_commit_says_that_the_application_has_not_attached_since_the_start() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_lease_does_not_replace_the_default_route_of_another_program() {
-    let Some((bridge, agent, device)) = start(None) else { return };
+    let (bridge, agent, device) = start(None);
     let mut server = Device::new(&bridge, bridge.outside);
     server.serve_dhcp("10.77.0.53");
     device.sh("index=$(ip -oneline link show eth0 | cut -d : -f 1)
@@ -247,8 +257,9 @@ fn a_lease_does_not_replace_the_default_route_of_another_program() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn adopted_addresses_and_routes_come_back_without_their_first_owner() {
-    let Some((_bridge, agent, device)) = start(None) else { return };
+    let (_bridge, agent, device) = start(None);
     commit(&agent, "delete interfaces");
     device.sh("ip link add name br0 up type bridge; ip link add name peer0 up type veth peer port0
                ip link set port0 up master br0; ip address add 192.0.2.1/24 dev br0

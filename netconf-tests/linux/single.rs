@@ -10,7 +10,7 @@ const KERNEL: &str = "hostname; ip link show eth0 | grep -E -o 'mtu [0-9]+|alias
     ip route; ip -6 route show proto 113; ip neigh show nud permanent | sort
     cd /proc/sys/net; grep . ipv4/conf/eth0/forwarding ipv4/conf/eth0/promote* ipv6/conf/eth0/mtu ipv6/conf/eth0/dad*";
 
-fn start() -> Option<(Bridge, Agent, Device)> {
+fn start() -> (Bridge, Agent, Device) {
     super::device::start(None)
 }
 
@@ -35,8 +35,9 @@ fn everything() -> String {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_deletion_leaves_the_kernel_as_others_had_set_it_also_after_a_crash() {
-    let Some((_bridge, agent, mut device)) = start() else { return };
+    let (_bridge, agent, mut device) = start();
     device.sh("ip route add default via 10.77.0.2; ip neigh add 10.77.0.9 lladdr 02:00:00:00:00:01 dev eth0");
     let before = device.sh(KERNEL);
     for crashes in [false, true] {
@@ -73,8 +74,9 @@ fn a_deletion_leaves_the_kernel_as_others_had_set_it_also_after_a_crash() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn what_the_kernel_drops_comes_back() {
-    let Some((_bridge, agent, device)) = start() else { return };
+    let (_bridge, agent, device) = start();
     commit(&agent, &everything());
     let complete = "[ $(ip route show proto 113 | wc -l) = 4 ]; ip -6 route | grep db8::b; ip neigh | grep PERMANENT
         grep 1300 /proc/sys/net/ipv6/conf/eth0/mtu";
@@ -96,8 +98,9 @@ fn what_the_kernel_drops_comes_back() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn later_changes_of_others_stay() {
-    let Some((_bridge, agent, device)) = start() else { return };
+    let (_bridge, agent, device) = start();
     commit(&agent, &everything());
     device.sh("ip address add 192.0.2.2/24 dev eth0; ip link set eth0 mtu 1450; ip route add 10.9.0.0/16 dev eth0 metric 50");
     commit(
@@ -114,8 +117,9 @@ fn later_changes_of_others_stay() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn operational_has_the_origins_and_lacks_what_is_not_applied() {
-    let Some((_bridge, agent, device)) = start() else { return };
+    let (_bridge, agent, device) = start();
     commit(&agent, &format!("set {ETH0} ipv4 address 192.0.2.1 prefix-length 24; set interfaces interface eth9 type ethernetCsmacd
                              set {STATIC} ipv4 route 10.9.0.0/16 next-hop next-hop-address 198.51.100.9"));
     let has = |xpath: &str, origin| !operational(&agent, xpath, origin).data().children.is_empty();
@@ -147,8 +151,9 @@ fn operational_has_the_origins_and_lacks_what_is_not_applied() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_pulled_cable_is_a_notification() {
-    let Some((bridge, agent, device)) = start() else { return };
+    let (bridge, agent, device) = start();
     crate::support::eventually("the first push", || {
         operational(&agent, "/interfaces", None).raw.contains("discontinuity-time").then_some(())
     });
@@ -166,8 +171,9 @@ fn a_pulled_cable_is_a_notification() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn what_the_kernel_cannot_take_is_refused() {
-    let Some((_bridge, agent, _device)) = start() else { return };
+    let (_bridge, agent, _device) = start();
     for (command, reason) in [
         ("eth0 type ppp", "eth0 has the type iana-if-type:ethernetCsmacd"),
         ("GigabitEthernet0/1 type ethernetCsmacd", "1 to 15 bytes"),
@@ -182,8 +188,9 @@ fn what_the_kernel_cannot_take_is_refused() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn routes_follow_their_gateway_to_another_link() {
-    let Some((_bridge, agent, device)) = start() else { return };
+    let (_bridge, agent, device) = start();
     device.sh("ip link add peer1 up type veth peer eth1");
     commit(&agent, &everything());
     commit(&agent, &format!("delete {ETH0} ipv4 address 192.0.2.1; delete {ETH0} ipv6
@@ -202,8 +209,9 @@ fn routes_follow_their_gateway_to_another_link() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_member_starts_before_it_has_its_address_and_keeps_its_name() {
-    let Some(bridge) = Bridge::new(1) else { return };
+    let bridge = Bridge::new(1);
     let mut device = Device::new(&bridge, 0);
     let file = "[cluster]\nlisten = '192.0.2.1:8830'\n[monitor]\nlisten = '[2001:db8::1]:8831'\n"
         .to_owned();

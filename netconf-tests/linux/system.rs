@@ -18,8 +18,9 @@ const RESOLVER: &str = "systemd/resolved.conf.d/quorate.conf";
 const SET_CLOCK: &str = "request set-current-datetime current-datetime 2030-01-01T01:00:00+01:00";
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_daemons_get_their_settings_until_these_are_deleted() {
-    let Some((_bridge, agent, device)) = start(Some(MOCKS.to_owned())) else { return };
+    let (_bridge, agent, device) = start(Some(MOCKS.to_owned()));
     let called =
         |command: &str| device.runtime_file("calls").unwrap().ends_with(&format!("{command}\n"));
     assert_eq!(device.runtime_file("calls"), None);
@@ -55,8 +56,9 @@ fn the_daemons_get_their_settings_until_these_are_deleted() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn name_servers_come_from_dhcp_unless_some_are_configured() {
-    let Some((bridge, agent, device)) = start(Some(MOCKS.to_owned())) else { return };
+    let (bridge, agent, device) = start(Some(MOCKS.to_owned()));
     let mut server = Device::new(&bridge, bridge.outside);
     server.serve_dhcp("10.77.0.53");
     let has = |text: &str| device.runtime_file(RESOLVER).filter(|file| file.contains(text));
@@ -68,8 +70,9 @@ fn name_servers_come_from_dhcp_unless_some_are_configured() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn without_its_flag_the_application_leaves_the_machine_alone() {
-    let Some((_bridge, agent, _device)) = start(None) else { return };
+    let (_bridge, agent, _device) = start(None);
     for command in
         ["ntp enabled true", "dns-resolver search example.com", "clock timezone-name UTC"]
     {
@@ -82,13 +85,14 @@ fn without_its_flag_the_application_leaves_the_machine_alone() {
 #[track_caller]
 fn check_failure(script: &str, expected: &str) {
     let mocks = format!("{MOCKS}\necho '{script}' >>/run/bin/timedatectl");
-    let Some((_bridge, agent, _device)) = start(Some(mocks)) else { return };
+    let (_bridge, agent, _device) = start(Some(mocks));
 
     let error = cli(&agent, SET_CLOCK).unwrap_err();
     assert!(error.contains(expected), "{error}");
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_failed_command_gives_its_reason() {
     check_failure("echo no bus >&2; exit 3", "(exit status: 3): no bus");
 }

@@ -8,14 +8,15 @@ use crate::support::push::{Subscriber, brief, terms};
 use crate::support::{eventually, http};
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn a_link_that_goes_down_reaches_subscribers_of_gnmi_and_of_yang_push() {
-    let Some(bridge) = Bridge::new(1) else { return };
+    let bridge = Bridge::new(1);
     let mut settings = http::settings();
     add_models(&mut settings);
     let (agent, mut device) = (Agent::start_with(settings), Device::new(&bridge, 0));
     device.until("ip link show eth0 | grep 'state UP'");
     device.start(&agent);
-    let Some(mut client) = Client::at(&agent) else { return };
+    let mut client = Client::at(&agent);
     let path = "/interfaces/interface[name=eth0]/oper-status";
     client.check(&format!("subscribe on_change {path} =>> {path}=up sync"));
     let mut subscriber = Subscriber::at(&agent);

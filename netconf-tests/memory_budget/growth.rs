@@ -55,6 +55,7 @@ fn unequal_cluster(file: &str) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_message_that_fits_is_refused_if_its_data_do_not() {
     let agent = Agent::start_with(settings(BUDGET));
     check_refused(
@@ -65,6 +66,7 @@ fn a_message_that_fits_is_refused_if_its_data_do_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_agent_starts_again_and_imports_its_own_export() {
     let mut agent = Agent::start_with(settings(BUDGET));
     let part = |first: &usize| {
@@ -91,6 +93,7 @@ fn a_full_agent_starts_again_and_imports_its_own_export() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_agent_accepts_a_little_more_at_once_than_a_full_one_has() {
     let texts = |keys: Range<usize>| -> String {
         keys.map(|key| format!("<text><k>{key}</k><v>{}</v></text>", "x".repeat(64 << 10)))
@@ -106,6 +109,7 @@ fn a_new_agent_accepts_a_little_more_at_once_than_a_full_one_has() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_wrong_entry_is_found_among_thousands_of_changed_ones() {
     let agent = Agent::start_with(settings(""));
     edit(&agent, "running", "rules", &rules(0..3000, |id| format!("<label>{id}</label>"))).ok();
@@ -119,6 +123,7 @@ fn one_wrong_entry_is_found_among_thousands_of_changed_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_candidate_of_the_cluster_fits_its_smallest_member() {
     let cluster = unequal_cluster("[datastores]\ncandidate-scope = 'cluster'\n");
     let large = &cluster.nodes[0].agent;
@@ -129,6 +134,7 @@ fn the_candidate_of_the_cluster_fits_its_smallest_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_member_sends_nothing_that_a_small_one_cannot_receive() {
     let cluster = unequal_cluster("");
     let large = &cluster.nodes[0].agent;
@@ -144,6 +150,7 @@ fn a_large_member_sends_nothing_that_a_small_one_cannot_receive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicated_state_fits_the_smallest_member() {
     let cluster = unequal_cluster("");
     let push = |key: usize| {

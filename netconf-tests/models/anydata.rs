@@ -33,6 +33,7 @@ fn subtree_filters_select_inside_anydata() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_json_of_anydata_loads_as_the_same_data() {
     let agent = agent();
     let load =

@@ -22,6 +22,7 @@ fn check(files: &[(&str, &str)], data: Option<&Path>) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_errors_are_listed_with_file_and_line() {
     let main = module(
         "m",
@@ -102,6 +103,7 @@ fn costly_constraints_and_ignored_extensions_are_listed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_that_would_not_fit_are_listed() {
     let old = "leaf gone { type string; } leaf big { type uint16; }";
     let (agent, content) = (with_content(old), "<gone>x</gone><big>300</big>");

@@ -59,6 +59,7 @@ fn a_warm_start_serves_and_warns_as_the_first_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn changed_and_new_files_of_modules_are_compiled() {
     let mut agent = serve(&[("m", &with_range("1..5"))]);
 
@@ -82,6 +83,7 @@ fn changed_and_new_files_of_modules_are_compiled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_changed_setting_of_the_models_takes_effect() {
     let mount =
         "import ietf-yang-schema-mount { prefix mnt; } container top { mnt:mount-point root; }";
@@ -119,6 +121,7 @@ fn each_changed_setting_of_the_models_takes_effect() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_or_foreign_file_causes_a_compilation() {
     let mut agent = serve(&[("m", &with_range("1..5"))]);
     let good = fs::read(agent.path(FILE)).unwrap();

@@ -34,6 +34,7 @@ fn route(instance: &str, port: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_instance_has_its_own_routing_on_all_members() {
     let cluster = Cluster::start_like(3, &settings(MOUNT));
     let mut session = cluster.session(cluster.follower());
@@ -70,6 +71,7 @@ fn each_instance_has_its_own_routing_on_all_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mounted_data_survive_wrong_settings_and_other_models() {
     let mut agent = Agent::start_with(settings(MOUNT));
     agent.session().edit("running", &(port("a", "red") + &route("red", "a"))).ok();

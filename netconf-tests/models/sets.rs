@@ -89,6 +89,7 @@ fn patterns_select_modules_and_features_at_any_depth() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_library_of_another_server_selects_its_modules() {
     let xml = "<?xml version='1.0'?><rpc-reply><data><yang-library xmlns='urn:l'><module-set>
         <module><name>acme-a</name><revision>2019-01-01</revision><feature>f</feature></module>
@@ -120,6 +121,7 @@ fn a_missing_part_of_the_protocol_is_not_announced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn yang_push_is_announced_and_works_whether_or_not_it_is_named() {
     for flags in ["--module acme-a", "--module acme-a,ietf-yang-push"] {
         let agent = acme(flags, "");
@@ -152,6 +154,7 @@ fn yang_push_takes_no_names_from_the_device_and_adds_no_configuration() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn faults_that_other_tools_tolerate_cause_a_warning() {
     let rings = "module k { namespace urn:k; prefix k;\n typedef ring { type leafref { path '/k:rings/ring/k:name'; } }
         container rings { list ring { key name; leaf name { type string; } } } }";
@@ -185,6 +188,7 @@ fn faults_that_other_tools_tolerate_cause_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_name_of_a_node_does_not_depend_on_its_content() {
     let repeated = |count, text: &str| {
         (0..count).map(|n: u32| text.replace('#', &n.to_string())).collect::<String>()
@@ -345,7 +349,7 @@ mod long {
     #[test]
     #[ignore = "pyang is slow: `tools/check --long` runs it"]
     fn pyang_accepts_every_served_module() {
-        let Some(python) = program("python") else { return };
+        let python = program("python");
         let agent = Agent::start_with(Settings {
             file: format!("netconf-server = true\n{}", http::settings().file),
             modules: Some(vec!["quorate-linux".to_owned()]),

@@ -59,6 +59,7 @@ fn an_unknown_element_names_its_namespace_or_feature() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_newest_file_is_read_in_any_encoding_or_named_in_an_error() {
     let old = module("m", "revision 2024-03-01;");
     let new = module("m", "revision 2026-05-01;\r\ncontainer c { description 'In °C.'; }");

@@ -24,6 +24,7 @@ fn commands(agent: &Agent) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_values_open_under_the_same_schema_id() {
     let agent = agent();
     let shown = commands(&agent);
@@ -39,6 +40,7 @@ fn stored_values_open_under_the_same_schema_id() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_values_survive_a_push_and_other_models() {
     let mut agent = agent();
     let before = commands(&agent);
@@ -54,6 +56,7 @@ fn stored_values_survive_a_push_and_other_models() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_values_can_be_changed_deleted_and_restored() {
     let agent = agent();
     let before = commands(&agent);
@@ -84,6 +87,7 @@ fn stored_values_can_be_changed_deleted_and_restored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_values_survive_an_import_of_commands_and_a_rollback_on_the_command_line() {
     let agent = agent();
     let before = commands(&agent);

@@ -9,6 +9,7 @@ fn zones() -> Agent {
 }
 
 #[test]
+#[ignore = "slow"]
 fn domain_names_are_stored_in_lower_case() {
     let agent = zones();
     let host = |name| format!("<host><port>65</port><name>{name}</name></host>");
@@ -30,6 +31,7 @@ fn domain_names_are_stored_in_lower_case() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_access_rule_covers_every_spelling_of_a_domain() {
     let agent = zones();
     let rule = "<nacm xmlns='urn:ietf:params:xml:ns:yang:ietf-netconf-acm'><rule-list><name>l</name>\
@@ -41,6 +43,7 @@ fn an_access_rule_covers_every_spelling_of_a_domain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn patterns_of_derived_types_apply_to_every_kind_of_request() {
     let agent = zones();
     let old = "<since>1999-01-01T00:00:00Z</since>";
@@ -59,6 +62,7 @@ fn patterns_of_derived_types_apply_to_every_kind_of_request() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_size_of_a_repetition_does_not_change_its_class() {
     let counts = [128, 255, 4096];
     let leaf = |n| format!(r"leaf w{n} {{ type string {{ pattern '\w{{1,{n}}}(-é)?'; }} }}");

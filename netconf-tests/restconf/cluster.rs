@@ -21,6 +21,7 @@ fn revision(response: &Response) -> &str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn etags_are_equal_on_all_members_and_after_a_restart() {
     let (mut cluster, [a, ..]) = start();
     let tag = if_match(&check(&a, "GET top", &[], "200"));
@@ -38,6 +39,7 @@ fn etags_are_equal_on_all_members_and_after_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_member_confirms_or_cancels_a_commit() {
     let (_cluster, [a, b, c]) = &start();
     for (size, operation) in [(2, "commit"), (3, "cancel-commit")] {
@@ -64,6 +66,7 @@ fn another_member_confirms_or_cancels_a_commit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_edit_succeeds_and_changes_nothing() {
     let (_cluster, [a, b, c]) = &start();
     let tag = if_match(&check(a, "GET top", &[], "200"));
@@ -85,6 +88,7 @@ fn a_repeated_edit_succeeds_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_edit_takes_a_base_a_dry_run_and_a_comment() {
     let (_cluster, [a, b, c]) = &start();
     let before = check_size(a, 1);
@@ -101,6 +105,7 @@ fn an_edit_takes_a_base_a_dry_run_and_a_comment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_selects_the_view() {
     let (cluster, [a, b, c]) = &start();
     cluster.nodes[0].cluster_command(&["layout", "local", "/quorate-test:top/size"]);
@@ -115,6 +120,7 @@ fn member_selects_the_view() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_selects_the_state_and_the_operations() {
     let mut settings = settings();
     settings.arguments = vec![
@@ -151,6 +157,7 @@ fn member_selects_the_state_and_the_operations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_majority_answers_503_and_changes_nothing() {
     let (mut cluster, [a, ..]) = start();
     cluster.nodes[1..].iter_mut().for_each(|it| it.agent.kill());

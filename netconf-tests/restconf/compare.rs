@@ -3,6 +3,7 @@
 use crate::support::restconf::check;
 
 #[test]
+#[ignore = "slow"]
 fn datastores_are_compared_in_json_and_xml() {
     let script = r#"
         PUT ~ {"shop":{"tax":1,"tag":["x","y"]}} => 204

@@ -64,6 +64,7 @@ fn body(wire: &mut Wire, stream: u32) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_parallel_requests_with_the_right_password_are_answered() {
     let agent = Agent::start_with(settings());
     let client = Client::at(&agent).with(&["--parallel", "--parallel-max", "150"]);

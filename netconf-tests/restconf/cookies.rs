@@ -44,6 +44,7 @@ fn with_modules(names: &[&str]) -> Settings {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sign_out_a_new_key_and_a_removal_end_cookies_on_all_members() {
     let mut cluster = Cluster::start_like(3, &with_modules(&["shop"]));
     let [a, b, c] = &clients(&cluster);
@@ -83,6 +84,7 @@ fn a_sign_out_a_new_key_and_a_removal_end_cookies_on_all_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sign_outs_and_the_key_outlast_a_full_table_a_crash_and_new_models() {
     let mut agent = Agent::start_with(with_modules(&["shop"]));
     let boss = Client::at(&agent);
@@ -121,6 +123,7 @@ fn sign_outs_and_the_key_outlast_a_full_table_a_crash_and_new_models() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sign_out_is_local_until_the_upgrade_is_finished_which_replaces_the_key() {
     let mut agent = Agent::stopped(with_modules(&["example-config"]));
     copy_data("level-17", &agent);
@@ -151,6 +154,7 @@ fn admitted<T: Send>(users: &mut Socket, login: impl FnOnce() -> T + Send) -> T 
 }
 
 #[test]
+#[ignore = "slow"]
 fn end_logins_ends_the_sessions_and_cookies_of_one_user_on_another_member() {
     let mut settings = Settings { ssh: Ssh::On, ..with_modules(&["shop"]) };
     settings.file += "[applications]\nlogins = 'users'\n";

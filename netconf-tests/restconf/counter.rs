@@ -111,11 +111,13 @@ fn validator(agent: &Agent) -> JoinHandle<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_increment_is_lost_or_doubled() {
     check(Cluster::start_like(3, &settings()));
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_increment_is_lost_or_doubled_while_applications_vote() {
     let cluster = Cluster::start_like(3, &settings());
     let validators = Vec::from_iter(cluster.nodes.iter().map(|it| validator(&it.agent)));

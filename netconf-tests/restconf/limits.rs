@@ -27,6 +27,7 @@ fn status(wire: &mut Wire) -> u16 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn malformed_and_deeply_nested_requests_are_refused() {
     let (_agent, client) = start("");
     let nested =
@@ -73,6 +74,7 @@ fn a_client_that_is_still_sending_receives_its_refusal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn streams_count_as_sessions_until_their_clients_leave() {
     let (_agent, boss) = start("max = 16");
     let guest = boss.user("guest");

@@ -46,6 +46,7 @@ fn the_common_name_of_the_created_certificate_is_a_name_of_the_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_certificate_names_the_user_unless_there_is_a_password() {
     let (files, mut settings) = (Certificates::new(), settings());
     files.root("stranger", "boss");
@@ -72,6 +73,7 @@ fn a_client_certificate_names_the_user_unless_there_is_a_password() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_password_and_the_cookie_of_a_user_hold_on_all_members_until_the_password_changes() {
     let mut settings = settings();
     settings.modules = Some(vec!["ietf-system".to_owned()]);
@@ -102,6 +104,7 @@ fn the_password_and_the_cookie_of_a_user_hold_on_all_members_until_the_password_
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_sites_change_nothing_and_other_devices_refuse_the_cookie() {
     let [agent, other] = [settings(), settings()].map(Agent::start_with);
     let boss = Client::at(&agent);

@@ -82,6 +82,7 @@ impl RandomEdit {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_edits_give_the_same_data_as_in_netconf() {
     let mut settings = access::settings();
     settings.file += TABLE;

@@ -41,6 +41,7 @@ fn a_position_in_an_error_counts_from_the_start_of_the_body() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_patch_of_a_whole_list_merges_its_entries() {
     check(
         r#"
@@ -86,6 +87,7 @@ fn names_need_no_namespace_and_values_no_module() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_save_succeeds_with_every_kind_of_startup() {
     for startup in ["false", "'mirror'", "true"] {
         let mut shop = Shop::start(&format!("[datastores]\nstartup = {startup}\n"));
@@ -103,6 +105,7 @@ fn a_save_succeeds_with_every_kind_of_startup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_distinct_startup_is_replaced_and_copied() {
     Shop::start("[datastores]\nstartup = true\n").check(&format!(
         r#"

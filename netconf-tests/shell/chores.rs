@@ -13,6 +13,7 @@ set markup "<a xmlns=\"urn:x\" b=\"1\">x <c/> y</a>"
 commit"#;
 
 #[test]
+#[ignore = "slow"]
 fn an_import_restores_exactly_what_was_exported() {
     let agent = Agent::start();
     script(&agent, DATA).ok();
@@ -135,8 +136,9 @@ fn administrators_see_what_a_revision_has_changed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_junos_driver_of_netmiko_configures_and_commits() {
-    let Some(python) = crate::interop::program("python") else { return };
+    let python = crate::interop::program("python");
     let agent = Agent::start_with(settings());
     let mut command = std::process::Command::new(python);
     command.arg(root().join("netconf-tests/interop/with_netmiko.py"));

@@ -71,6 +71,7 @@ fn the_page_learns_what_is_excluded_with_its_pending_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_export_of_a_restricted_user_says_that_it_is_partial() {
     let logins = Logins::new();
     let mut settings = logins.settings();
@@ -103,6 +104,7 @@ fn the_export_of_a_restricted_user_says_that_it_is_partial() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_saved_reply_of_a_restricted_user_deletes_no_hidden_data() {
     let agent = Agent::start_with(Settings { file: http::settings().file, ..settings() });
     let mut people = People::at(&agent);

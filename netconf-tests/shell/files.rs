@@ -63,6 +63,7 @@ fn encodings(text: &str) -> [Vec<u8>; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_encoding_makes_no_difference() {
     check(
         &encodings(&format!("<?xml version='1.0' encoding='UTF-16'?>\r\n<!-- ß -->{XML}")),
@@ -76,6 +77,7 @@ fn the_encoding_makes_no_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_wrappers_of_other_tools_make_no_difference() {
     let files = [
         format!(
@@ -96,6 +98,7 @@ fn the_wrappers_of_other_tools_make_no_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_error_names_the_file_and_the_line() {
     let files = [
         "<?xml version='1.0'?>\n<config xmlns='urn:m'>\n<name>a & b</name>\n</config>",
@@ -129,6 +132,7 @@ fn node_local_data_cannot_control_the_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_remarks_in_files_of_confd_are_ignored() {
     check(&[XML.replace("<name>", "<name annotation='why' tags=' a b '>").into_bytes()], Ok(()));
     let mut agent = stopped();
@@ -159,6 +163,7 @@ fn a_file_that_deletes_the_access_rules_causes_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn verify_says_that_it_has_no_models() {
     let mut agent = stopped();
     agent.run();

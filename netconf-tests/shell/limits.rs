@@ -11,6 +11,7 @@ use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 
 #[test]
+#[ignore = "slow"]
 fn each_size_has_a_limit() {
     let agent = Agent::start_with(settings());
     let line = |bytes: usize| format!("set box name {}", "x".repeat(bytes - 13));
@@ -43,6 +44,7 @@ fn the_request_for_a_command_line_has_a_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_that_does_not_read_delays_nobody_and_is_disconnected_when_idle() {
     with_short_timer(2, |timer| {
         let file = format!("[sessions]\nidle-timeout-s = {}\n", timer.seconds);
@@ -61,6 +63,7 @@ fn a_client_that_does_not_read_delays_nobody_and_is_disconnected_when_idle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_output_of_one_line_is_sent_before_the_line_ends() {
     let agent = Agent::start_with(settings());
     script(&agent, &format!("configure; set box name {}; commit", "x".repeat(7_000))).ok();

@@ -19,6 +19,7 @@ fn restarts(application: &mut Socket) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_password_is_never_on_the_screen() {
     let logins = Logins::new();
     let agent = Agent::start_with(with_models(logins.settings()));
@@ -59,6 +60,7 @@ fn a_password_is_never_on_the_screen() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_asks_a_person_and_no_script() {
     let logins = Logins::new();
     let agent = Agent::start_with(with_models(logins.settings()));
@@ -86,8 +88,9 @@ fn a_restart_asks_a_person_and_no_script() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn netmiko_gets_no_question_and_sees_the_echo_that_it_waits_for() {
-    let Some(python) = crate::interop::program("python") else { return };
+    let python = crate::interop::program("python");
     let agent = Agent::start_with(with_models(settings()));
     let mut application = attach_restart(&agent);
 

@@ -5,6 +5,7 @@ use crate::support::access::People;
 use crate::support::agent::Agent;
 
 #[test]
+#[ignore = "slow"]
 fn the_group_admin_and_rules_grant_history_rollback_and_operations() {
     let logins = Logins::new();
     let mut settings = logins.settings();

@@ -51,6 +51,7 @@ fn netconf_reads_what_a_script_has_committed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_error_ends_a_script_and_commits_nothing() {
     let agent = Agent::start_with(settings());
     let revision = People::at(&agent).revision();
@@ -82,6 +83,7 @@ fn the_first_error_ends_a_script_and_commits_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_format_can_be_loaded_again() {
     let agent = agent_with_data();
     assert_eq!(commands(&agent), DATA);
@@ -114,6 +116,7 @@ fn load_replace_keeps_only_its_text_and_a_wrong_text_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn compare_shows_the_changes_and_rollback_undoes_them() {
     let agent = agent_with_data();
     let changes =
@@ -264,6 +267,7 @@ fn request_calls_an_action_of_the_device() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_access_rules_apply_to_each_command() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());
@@ -329,6 +333,7 @@ fn a_key_with_restrict_gets_no_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_commit_works_whichever_datastores_netconf_may_edit() {
     for setting in ["candidate = false", "running-access = 'through-candidate'"] {
         let agent = Agent::start_with(Settings {

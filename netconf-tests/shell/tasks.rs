@@ -23,6 +23,7 @@ pub(super) fn with_models(settings: Settings) -> Settings {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_does_the_everyday_tasks() {
     let logins = Logins::new();
     let mut cluster = Cluster::start_like(3, &with_models(logins.settings()));
@@ -84,6 +85,7 @@ fn an_operator_does_the_everyday_tasks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_session_shows_and_changes_another_member_under_its_own_rules() {
     let logins = Logins::new();
     let mut cluster = Cluster::start_like(3, &with_models(logins.settings()));
@@ -145,6 +147,7 @@ fn a_session_shows_and_changes_another_member_under_its_own_rules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_alarms_of_the_device_are_in_the_status_and_never_silently_missing() {
     let mut cluster = Cluster::start_like(2, &with_models(Settings::default()));
     let silent =
@@ -171,6 +174,7 @@ fn the_alarms_of_the_device_are_in_the_status_and_never_silently_missing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_alarms_of_the_agent_are_in_ietf_alarms_beside_those_of_the_device() {
     let agent = Agent::start_with(with_models(Settings::default()));
     let _device = Device::start(&agent);
@@ -196,6 +200,7 @@ fn the_alarms_of_the_agent_are_in_ietf_alarms_beside_those_of_the_device() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_table_has_the_columns_that_fit_or_are_asked_for() {
     let agent = Agent::start_with(with_models(Settings::default()));
     script(&agent, RULES).ok();
@@ -213,6 +218,7 @@ fn a_table_has_the_columns_that_fit_or_are_asked_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shared_name_means_the_node_of_openconfig_or_of_the_parent() {
     let directory = tempfile::tempdir().unwrap();
     for (name, body) in [
@@ -252,8 +258,9 @@ fn check_driver(python: &Path, driver: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_junos_driver_of_scrapli_sees_a_mistake() {
-    let Some(python) = crate::interop::program("python") else { return };
+    let python = crate::interop::program("python");
     check_driver(&python, "scrapli");
 }
 

@@ -91,6 +91,7 @@ impl Drop for Terminal {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_module_with_random_names_can_be_set_completed_and_shown() {
     let mut random = RandomNumbers::new(std::process::id().into());
     let mut name = || String::from_iter((0..12).map(|_| char::from(b'a' + random.below(26) as u8)));
@@ -119,6 +120,7 @@ fn a_module_with_random_names_can_be_set_completed_and_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_line_can_be_edited_and_recalled() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());
@@ -137,6 +139,7 @@ fn a_line_can_be_edited_and_recalled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_small_screen_gets_pages_and_a_line_that_scrolls() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());
@@ -166,6 +169,7 @@ fn a_small_screen_gets_pages_and_a_line_that_scrolls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_value_can_control_the_terminal() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());
@@ -184,6 +188,7 @@ fn no_value_can_control_the_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pasted_text_asks_for_no_help_and_stops_at_an_error() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());
@@ -201,6 +206,7 @@ fn pasted_text_asks_for_no_help_and_stops_at_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn completion_offers_only_the_entries_that_the_user_may_read() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());
@@ -217,6 +223,7 @@ fn completion_offers_only_the_entries_that_the_user_may_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pasted_exit_that_asks_a_question_stops_the_text() {
     let agent = Agent::start_with(settings());
     let terminal = Terminal::open(&cli(&agent), 100, 30);

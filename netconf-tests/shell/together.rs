@@ -8,6 +8,7 @@ use crate::support::cluster::{Cluster, Node};
 use crate::support::eventually;
 
 #[test]
+#[ignore = "slow"]
 fn each_session_has_its_own_candidate() {
     let cluster = Cluster::start_like(3, &settings());
     let [one, other] = [0, 1].map(|node| &cluster.nodes[node].agent);
@@ -37,6 +38,7 @@ fn an_exclusive_session_keeps_others_from_committing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_confirmed_commit_outlasts_its_session_and_is_confirmed_on_any_member() {
     let logins = Logins::new();
     let cluster = Cluster::start_like(3, &logins.settings());
@@ -83,6 +85,7 @@ fn a_session_goes_on_after_its_commit_was_confirmed_elsewhere() {
 
 /// A second `commit` must not make a change final that was meant to need confirmation.
 #[test]
+#[ignore = "slow"]
 fn a_confirmed_commit_with_an_unknown_outcome_is_not_repeated_without_its_timeout() {
     let cluster = Cluster::start_like(3, &settings());
     // On a busy machine, the leader can notice that it is alone before the commit.
@@ -115,6 +118,7 @@ fn a_confirmed_commit_with_an_unknown_outcome_is_not_repeated_without_its_timeou
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_majority_says_so() {
     let mut cluster = Cluster::start_like(3, &settings());
     cluster.nodes[1..].iter_mut().for_each(|node| node.agent.kill());

@@ -36,6 +36,7 @@ fn settings(file: String) -> Settings {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_file_determines_both_host_keys() {
     // Computed with Python's `cryptography`. Every version must derive this key.
     const DERIVED: &str = "AAAAE2VjZHNhLXNoYTItbmlzdHAyNTYAAAAIbmlzdHAyNTYAAABBBDrl8RIfhQDVKsatcE\
@@ -78,6 +79,7 @@ fn a_client_that_prefers_ecdsa_gets_it_only_if_it_lacks_ed25519() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn host_keys_can_be_pem_in_any_encoding_and_readable_by_the_own_group() {
     let keys = Keys::new();
     for format in ["PEM", "PKCS8"] {
@@ -97,6 +99,7 @@ fn host_keys_can_be_pem_in_any_encoding_and_readable_by_the_own_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_or_shared_host_key_is_refused() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path();
@@ -111,11 +114,21 @@ fn a_damaged_or_shared_host_key_is_refused() {
     check(" is encrypted");
     fs::set_permissions(path, Permissions::from_mode(0o604)).unwrap();
     check(" can be read by others");
-    if needs::ACCOUNTS.is_met() {
-        fs::set_permissions(path, Permissions::from_mode(0o440)).unwrap();
-        std::os::unix::fs::chown(path, None, Some(4242)).unwrap();
-        check(" can be read by others");
-    }
+}
+
+#[test]
+#[ignore = "needs accounts"]
+fn a_host_key_that_another_group_can_read_is_refused() {
+    needs::ACCOUNTS.require();
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let path = file.path();
+    fs::set_permissions(path, Permissions::from_mode(0o440)).unwrap();
+    std::os::unix::fs::chown(path, None, Some(4242)).unwrap();
+
+    let started = Agent::try_start(settings(format!("[ssh]\nhost-keys = [{path:?}]")));
+    let log = started.err().expect("a refusal").log;
+    assert!(log.contains(&format!("{} can be read by others", path.display())), "{log}");
 }
 
 #[test]
@@ -141,6 +154,7 @@ fn settings_and_authorized_keys_are_read_in_any_encoding() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_certificate_admits_only_what_its_authority_has_signed() {
     let keys = Keys::new();
     let users = format!(
@@ -189,6 +203,7 @@ fn refused_keys_have_a_limit_of_their_own() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_algorithm_works_and_a_failed_negotiation_is_logged() {
     let keys = Keys::new();
     let agent = agent(&keys, "");

@@ -29,8 +29,9 @@ fn session(namespace: &str, keys: &Keys, address: &str) -> Session {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_server_listens_on_all_addresses_of_a_list() {
-    let Some(network) = Network::new(1) else { return };
+    let network = Network::new(1);
     let keys = Keys::new();
     let settings = settings(&keys, "['[::]:830', '0.0.0.0:830', '127.0.0.1:22', '127.0.0.1:22']");
     let _agent = Agent::start_with(Settings { runner: network.place(0).1, ..settings });
@@ -40,6 +41,7 @@ fn the_server_listens_on_all_addresses_of_a_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_list_of_addresses_is_refused_with_its_line() {
     let keys = Keys::new();
     for list in ["['off', '127.0.0.1:0']", "[830]", "['127.0.0.1:0', 'x']"] {
@@ -56,7 +58,7 @@ mod long {
     #[test]
     #[ignore = "takes a minute: `tools/check --long` runs it"]
     fn dead_peers_lose_their_locks() {
-        let Some(network) = Network::new(2) else { return };
+        let network = Network::new(2);
         let keys = Keys::new();
         let settings = settings(&keys, "'10.77.0.1:830'");
         let agent = Agent::start_with(Settings { runner: network.place(0).1, ..settings });

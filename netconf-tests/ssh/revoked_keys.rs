@@ -97,6 +97,7 @@ fn check(rows: &[(&str, &str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_krl_revokes_what_openssh_finds_in_it() {
     check(&[
         ("krl", "", "plain a7"),
@@ -119,6 +120,7 @@ fn a_krl_revokes_what_openssh_finds_in_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_text_revokes_keys_and_their_certificates() {
     check(&[
         ("cat plain.pub b.pub a7.pub a8-cert.pub >list", "plain b7 a7 a8", "spare a70"),
@@ -133,6 +135,7 @@ fn a_text_revokes_keys_and_their_certificates() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_line_end_hides_no_key() {
     check(&[
         (r"cat plain.pub b.pub a8-cert.pub | tr -d '\n' >list", "plain b7 a8", "spare"),
@@ -144,6 +147,7 @@ fn a_missing_line_end_hides_no_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revocation_ends_the_sessions_of_its_key_and_no_others() {
     let ring = KeyRing::new();
     let agent = Agent::start_with(ring.settings());
@@ -164,6 +168,7 @@ fn a_revocation_ends_the_sessions_of_its_key_and_no_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unusable_list_refuses_keys_and_a_start_but_keeps_sessions_and_passwords() {
     let ring = KeyRing::new();
     let agent = Agent::start_with(ring.settings());

@@ -12,8 +12,8 @@ pub(crate) struct Bridge {
 
 impl Bridge {
     /// Returns `None` if the tests with namespaces are to be omitted.
-    pub(crate) fn new(members: usize) -> Option<Self> {
-        let network = Network::without_links(members + 1)?;
+    pub(crate) fn new(members: usize) -> Self {
+        let network = Network::without_links(members + 1);
         let outside = network.of(members);
         ip(&format!("-n {outside} link add eth0 type bridge"));
         for node in 0..=members {
@@ -28,7 +28,7 @@ impl Bridge {
             ip(&format!("-n {namespace} addr add fd77::{}/64 dev eth0 nodad", node + 1));
             ip(&format!("-n {namespace} link set eth0 up"));
         }
-        Some(Self { network, outside: members })
+        Self { network, outside: members }
     }
 
     /// Returns a command that runs in a namespace.

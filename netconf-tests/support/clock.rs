@@ -8,7 +8,7 @@ pub(crate) struct FakeClock(tempfile::TempDir);
 impl FakeClock {
     /// Returns a clock that is ahead by `offset`, such as `+3600` or `+3d`.
     pub(crate) fn at(offset: &str) -> Self {
-        needs::FAKE_TIME.require();
+        needs::fake_time();
         let clock = Self(tempfile::tempdir().unwrap());
         clock.set(offset);
         clock

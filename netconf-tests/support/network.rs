@@ -14,27 +14,26 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Creates the namespaces. Returns `None` if these tests are to be omitted.
+    /// Creates the namespaces.
     #[track_caller]
-    pub(crate) fn new(nodes: usize) -> Option<Self> {
-        let network = Self::without_links(nodes)?;
+    pub(crate) fn new(nodes: usize) -> Self {
+        let network = Self::without_links(nodes);
         (0..nodes).for_each(|node| (0..node).for_each(|other| network.connect(node, other)));
-        Some(network)
+        network
     }
 
     #[track_caller]
-    pub(super) fn without_links(nodes: usize) -> Option<Self> {
+    pub(super) fn without_links(nodes: usize) -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        if !needs::NETWORKS.is_met() {
-            return None;
-        }
+        needs::NAMESPACES.require();
+
         let name = format!("q{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let network = Self { name, nodes };
         for node in 0..nodes {
             ip(&format!("netns add {}", network.of(node)));
             ip(&format!("-n {} link set lo up", network.of(node)));
         }
-        Some(network)
+        network
     }
 
     /// Creates a link between two nodes.

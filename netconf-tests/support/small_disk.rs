@@ -12,18 +12,17 @@ use std::process::Command;
 pub(crate) struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    /// Mounts a file system. Returns `None` if these tests are to be omitted.
+    /// Mounts a file system.
     #[track_caller]
-    pub(crate) fn mount() -> Option<Self> {
-        if !needs::MOUNTS.is_met() {
-            return None;
-        }
+    pub(crate) fn mount() -> Self {
+        needs::MOUNTS.require();
+
         let directory = tempfile::tempdir().expect("a directory");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", "size=16m", "tmpfs"]).arg(directory.path());
         let mounted = mount.status().is_ok_and(|status| status.success());
         assert!(mounted, "cannot mount a file system");
-        Some(Self(directory))
+        Self(directory)
     }
 
     /// Returns the data directory for an agent.

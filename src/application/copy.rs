@@ -87,6 +87,7 @@ mod fuzz {
         r#"{"sample":[3,3],"event":[{"text":"a"},{}],"lease":[{"k":2,"client":"b"},{"k":1}]}"#;
 
     #[test]
+    #[ignore = "slow"]
     fn copy() {
         let schema = &*compile_for_test(&[("m", MODULE)]);
         let (mut tree, top) = (Tree::empty(Seed(1)), schema.top[0]);

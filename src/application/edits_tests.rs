@@ -73,6 +73,7 @@ fn an_edit_in_json_does_what_it_does_in_xml() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn edits_in_one_request_do_what_they_do_one_after_the_other() {
     let edits = [
         r#"merge /l[k='a'] {"in":{"b":"2"}}"#,

@@ -69,6 +69,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn json() {
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     run(&FuzzTarget { name: "json", corpus, tokens: &TOKENS, cpu_ms_max: 2_000, check: &check });
@@ -104,6 +105,7 @@ fn check_answer(input: &[u8], _: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn json_of_providers() {
     let corpus = [
         r#""<c xmlns='urn:t'><x>a</x><ll>3</ll><u><k>z</k></u><u><v>1</v></u><any><b/></any></c>""#,

@@ -14,10 +14,6 @@
 //! so that the compiler still reports dead code.
 #![allow(missing_docs, reason = "a field or variant of an internal type may speak for itself")]
 
-#[cfg(test)]
-#[macro_use]
-extern crate quorate_test_attribute;
-
 pub mod agent;
 pub mod level;
 pub mod limits;

@@ -132,6 +132,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn misfits_are_found_in_the_last_piece_and_between_pieces() {
         assert_eq!(check(NODES), "");
         assert!(check(&NODES.replace("uint32;", "uint32 { range 0..19999; }")).contains("/m:c/b"));

@@ -198,6 +198,7 @@ mod tests {
     ];
 
     #[test]
+    #[ignore = "slow"]
     fn hashes_from_other_programs_are_accepted() {
         for (password, hash) in KNOWN {
             let hash = PasswordHash::parse(hash).unwrap();

@@ -118,6 +118,7 @@ fn corpus() -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn peer() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let own = super::greeting::LocalMember {

@@ -20,10 +20,6 @@
 )]
 
 #[cfg(test)]
-#[macro_use]
-extern crate quorate_test_attribute;
-
-#[cfg(test)]
 mod fuzz;
 #[cfg(feature = "gnmi")]
 pub mod gnmi;

@@ -422,6 +422,7 @@ mod tests {
 
     /// A reader opens the old file while another thread replaces it.
     #[test]
+    #[ignore = "slow"]
     fn a_replaced_file_is_never_read_again() {
         with_disk(|disk| {
             let replaced = AtomicBool::new(false);

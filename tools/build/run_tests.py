@@ -5,6 +5,7 @@ models. So the tests of a program run in one process, and not each in its own as
 """
 
 import argparse
+import functools
 import json
 import os
 import re
@@ -20,21 +21,32 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
-SLOWEST = Path("tools/build/slowest-tests")
 RESULTS = Path(os.environ.get("CARGO_TARGET_DIR", "target")) / "test-results"
 PROCESSORS = len(os.sched_getaffinity(0))
 # The tests over the wire wait for much of their time.
 WIRE_THREADS = PROCESSORS + 2
 # The tests of these crates need no real clock, so they run in the gaps that the others leave.
 PURE_PROGRAMS = ("quorate_cluster", "quorate_model", "quorate_protocols", "tidy")
-# A test over the wire prints this and the reason if it does not run (`support::needs`).
-SKIP_MARK = "skipped: "
-# tools/test-attribute ignores the slowest tests with this reason, except in the optimized build.
-SLOW_MARK = "slow: `tools/test --all` runs it"
+# The reasons in `#[ignore]` of the tests that this script can run: "slow", "needs mounts", or
+# "slow, needs accounts and mounts". Tests with other reasons belong to steps of tools/check.
+PRIVILEGE = "accounts|mounts|namespaces|ptrace"
+OUR_REASONS = re.compile(rf"slow|(slow, )?needs ({PRIVILEGE})( and ({PRIVILEGE}))*")
+# netconf-tests/support/needs.rs prints these.
+USED_PRIVILEGE = re.compile(r"^uses the privilege: (\w+)$", re.MULTILINE)
+MISSING_SOFTWARE = re.compile(r"^this test needs (.*)\. Run `tools/test --all`,", re.MULTILINE)
 # Only with this does a test program of the stable toolchain report events and times.
 UNSTABLE = {"RUSTC_BOOTSTRAP": "1"}
 PROGRESS_SECONDS = 15
 SHOWN_LINES = 12
+
+
+@dataclass
+class Test:
+    """A test, with what its `#[ignore]` says."""
+
+    name: str
+    is_slow: bool
+    privileges: set[str]
 
 
 @dataclass
@@ -44,8 +56,7 @@ class Program:
     name: str
     path: str
     directory: Path
-    tests: list[str]
-    slow: set[str]
+    tests: list[Test]
 
 
 class Report:
@@ -61,21 +72,31 @@ class Report:
         self.shown = self.began
         self.lock = threading.Lock()
 
-    def add(self, event: dict[str, Any]) -> None:
+    def add(self, test: Test, event: dict[str, Any]) -> None:
         """Counts the end of a test."""
-        name = event["name"]
         output = event.get("stdout", "")
-        reasons = [line for line in output.splitlines() if line.startswith(SKIP_MARK)]
+        has_failed = event["event"] == "failed"
+        missing = MISSING_SOFTWARE.search(output)
+        used = set(USED_PRIVILEGE.findall(output))
 
         with self.lock:
-            self.seconds[name] = event.get("exec_time", 0.0)
-            if event["event"] == "failed":
-                self.fail(name, output + event.get("message", ""))
-            elif reasons:
-                self.skipped.setdefault(reasons[0], []).append(name)
+            self.seconds[test.name] = event.get("exec_time", 0.0)
+            if has_failed and missing:
+                self.skip(test.name, missing[1])
+            elif has_failed:
+                self.fail(test.name, output + event.get("message", ""))
+            elif used != test.privileges:
+                privileges = " and ".join(sorted(used)) or "no privilege"
+                self.fail(test.name, f"it needs {privileges}: correct the reason in its #[ignore]")
             else:
                 self.passed += 1
             self.show_progress()
+
+    def skip(self, name: str, need: str) -> None:
+        if os.environ.get("QUORATE_SKIPS") == "fail":
+            self.fail(name, f"this test needs {need}, and QUORATE_SKIPS=fail is set")
+        else:
+            self.skipped.setdefault(need, []).append(name)
 
     def fail(self, name: str, output: str) -> None:
         self.failed[name] = output
@@ -90,8 +111,8 @@ class Report:
             print(f"{now - self.began:6.0f} s: {progress}", flush=True)
 
     def summarize(self) -> None:
-        for reason, names in sorted(self.skipped.items()):
-            print(f"\n{reason}", *sorted(names), sep="\n  ")
+        for need, names in sorted(self.skipped.items()):
+            print(f"\nskipped: tests that need {need}", *sorted(names), sep="\n  ")
 
         for name, output in sorted(self.failed.items()):
             print(f"\nfailed: {name}", *first_panic(output), sep="\n  ")
@@ -114,12 +135,18 @@ def first_panic(output: str) -> list[str]:
     return [line[:400] for line in lines[start : start + SHOWN_LINES]]
 
 
-def listed(path: str) -> dict[str, str]:
-    """Returns the tests of a program, each with the reason why it is ignored, if it is."""
+def listed(path: str) -> list[Test]:
+    """Returns the tests of a program, except those that belong to steps of tools/check."""
     command = [path, "--list", "-Zunstable-options", "--format=json"]
     output = subprocess.check_output(command, env=os.environ | UNSTABLE, text=True)
-    tests = [event for event in map(json.loads, output.splitlines()) if event["type"] == "test"]
-    return {it["name"]: it["ignore_message"] or ("ignored" if it["ignore"] else "") for it in tests}
+
+    tests = []
+    for event in map(json.loads, output.splitlines()):
+        reason = event.get("ignore_message", "")
+        if event["type"] == "test" and (not event["ignore"] or OUR_REASONS.fullmatch(reason)):
+            privileges = set(re.findall(PRIVILEGE, reason))
+            tests.append(Test(event["name"], reason.startswith("slow"), privileges))
+    return tests
 
 
 def build(is_optimized: bool) -> list[Program]:
@@ -135,38 +162,45 @@ def build(is_optimized: bool) -> list[Program]:
         message = json.loads(line)
         path = message.get("executable")
         if path and message["profile"]["test"]:
-            reasons = listed(path)
-            slow = {test for test, reason in reasons.items() if reason == SLOW_MARK}
-            tests = sorted(test for test, reason in reasons.items() if not reason or test in slow)
             directory = Path(message["manifest_path"]).parent
-            programs.append(Program(message["target"]["name"], path, directory, tests, slow))
+            programs.append(Program(message["target"]["name"], path, directory, listed(path)))
     return programs
 
 
-def choose(programs: list[Program], names: list[str]) -> None:
-    """Removes the tests that are not to run."""
-    lines = [line for line in SLOWEST.read_text().splitlines() if line and line[0] != "#"]
-    tests = {test for program in programs for test in program.tests}
-    modules = {test[: found.end()] for test in tests for found in re.finditer("::", test)}
-    unknown = set(lines) - tests - modules
-    if unknown:
-        sys.exit(f"test: {SLOWEST} names tests that do not exist: {' '.join(sorted(unknown))}")
-
+def choose(programs: list[Program], names: list[str], includes_slow: bool) -> None:
+    """Removes the tests that were not asked for."""
     for name in names:
-        if not any(name in test for program in programs for test in program.tests):
+        if not any(name in test.name for program in programs for test in program.tests):
             sys.exit(f"test: no test has '{name}' in its name, apart from those of --long")
 
     for program in programs:
         if names:
-            program.tests = [test for test in program.tests if any(it in test for it in names)]
-        else:
-            program.tests = [test for test in program.tests if test not in program.slow]
+            program.tests = [test for test in program.tests if any(it in test.name for it in names)]
+        elif not includes_slow:
+            program.tests = [test for test in program.tests if not test.is_slow]
+
+
+@functools.cache
+def has_privilege(name: str) -> bool:
+    probe = subprocess.run(["tools/build/has-privilege", name], capture_output=True, check=False)
+    return probe.returncode == 0
+
+
+def skip_unprivileged(program: Program, report: Report) -> None:
+    """Removes the tests that need a privilege that this user lacks."""
+    for test in list(program.tests):
+        missing = sorted(name for name in test.privileges if not has_privilege(name))
+        if missing:
+            program.tests.remove(test)
+            report.total -= 1
+            report.skip(test.name, " and ".join(missing))
 
 
 def run(program: Program, report: Report) -> None:
     """Runs the tests of a program, each once."""
+    waiting = {test.name: test for test in program.tests}
     command = [program.path, "-Zunstable-options", "--format=json", "--report-time"]
-    command += ["--show-output", "--include-ignored", "--exact", *program.tests]
+    command += ["--show-output", "--include-ignored", "--exact", *waiting]
     if program.name in PURE_PROGRAMS:
         command = ["nice", "-n", "19", *command]
 
@@ -183,14 +217,12 @@ def run(program: Program, report: Report) -> None:
             stderr=stderr,
         )
 
-    waiting = set(program.tests)
     for line in process.stdout or ():
         # Programs that a test starts can write to the same output.
         _, start, rest = line.partition(b'{ "type": "test"')
         event = json.loads(start + rest) if start else {}
         if event.get("event") in ("ok", "failed"):
-            waiting.discard(event["name"])
-            report.add(event)
+            report.add(waiting.pop(event["name"]), event)
 
     status = process.wait()
     if status == -signal.SIGINT:
@@ -217,19 +249,22 @@ def main() -> int:
     began = time.monotonic()
     programs = build(options.all)
     print(f"    build: {time.monotonic() - began:.0f} s", flush=True)
-    choose(programs, options.names)
+    choose(programs, options.names, options.all)
 
     print("\n==> tests", flush=True)
     shutil.rmtree(RESULTS, ignore_errors=True)
     RESULTS.mkdir(parents=True)
     report = Report(sum(len(program.tests) for program in programs))
+    for program in programs:
+        skip_unprivileged(program, report)
+
     with ThreadPoolExecutor() as pool:
         pure = pool.submit(run_each, [it for it in programs if it.name in PURE_PROGRAMS], report)
         run_each([it for it in programs if it.name not in PURE_PROGRAMS], report)
         pure.result()
 
     report.summarize()
-    return 1 if report.failed else 0
+    return 0 if report.passed and not report.failed else 1
 
 
 if __name__ == "__main__":

@@ -43,8 +43,8 @@ struct Plant {
 }
 
 impl Plant {
-    fn start(seed: u64) -> Option<Self> {
-        let network = Network::new(MEMBERS)?;
+    fn start(seed: u64) -> Self {
+        let network = Network::new(MEMBERS);
         let hardware = tempfile::tempdir().unwrap();
         let mut cluster = Cluster::start_at([]);
         for node in 0..MEMBERS {
@@ -64,7 +64,7 @@ impl Plant {
         let mut plant =
             Self { drivers, cluster, network, hardware, random: RandomNumbers::new(seed) };
         plant.cure_hooks();
-        Some(plant)
+        plant
     }
 
     fn pick(&mut self, count: usize) -> usize {
@@ -323,7 +323,7 @@ impl Plant {
 }
 
 fn check(seed: u64, faults: usize) {
-    let Some(mut plant) = Plant::start(seed) else { return };
+    let mut plant = Plant::start(seed);
     let mut next = Vec::new();
     for number in 1..=faults {
         // Each kind of fault has its turn before any comes again.
@@ -351,6 +351,7 @@ fn check(seed: u64, faults: usize) {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn each_device_returns_to_running_after_a_few_faults() {
     if !panel::run_if_asked() {
         check(7, FAULTS.len());

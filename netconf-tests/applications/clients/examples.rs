@@ -75,6 +75,7 @@ fn the_python_example_works() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_c_example_works() {
     check_state(&check(Language::C.example(), "eth1 down"));
 }
@@ -116,8 +117,9 @@ fn comparable(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_device_answers_as_the_manual_shows() {
-    let Some(console) = crate::interop::program("netconf-console2") else { return };
+    let console = crate::interop::program("netconf-console2");
     let device = root().join("tools/device");
     let user =
         format!("[[users]]\nname = 'admin'\npassword-hash = {PASSWORD_HASH:?}\nadmin = true");

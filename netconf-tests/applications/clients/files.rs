@@ -57,6 +57,7 @@ fn await_files(directory: &Path, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_member_gets_the_files() {
     let cluster = Cluster::start_like(2, &settings());
     let directories = [0, 1].map(|node| cluster.nodes[node].agent.path("files"));
@@ -88,6 +89,7 @@ fn every_member_gets_the_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn names_stay_in_the_directory_and_secrets_are_hidden() {
     let agent = Agent::start_with(settings());
     let mut people = People::at(&agent);

@@ -57,6 +57,7 @@ fn driver(agent: &Agent, language: Language, list: &str, variables: &[(&str, &st
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_entry_is_named_and_comes_again_with_its_place() {
     for language in Language::ALL {
         let mut bench = Bench::start(language, &[]);
@@ -78,6 +79,7 @@ fn a_failed_entry_is_named_and_comes_again_with_its_place() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_prepare_that_deletes_an_entry_which_was_never_created_is_aborted() {
     for language in Language::ALL {
         let mut bench = Bench::start(language, &[("VOTES", "1")]);
@@ -90,6 +92,7 @@ fn the_prepare_that_deletes_an_entry_which_was_never_created_is_aborted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deletions_come_first_after_a_failure_and_after_a_reconnect() {
     for language in Language::ALL {
         let mut bench = Bench::start(language, &[]);
@@ -110,6 +113,7 @@ fn deletions_come_first_after_a_failure_and_after_a_reconnect() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sweep_removes_the_leftovers_before_anything_is_created() {
     for language in Language::ALL {
         let Bench { agent, mut session, driver: first, _bridges } = Bench::start(language, &[]);
@@ -125,6 +129,7 @@ fn a_sweep_removes_the_leftovers_before_anything_is_created() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_process_deletes_what_an_earlier_one_has_applied_also_after_failures() {
     for language in Language::ALL {
         let mut bench = Bench::start(language, &[("SEND", "1")]);
@@ -148,6 +153,7 @@ fn a_new_process_deletes_what_an_earlier_one_has_applied_also_after_failures() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failing_entry_stays_out_of_the_commits_and_the_replies_of_other_entries() {
     for language in Language::ALL {
         let mut bench = Bench::start(language, &[]);
@@ -175,6 +181,7 @@ fn a_failing_entry_stays_out_of_the_commits_and_the_replies_of_other_entries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_entries_come_again_as_new_ones_with_retries_and_across_a_restart_of_the_agent() {
     for language in Language::ALL {
         let mut bench = Bench::start(language, &[]);

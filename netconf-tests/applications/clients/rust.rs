@@ -75,6 +75,7 @@ fn accept(listener: &UnixListener) -> Socket {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_fails_with_the_reason() {
     let agent = device::agent();
     let absent = application(&agent).socket(agent.path("absent")).start().err().unwrap();
@@ -131,6 +132,7 @@ fn typed_requests_report_what_has_happened() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_function_reads_and_edits_while_a_long_change_arrives() {
     const NAME_BYTES: usize = 200;
     let agent = device::agent();
@@ -241,6 +243,7 @@ fn a_stop_aborts_the_prepared_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_answer_that_is_too_long_or_cancelled_becomes_an_error() {
     let long = || json!("x".repeat(LINE_BYTES_MAX));
     let application = Application::new("box")

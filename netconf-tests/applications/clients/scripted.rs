@@ -167,6 +167,7 @@ fn revisions_are_applied_although_the_agent_has_stopped_reading() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_that_would_end_the_connection_is_not_sent() {
     check(|script| assert_eq!(script.ask(77, "prepare", "1=big", &json!({})), 2));
 }
@@ -223,6 +224,7 @@ fn a_stuck_provider_in_python_or_rust_does_not_delay_a_vote() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entries_that_have_moved_during_a_disconnection_come_again() {
     check(|script| {
         for (routes, expected) in [

@@ -156,16 +156,19 @@ fn rehearse_upgrades(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rolling_upgrade_of_three_stops_only_for_a_broken_driver() {
     rehearse_upgrades(&mut Cluster::start_like(3, &settings()));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rolling_upgrade_of_a_pair_stops_only_for_a_broken_driver() {
     rehearse_upgrades(&mut pair().cluster);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stop_and_a_transfer_choose_the_healthy_voter_unless_another_is_named() {
     let mut cluster = Cluster::start_like(3, &settings());
     let mut devices = Devices::start(&cluster);
@@ -201,6 +204,7 @@ fn a_stop_and_a_transfer_choose_the_healthy_voter_unless_another_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flip_needs_one_new_voter_that_has_applied_what_the_leader_has() {
     let mut cluster = Cluster::start_at([]);
     for site in ["east", "west", "west"] {

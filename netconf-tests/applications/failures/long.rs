@@ -27,7 +27,7 @@ fn a_required_application_fails_on_three_nodes() {
 #[test]
 #[ignore = "it waits for the network: `tools/check --long` runs it"]
 fn a_member_that_is_cut_off_blocks_only_a_fully_synchronous_cluster() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let cluster = network.cluster_with(REQUIRED);
     let (leader, alone) = (cluster.leader(), cluster.follower());
     let _others = followers_except(&cluster, alone);
@@ -134,7 +134,7 @@ fn a_new_leader_asks_again() {
 #[test]
 #[ignore = "it cuts the network six times: `tools/check --long` runs it"]
 fn the_failed_application_of_a_member_that_is_cut_off_misses_nothing() {
-    let Some(network) = Network::new(3) else { return };
+    let network = Network::new(3);
     let cluster = network.cluster_with(REQUIRED);
     let cases = [false, true].into_iter().flat_map(|it| FAULTS.map(|fault| (it, fault)));
     for (id, (is_leader, fault)) in (1..).zip(cases) {

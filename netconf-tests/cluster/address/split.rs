@@ -15,8 +15,9 @@ fn await_holders(site: &Site, expected: &[usize]) {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn only_one_of_two_clusters_keeps_the_address_when_they_meet() {
-    let Some(mut site) = Site::start("10.77.0.100/24") else { return };
+    let mut site = Site::start("10.77.0.100/24");
     site.cluster.await_role(2, "voter");
     site.cluster.session(0).edit("running", &routes([1])).ok();
 

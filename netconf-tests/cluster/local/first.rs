@@ -21,6 +21,7 @@ fn application(agent: &Agent) -> Socket {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_application_writes_the_first_configuration_once_in_the_life_of_a_cluster() {
     let mut cluster = Cluster { nodes: Vec::new(), file: WAITS.to_owned() };
     for _ in 0..2 {
@@ -60,6 +61,7 @@ fn an_application_writes_the_first_configuration_once_in_the_life_of_a_cluster()
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_empty_first_configuration_opens_a_single_node_for_good() {
     let mut agent = Agent::stopped(Settings { file: WAITS.to_owned(), ..settings() });
     agent.spawn();
@@ -78,6 +80,7 @@ fn an_empty_first_configuration_opens_a_single_node_for_good() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_the_setting_there_is_no_first_configuration() {
     let error = application(&Agent::start_with(settings()))
         .request("initialize", name("first"))

@@ -28,6 +28,7 @@ fn restart(cluster: &mut Cluster, directory: &Path, leafs: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn marked_data_are_node_local_and_each_view_is_converted() {
     let directory = tempfile::tempdir().expect("a directory");
     write_module(directory.path(), MARKED);

@@ -7,6 +7,7 @@ use crate::support::cluster::Cluster;
 use crate::support::http;
 
 #[test]
+#[ignore = "slow"]
 fn an_export_gives_its_node_local_data_to_no_other_member() {
     let cluster = site();
     let [first, second] = [0, 1].map(|node| &cluster.nodes[node].agent);
@@ -46,6 +47,7 @@ fn an_export_gives_its_node_local_data_to_no_other_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_member_shows_a_node_local_change_and_can_roll_it_back() {
     let cluster = site();
     let before = cluster.nodes[2].status()["revision"].as_u64().unwrap();
@@ -80,6 +82,7 @@ fn every_member_shows_a_node_local_change_and_can_roll_it_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_commit_for_another_member_compares_and_changes_the_view_of_that_member() {
     let cluster = Cluster::start_like(2, &Settings { file: http::settings().file, ..settings() });
     cluster.await_role(1, "voter");
@@ -118,6 +121,7 @@ fn a_commit_for_another_member_compares_and_changes_the_view_of_that_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_for_url_is_loaded_only_by_its_member() {
     let directory = tempfile::tempdir().unwrap();
     let file = format!("[datastores]\nurl-dir = '{}'\n", directory.path().display());

@@ -45,6 +45,7 @@ fn start(cluster: &mut Cluster, nodes: &[usize]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provisional_change_is_used_at_once_outlasts_a_crash_and_is_proposed() {
     let mut cluster = site();
     let (mut socket, _) = application(&cluster);
@@ -76,6 +77,7 @@ fn a_provisional_change_is_used_at_once_outlasts_a_crash_and_is_proposed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provisional_change_waits_for_a_lock_and_is_taken_back_if_it_is_refused() {
     let mut cluster = site();
     let (mut socket, _) = application(&cluster);
@@ -127,6 +129,7 @@ fn a_provisional_change_waits_for_a_lock_and_is_taken_back_if_it_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provisional_change_waits_for_a_required_application_which_can_refuse_it() {
     let mut cluster = site();
     repair_alone(&mut cluster, "bad");
@@ -148,6 +151,7 @@ fn a_provisional_change_waits_for_a_required_application_which_can_refuse_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_provisional_change_outlasts_a_new_name_and_new_modules() {
     let mut cluster = site();
     repair_alone(&mut cluster, "repaired");
@@ -163,6 +167,7 @@ fn a_provisional_change_outlasts_a_new_name_and_new_modules() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_provisional_change_is_not_proposed() {
     let mut cluster = site();
     repair_alone(&mut cluster, "repaired");

@@ -36,6 +36,7 @@ pub(super) fn roll_out(cluster: &mut Cluster, leafs: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn models_that_lose_data_raise_an_alarm_at_once_and_need_a_command() {
     let mut cluster = start(|_, _| {});
     cluster.session(0).edit("running", A).ok();
@@ -61,6 +62,7 @@ fn models_that_lose_data_raise_an_alarm_at_once_and_need_a_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_data_of_the_switch_are_tried_again_and_their_repair_lets_it_go_on() {
     let mut cluster = start(|_, _| {});
     for node in 0..2 {
@@ -80,6 +82,7 @@ fn the_data_of_the_switch_are_tried_again_and_their_repair_lets_it_go_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_converter_blocks_the_switch_and_a_good_one_runs_once() {
     let mut cluster = start(|_, agent| {
         agent.settings().file = "model-switch = 'manual'\n".to_owned();
@@ -115,8 +118,9 @@ fn a_failed_converter_blocks_the_switch_and_a_good_one_runs_once() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_switch_waits_for_disk_space() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut cluster = start(|node, agent| {
         set_converter(agent, "cat");
         if node == 1 {
@@ -144,6 +148,7 @@ fn single(file: &str) -> Agent {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_node_with_the_setting_switches_only_to_models_that_fit() {
     let mut agent = single("model-switch = 'lossless'\n");
     write_module(&agent.path("models"), WITHOUT_A);
@@ -157,6 +162,7 @@ fn a_single_node_with_the_setting_switches_only_to_models_that_fit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_switch_does_not_replace_unsaved_changes_by_startup() {
     let save = "<copy-config><target><startup/></target><source><running/></source></copy-config>";
     let mut agent = single("model-switch = 'manual'\n[datastores]\nstartup = true\n");
@@ -174,6 +180,7 @@ fn a_switch_does_not_replace_unsaved_changes_by_startup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unsaved_changes_whose_loss_is_accepted_are_in_a_file() {
     let mut agent = single("model-switch = 'manual'\n[datastores]\nstartup = true\n");
     agent
@@ -193,6 +200,7 @@ fn unsaved_changes_whose_loss_is_accepted_are_in_a_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_setting_netconf_server_lasts_as_long_as_its_modules() {
     let mut agent = single("model-switch = 'manual'\nnetconf-server = true\n");
     agent.settings().file = "model-switch = 'manual'\n".to_owned();

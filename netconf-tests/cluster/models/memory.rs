@@ -16,6 +16,7 @@ fn switch(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_earlier_models_are_released_after_each_switch() {
     let mut cluster =
         start(|_, agent| agent.settings().file = "model-switch = 'manual'\n".to_owned());
@@ -31,6 +32,7 @@ fn the_earlier_models_are_released_after_each_switch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicated_state_stays_as_far_as_the_new_models_have_its_nodes() {
     let leases = |leaf| {
         format!(
@@ -59,6 +61,7 @@ fn replicated_state_stays_as_far_as_the_new_models_have_its_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_commit_fails_if_the_switch_has_discarded_its_edits() {
     for (scope, committer) in [("node", 1), ("cluster", 2)] {
         let file = format!("model-switch = 'manual'\n[datastores]\ncandidate-scope = '{scope}'\n");

@@ -9,6 +9,7 @@ use crate::support::routes::read_ids;
 use std::fs;
 
 #[test]
+#[ignore = "slow"]
 fn a_member_with_its_earlier_data_directory_and_a_spare_card_come_back() {
     let mut cluster = start(|_, _| {});
     let node = &mut cluster.nodes[2];

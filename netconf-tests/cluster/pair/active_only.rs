@@ -48,6 +48,7 @@ impl Driver {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_active_only_application_needs_a_sweep() {
     let chassis = Chassis::start();
     let mut wishes = wishes();
@@ -57,6 +58,7 @@ fn an_active_only_application_needs_a_sweep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_that_waits_for_its_seeds_is_active_only_after_init() {
     let mut chassis = Chassis::stopped(&Settings::default());
     chassis.agent(0).spawn();
@@ -69,6 +71,7 @@ fn a_card_that_waits_for_its_seeds_is_active_only_after_init() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_survivor_of_a_crash_gets_every_entry_in_a_later_term() {
     let mut chassis = Chassis::start();
     chassis.cluster.session(0).edit("running", &routes([1, 2])).ok();
@@ -91,11 +94,12 @@ fn the_survivor_of_a_crash_gets_every_entry_in_a_later_term() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn the_example_chassis_keeps_forwarding() {
-    needs::NETWORKS.require();
+    needs::NAMESPACES.require();
     needs::program("ping");
     needs::program("pkill");
-    let Some(python) = interop::program("python") else { return };
+    let python = interop::program("python");
 
     let mut test = Command::new(python);
     test.arg("-B").arg(root().join("netconf-tests/cluster/chassis.py")).arg(program()).arg("1");

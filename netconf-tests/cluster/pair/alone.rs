@@ -36,7 +36,7 @@ fn check_front_ends(agent: &Agent) {
             assert!(refusal.contains(&advice), "{refusal}");
         });
         scope.spawn(|| {
-            let Some(mut client) = crate::gnmi::Client::at(agent) else { return };
+            let mut client = crate::gnmi::Client::at(agent);
             client.check("trailers /routes => quorate-stale=true");
             client.check(&format!("set delete /routes => UNAVAILABLE ~{advice}~"));
         });
@@ -96,6 +96,7 @@ fn take_over(chassis: &Chassis) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_that_was_taken_over_on_a_bench_replaces_nothing_on_the_live_one() {
     let mut chassis = with_lone_card();
     take_over(&chassis);
@@ -119,6 +120,7 @@ fn a_card_that_was_taken_over_on_a_bench_replaces_nothing_on_the_live_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_former_only_voter_without_changes_of_its_own_joins_by_itself() {
     let mut chassis = with_lone_card();
     take_over(&chassis);
@@ -129,6 +131,7 @@ fn a_former_only_voter_without_changes_of_its_own_joins_by_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_only_voter_with_an_older_disk_keeps_what_it_has_acknowledged_since() {
     let mut chassis = Chassis::start();
     let [data, older] = ["data", "older"].map(|name| chassis.card(0).agent.path(name));
@@ -157,6 +160,7 @@ fn an_only_voter_with_an_older_disk_keeps_what_it_has_acknowledged_since() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_says_that_its_partner_runs_but_is_empty() {
     let mut chassis = with_lone_card();
     fs::remove_dir_all(chassis.card(0).agent.path("data")).unwrap();
@@ -172,6 +176,7 @@ fn a_card_says_that_its_partner_runs_but_is_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_that_has_missed_changes_serves_stale_reads_until_the_takeover_that_it_names() {
     let file = format!("read-wait-ms = 200\n{}", http::settings().file);
     let mut chassis = Chassis::start_like(&with_file(&file));
@@ -199,6 +204,7 @@ fn a_card_that_has_missed_changes_serves_stale_reads_until_the_takeover_that_it_
 }
 
 #[test]
+#[ignore = "slow"]
 fn either_card_of_a_new_chassis_serves_after_init_and_the_other_joins_it() {
     for first in 0..2 {
         let mut chassis = Chassis::stopped(&Settings::default());

@@ -50,6 +50,7 @@ fn add_route(chassis: &Chassis, card: usize, id: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fence_that_fails_is_tried_again_until_it_is_repaired() {
     let mut chassis = Chassis::start();
     let active = chassis.cluster.leader();
@@ -67,6 +68,7 @@ fn a_fence_that_fails_is_tried_again_until_it_is_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_success_after_the_end_of_attend_does_not_count() {
     let mut chassis = Chassis::start();
     let active = chassis.cluster.leader();
@@ -98,6 +100,7 @@ fn a_success_after_the_end_of_attend_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_that_was_reset_does_not_fence_back_while_the_result_is_late() {
     let mut chassis = Chassis::start();
     let active = chassis.cluster.leader();
@@ -177,17 +180,20 @@ fn check_test_fence(role: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_good_fence_passes_the_test_on_the_active_card() {
     check_test_fence("active");
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_good_fence_passes_the_test_on_the_standby_card() {
     check_test_fence("standby");
 }
 
 /// systemd stops the services in this order.
 #[test]
+#[ignore = "slow"]
 fn a_card_whose_attend_has_ended_first_stops_without_a_fence() {
     let mut chassis = Chassis::start();
     let active = chassis.cluster.leader();

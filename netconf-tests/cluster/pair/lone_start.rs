@@ -47,6 +47,7 @@ fn start_alone(chassis: &mut Chassis, card: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_waits_while_its_partner_is_in_its_slot_and_then_takes_over() {
     let mut chassis = start("5");
     cut_power(&mut chassis);
@@ -70,6 +71,7 @@ fn a_card_waits_while_its_partner_is_in_its_slot_and_then_takes_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_operator_ends_the_alarm_for_good() {
     let mut chassis = start("5");
     cut_power(&mut chassis);
@@ -86,6 +88,7 @@ fn an_operator_ends_the_alarm_for_good() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_active_card_stays_active_when_a_former_only_voter_returns_with_data_of_its_own() {
     let mut chassis = start("5");
     assert!(chassis.agent(1).terminate().success());
@@ -113,6 +116,7 @@ fn the_active_card_stays_active_when_a_former_only_voter_returns_with_data_of_it
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_only_voter_waits_for_its_partner_no_longer_than_that_takes() {
     let mut chassis = start("3600");
     assert!(chassis.agent(1).terminate().success());

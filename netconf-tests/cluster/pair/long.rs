@@ -242,7 +242,7 @@ fn a_spare_gets_the_node_local_data_of_a_card_that_hung() {
 #[test]
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn a_card_with_a_full_disk_has_no_vote_until_there_is_space() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut chassis = Chassis::stopped(&Settings::default());
     chassis.agent(0).add_arguments(&["--data-dir", disk.data().to_str().unwrap()]);
     chassis.start_both();

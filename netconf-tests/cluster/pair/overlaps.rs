@@ -12,6 +12,7 @@ use crate::support::{eventually, push};
 use rustix::process::Signal;
 
 #[test]
+#[ignore = "slow"]
 fn the_switch_of_models_outlasts_a_crash_of_the_active_card_after_the_ok() {
     let mut chassis = with_old_models();
     for card in 0..2 {
@@ -34,6 +35,7 @@ fn the_switch_of_models_outlasts_a_crash_of_the_active_card_after_the_ok() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn subscriptions_outlast_a_slow_fence() {
     let mut chassis = Chassis::start();
     let active = chassis.cluster.leader();
@@ -48,6 +50,7 @@ fn subscriptions_outlast_a_slow_fence() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cards_that_stop_together_hand_over_at_most_once() {
     let mut chassis = Chassis::start();
     let transfers = |chassis: &Chassis| -> usize {
@@ -67,8 +70,9 @@ fn cards_that_stop_together_hand_over_at_most_once() {
 }
 
 #[test]
+#[ignore = "slow, needs mounts"]
 fn a_card_without_room_for_a_deletion_serves_no_user() {
-    let Some(disk) = SmallDisk::mount() else { return };
+    let disk = SmallDisk::mount();
     let mut settings = accounts::settings("");
     settings.modules.as_mut().unwrap().push("bench-routes".to_owned());
     let mut chassis = Chassis::stopped(&settings);

@@ -39,6 +39,7 @@ fn check_unsafe_to_stop(agent: &Agent, reason: &str) {
 
 /// The active card of a pair with an alarm has a value for every metric.
 #[test]
+#[ignore = "slow"]
 fn the_reference_of_metrics_is_current() {
     let mut chassis = monitored();
     let standby = 1 - chassis.cluster.leader();
@@ -53,6 +54,7 @@ fn the_reference_of_metrics_is_current() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_healthy_pair_shows_its_roles_everywhere_and_has_no_alarm() {
     let chassis = monitored();
     let active = chassis.cluster.leader();
@@ -97,6 +99,7 @@ fn a_healthy_pair_shows_its_roles_everywhere_and_has_no_alarm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn operators_and_applications_learn_that_the_partner_has_gone_and_returned() {
     let mut chassis = Chassis::start();
     let wanted = json!({ "notifications": ["/quorate-cluster:pair-change"] });
@@ -132,6 +135,7 @@ fn operators_and_applications_learn_that_the_partner_has_gone_and_returned() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_without_a_fence_or_a_vote_prevents_a_failover() {
     let mut chassis = Chassis::start();
 
@@ -162,6 +166,7 @@ fn a_card_without_a_fence_or_a_vote_prevents_a_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_advises_a_takeover_only_after_its_fence_has_failed() {
     let mut chassis = monitored();
     let card = chassis.cluster.leader();
@@ -195,6 +200,7 @@ fn a_card_advises_a_takeover_only_after_its_fence_has_failed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_test_finds_a_fence_that_lies_and_passes_after_its_repair() {
     let mut chassis = Chassis::start();
     let (status, text) = command(chassis.agent(0), &["cluster", "test-fence"]);
@@ -223,6 +229,7 @@ fn the_test_finds_a_fence_that_lies_and_passes_after_its_repair() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_administrators_test_the_fence_and_each_test_is_audited() {
     let chassis = Chassis::start_like(&http::settings());
     chassis.set_fence(0, Fence::Fails);
@@ -244,6 +251,7 @@ fn only_administrators_test_the_fence_and_each_test_is_audited() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_of_an_ordinary_cluster_may_stop_only_if_a_majority_stays() {
     let mut cluster = Cluster::start(3);
     await_safe_to_stop(&cluster.nodes[0].agent);

@@ -38,9 +38,10 @@ fn pods(bridge: &Bridge, prefix: &str) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn seeds_restart_in_turn_with_new_addresses_that_their_names_do_not_have() {
     for (prefix, suffix) in [("10.77.0.", "/24 dev eth0"), ("fd77::", "/64 dev eth0 nodad")] {
-        let Some(bridge) = Bridge::new(3) else { return };
+        let bridge = Bridge::new(3);
         let mut cluster = pods(&bridge, prefix);
         for (node, pod) in (0..3).zip(1..) {
             assert!(cluster.nodes[node].agent.terminate().success());
@@ -63,8 +64,9 @@ fn seeds_restart_in_turn_with_new_addresses_that_their_names_do_not_have() {
 }
 
 #[test]
+#[ignore = "slow, needs namespaces"]
 fn an_agent_starts_with_the_modes_of_fs_group_and_of_mounted_secrets() {
-    let Some(bridge) = Bridge::new(1) else { return };
+    let bridge = Bridge::new(1);
     let mut agent = Agent::stopped(Settings { ssh: Ssh::On, ..Settings::default() });
     let key = agent.path("key");
     let data = agent.path("data");

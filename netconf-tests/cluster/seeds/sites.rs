@@ -20,6 +20,7 @@ fn await_west(cluster: &Cluster, count: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_votes_stay_at_their_site_through_maintenance_and_lost_volumes() {
     let mut cluster = seeds(4);
     cluster.nodes.iter_mut().for_each(|it| it.agent.settings().file += "site = 'east'\n");
@@ -57,6 +58,7 @@ fn the_votes_stay_at_their_site_through_maintenance_and_lost_volumes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removed_site_keeps_serving_its_data_until_somebody_can_admit_it() {
     let mut cluster = seeds(4);
     cluster.nodes.iter_mut().for_each(|it| it.agent.settings().file += "site = 'east'\n");

@@ -7,6 +7,7 @@ use crate::support::routes::routes;
 use std::fs;
 
 #[test]
+#[ignore = "slow"]
 fn seeds_that_return_after_a_takeover_with_newer_changes_join_only_by_a_command() {
     let mut cluster = formed(300);
     cluster.session(2).edit("running", &routes([1])).ok();
@@ -46,6 +47,7 @@ fn seeds_that_return_after_a_takeover_with_newer_changes_join_only_by_a_command(
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_call_of_a_learner_to_any_seed_stops_the_founding_and_two_clusters_are_an_alarm() {
     let mut cluster = formed(300);
     start_learners(&mut cluster, 1);

@@ -53,6 +53,7 @@ fn do_all(node: &mut RaftNode) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft() {
     let mut cluster = cluster();
     cluster.propose(1, b"three");

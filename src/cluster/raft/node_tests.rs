@@ -159,6 +159,7 @@ fn a_single_voter_sends_nothing_until_its_own_vote_is_durable() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_agree_again_after_random_faults() {
     for seed in 0..40 {
         let mut cluster = TestCluster::new(&[1, 2, 3]);

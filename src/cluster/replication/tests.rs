@@ -558,6 +558,7 @@ fn a_member_that_joins_never_gets_the_reserved_session_ids_of_another() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_history_and_its_outcomes_are_bounded() {
     let mut log = Log::new();
     let contents = [tree("top=a"), tree("top=b")];

@@ -118,6 +118,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
+    #[ignore = "slow"]
     fn each_version_equals_a_queue_of_its_own() {
         let mut chance = SplitMix64::new(1);
         let mut versions = vec![(Window::default(), VecDeque::new()); 3];

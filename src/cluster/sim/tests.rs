@@ -17,12 +17,14 @@ fn check(nodes: usize, seeds: std::ops::Range<u64>) -> Counts {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_node_keeps_its_guarantees() {
     let sum = check(1, 0..40);
     assert!(sum.acknowledged > 0 && sum.reads > 0 && sum.crashes > 0, "{sum}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_nodes_keep_their_guarantees() {
     let sum = check(3, 0..25);
     let Counts { acknowledged, refused, unknown, reads, crashes, leaders, .. } = sum;
@@ -31,6 +33,7 @@ fn three_nodes_keep_their_guarantees() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_nodes_keep_their_guarantees_in_more_runs() {
     let sum = check(3, 25..50);
     let Counts { lost, joined, removed, transfers, policies, upgrades, .. } = sum;
@@ -42,12 +45,14 @@ fn three_nodes_keep_their_guarantees_in_more_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_named_edit_takes_effect_once() {
     let sum = check(3, 60..75);
     assert!(sum.repeated > 100, "{sum}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_learners_become_voters_by_a_joint_change() {
     let sum = check(3, 58..59);
     assert!(sum.joint > 0, "{sum}");
@@ -63,6 +68,7 @@ fn applications_come_and_go_while_several_votes_are_open() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn linked_participants_prepare_several_changes_at_once() {
     let mut sum = Counts::default();
     let end = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 8_000 } else { 2_100 };
@@ -73,6 +79,7 @@ fn linked_participants_prepare_several_changes_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_keep_their_own_data() {
     let mut sum = Counts::default();
     for seed in (111..200).step_by(11).chain([1541]) {
@@ -82,6 +89,7 @@ fn members_keep_their_own_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clusters_get_out_of_trouble() {
     let mut sum = Counts::default();
     for seed in [5, 16, 51, 91] {
@@ -91,11 +99,13 @@ fn clusters_get_out_of_trouble() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_nodes_keep_their_guarantees() {
     check(5, 0..10);
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_idle_members_repeat_a_lost_report() {
     for seed in [2015, 2525, 3205] {
         check(5, seed..seed + 1);
@@ -109,6 +119,7 @@ fn a_participant_may_accept_data_that_it_has_rejected_before() {
 
 /// These seeds found bugs in the past.
 #[test]
+#[ignore = "slow"]
 fn seeds_that_once_found_a_bug_pass() {
     for seed in [59, 1726, 2044, 2494, 3681, 4312, 8061, 8726, 9494, 9976, 12039, 14792, 16088] {
         check(3, seed..seed + 1);
@@ -117,6 +128,7 @@ fn seeds_that_once_found_a_bug_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_gives_the_same_trace() {
     let model = Model::new();
     let run = |seed| simulate(seed, Options::new(3), &model, None).trace;
@@ -127,6 +139,7 @@ fn the_same_seed_gives_the_same_trace() {
 /// Even if a leader evaluates changes on the wrong data, or proposes entries of another term,
 /// `apply` makes these entries void.
 #[test]
+#[ignore = "slow"]
 fn apply_protects_against_planted_bugs_of_leaders() {
     let model = Model::new();
     for first in ["decides-on-head", "proposals-stay"] {
@@ -139,6 +152,7 @@ fn apply_protects_against_planted_bugs_of_leaders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_found_one_cluster() {
     for seed in (1012..1200).step_by(17) {
         check(3, seed..seed + 1);
@@ -146,6 +160,7 @@ fn seeds_found_one_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn planted_bugs_that_need_a_scenario_are_detected() {
     let model = Model::new();
     for (rule, by) in [
@@ -193,12 +208,14 @@ fn a_virtual_address_never_has_two_holders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_card_does_not_take_the_ended_sessions_of_an_earlier_boot_for_its_own() {
     let report = simulate(1114, Options::pair(), &Model::new(), None);
     assert!(report.violation.is_none(), "{report:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pair_keeps_its_guarantees() {
     let model = Model::new();
     let mut sum = Counts::default();

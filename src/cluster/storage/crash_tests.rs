@@ -192,6 +192,7 @@ fn recovery_without_a_failure_returns_everything() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_failure_at_any_operation_loses_no_durable_data() {
     let counted = SimulatedDisk::new();
     run(&counted, open(&counted).unwrap().log);
@@ -243,6 +244,7 @@ fn a_power_failure_during_recovery_loses_no_durable_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_older_snapshot_and_the_log_replace_a_damaged_snapshot() {
     let disk = SimulatedDisk::new();
     let mut log = open(&disk).unwrap().log;
@@ -321,6 +323,7 @@ fn an_unfinished_snapshot_is_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_snapshot_is_synced_in_parts_and_read_unchanged() {
     let disk = SimulatedDisk::new();
     let state: Vec<u8> = (0..9_000_000_u32).map(|i| i.to_le_bytes()[0]).collect();

@@ -89,6 +89,7 @@ fn check(disk: &SimulatedDisk, key: Option<u8>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_power_failure_at_any_point_a_conversion_can_be_completed_or_undone() {
     for (from, to) in [(None, Some(1)), (Some(1), Some(2)), (Some(1), None)] {
         let original = filled(from);

@@ -52,6 +52,7 @@ fn check(
 }
 
 #[test]
+#[ignore = "slow"]
 fn log() {
     let writes = sample();
     let disk = SimulatedDisk::new();
@@ -76,6 +77,7 @@ fn log() {
 
 /// No changed record can be decrypted, and any input can be the content of a record.
 #[test]
+#[ignore = "slow"]
 fn encrypted() {
     let cipher = Cipher::new(Some(StorageKey::new(b"key", || Ok([1; 16]))), None);
     let record =

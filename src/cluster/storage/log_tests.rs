@@ -278,6 +278,7 @@ fn every_prefix_of_the_log_returns_its_complete_records() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_flipped_bit_changes_or_loses_durable_data() {
     let whole = sample_disk();
     let expected = model(&sample());

@@ -396,6 +396,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_flipped_bit_after_the_last_record_is_not_damage() {
         for bit in (1024 * 8)..(2048 * 8) {
             let mut flipped = vec![0; 8192];

@@ -48,6 +48,7 @@ fn corpus() -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn krl() {
     let other = key(2);
     let addition = section(2, &[string(&other.to_bytes().unwrap())]);

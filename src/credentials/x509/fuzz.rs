@@ -18,6 +18,7 @@ use rcgen::{
 use rustls::pki_types::CertificateDer;
 
 #[test]
+#[ignore = "slow"]
 fn certificate() {
     let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     let [authority, client, other] =

@@ -72,6 +72,7 @@ mod fuzz {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn client() {
         run(&FuzzTarget {
             name: "client",

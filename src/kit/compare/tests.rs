@@ -58,6 +58,7 @@ fn the_changes_that_the_rfc_allows_break_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_other_change_is_named() {
     for (old, new, expected) in [
         ("urn:m", "urn:n", "the namespace was urn:m"),

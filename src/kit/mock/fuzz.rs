@@ -24,6 +24,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mock() {
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     run(&FuzzTarget { name: "mock", corpus, tokens: &TOKENS, cpu_ms_max: 2_000, check: &check });

@@ -480,6 +480,7 @@ fn data_of_the_maximum_depth_can_be_edited() {
 
 /// Creates many entries and changes them, in ascending and in descending order of the keys.
 #[test]
+#[ignore = "slow"]
 fn a_large_load_creates_every_entry() {
     use crate::yang::schema::{Lookup, NodeKind};
     const COUNT: u32 = 20_000;

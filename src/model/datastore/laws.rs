@@ -421,6 +421,7 @@ fn pack(schema: &Schema, nodes: &mut [EditNode]) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn packed_entries_have_the_same_effect_and_cost_and_can_be_sent() {
     let mut packed_entries = 0;
     for_random(|random| {
@@ -459,6 +460,7 @@ fn shape(mut elements: Vec<ModelElement>) -> Vec<ModelElement> {
 /// With a `when` on every top-level node, no node is left out of the stated data. Nodes that were
 /// deleted later, or removed because another case was selected, are not stated any more.
 #[test]
+#[ignore = "slow"]
 fn every_node_that_edits_have_created_is_stated() {
     let model = MODEL
         .replace("container c {", "container c { when \"true()\";")
@@ -489,6 +491,7 @@ fn roots(footprint: &Footprint) -> Vec<crate::yang::tree::KeyPath> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_merge_changes_nothing() {
     for_random(|random| {
         random.operations = 0;

@@ -69,6 +69,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn xsd_patterns() {
     let (name, corpus) = ("xsd_patterns", CORPUS.map(Vec::from).to_vec());
     run(&FuzzTarget { name, corpus, tokens: &TOKENS, cpu_ms_max: 10_000, check: &check });

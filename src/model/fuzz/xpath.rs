@@ -116,6 +116,7 @@ fn check(schema: &Schema, tree: &Tree, names: NameResolution<'_>, input: &[u8]) 
 }
 
 #[test]
+#[ignore = "slow"]
 fn xpath() {
     let schema = compile_for_test(&[("m", MODULE)]);
     let tree = tree_of(&schema, Seed(1), &read_fragment(DATA, &schema).unwrap()).unwrap();

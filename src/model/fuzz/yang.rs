@@ -56,6 +56,7 @@ fn check(input: &[u8]) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn yang() {
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     let check = |input: &[u8], _: &mut Chance| check(input);
@@ -63,6 +64,7 @@ fn yang() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn yin_and_libraries() {
     let corpus = [
         "<module xmlns='urn:ietf:params:xml:ns:yang:yin:1' xmlns:e='e' name='m'>\n<description><text>it's</text></description><e:x a='1'/></module>",

@@ -297,11 +297,13 @@ fn edited(dice: &mut Dice, tree: &Tree) -> Tree {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn compiled_rights_decide_like_the_steps_of_the_rfc(seed: u64) {
         check(&mut Dice(seed));
     }
 
     #[test]
+    #[ignore = "slow"]
     fn requests_are_answered_like_the_steps_of_the_rfc(seed: u64) {
         check_requests(&mut Dice(seed));
     }

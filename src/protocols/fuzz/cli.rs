@@ -161,6 +161,7 @@ fn check_plain_text(text: &str, chance: &mut Chance) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cli_lines() {
     let device = &Device::new();
     let check = |input: &[u8], chance: &mut Chance| {

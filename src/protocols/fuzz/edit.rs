@@ -88,6 +88,7 @@ fn check(schema: &Arc<Schema>, base: &Tree, input: &[u8]) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn edit() {
     let module = include_str!("../../../netconf-tests/yang/quorate-test.yang");
     let schema = compile_for_test(&[("quorate-test", module)]);

@@ -36,6 +36,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn file() {
     let corpus = CORPUS.map(|text| text.as_bytes().to_vec()).to_vec();
     run(&FuzzTarget { name: "file", corpus, tokens: &TOKENS, cpu_ms_max: 2_000, check: &check });

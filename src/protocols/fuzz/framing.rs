@@ -48,6 +48,7 @@ fn check(input: &[u8], chance: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn framing() {
     let corpus = [
         "\n#4\n<rpc\n#18\n message-id=\"102\"\n\n#79\n     xmlns=\"urn:ietf:params:xml:ns:netconf:base:1.0\">\n  \

@@ -89,6 +89,7 @@ fn check(input: &[u8], chance: &mut Chance) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn terminal_keys() {
     let (name, corpus) = ("terminal_keys", CORPUS.map(Vec::from).to_vec());
     run(&FuzzTarget { name, corpus, tokens: &TOKENS, cpu_ms_max: 5_000, check: &check });

@@ -210,6 +210,7 @@ fn edit_with(content: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn netconf_messages() {
     let edits = EDITS.map(Vec::from);
     let messages = edits.iter().map(|edit| edit_with(edit)).chain(OPERATIONS.map(rpc_with));
@@ -225,6 +226,7 @@ fn netconf_messages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn xpath_filters() {
     let agent = Agent::new();
     let check = |input: &[u8], _: &mut Chance| {

@@ -142,6 +142,7 @@ fn try_as_set(schema: &Schema, tree: &Tree, input: &[u8]) -> bool {
 
 /// Each input is tried as each request. Notifications must be valid messages.
 #[test]
+#[ignore = "slow"]
 fn gnmi() {
     let options = CompileOptions {
         modules: vec![("m".into(), None)],

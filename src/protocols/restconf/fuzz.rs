@@ -74,6 +74,7 @@ fn check(name: &'static str, corpus: &[&str], parse: fn(&Schema, &str) -> Result
 }
 
 #[test]
+#[ignore = "slow"]
 fn uri() {
     check("uri", &URIS, |schema, text| {
         let (path, query) = text.split_once('?').unwrap_or((text, ""));
@@ -89,6 +90,7 @@ fn uri() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn patch() {
     check("patch", &PATCHES, |schema, text| {
         let encoding = if text.starts_with('<') { Encoding::Xml } else { Encoding::Json };

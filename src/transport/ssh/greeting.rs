@@ -53,6 +53,7 @@ mod fuzz {
 
     /// The SSH library gets every byte exactly once.
     #[test]
+    #[ignore = "slow"]
     fn greeting() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let check = |input: &[u8], _: &mut Chance| {

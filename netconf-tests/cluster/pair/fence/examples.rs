@@ -91,6 +91,7 @@ impl Example {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_reset_line_succeeds_only_after_a_pulse_or_for_an_empty_slot() {
     let fence = Example::new("fence-reset-line");
     fence.check("", Ok(PULSE));
@@ -110,6 +111,7 @@ fn the_reset_line_succeeds_only_after_a_pulse_or_for_an_empty_slot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_reset_line_is_released_although_the_fence_is_killed() {
     let fence = Example::new("fence-reset-line");
     let calls = fence.directory.path().join("calls");
@@ -126,6 +128,7 @@ fn the_reset_line_is_released_although_the_fence_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fence_agent_gets_its_options_as_input_and_the_standby_card_waits() {
     let fence = Example::new("fence-agent");
     fence.write_options("action=status\npassword=a $b", 0o600);
@@ -137,6 +140,7 @@ fn a_fence_agent_gets_its_options_as_input_and_the_standby_card_waits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fence_agent_is_not_called_with_missing_or_unsafe_settings() {
     let fence = Example::new("fence-agent");
     fence.check("FENCE_AGENT=fence_absent", Err("fence_absent is not installed"));
@@ -150,6 +154,7 @@ fn a_fence_agent_is_not_called_with_missing_or_unsafe_settings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_absence_check_succeeds_only_for_an_empty_slot() {
     let check = Example::new("slot-is-empty");
     check.check("FENCE_PRESENT_LINE=0", Ok("get gpiochip0 0\n"));

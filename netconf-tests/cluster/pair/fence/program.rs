@@ -122,6 +122,7 @@ fn order(attempt: u64, partner: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_fence_runs_once_for_each_order_with_the_name_as_text() {
     let mut agent =
         MockAgent::start(r#"echo "$# $1 $QUORATE_NODE $QUORATE_WAS_ACTIVE" >>runs"#, "60");
@@ -138,6 +139,7 @@ fn the_fence_runs_once_for_each_order_with_the_name_as_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failure_is_one_line_with_the_status_and_the_end_of_stderr() {
     let fence =
         r"sleep 100 & echo $! >child; seq 50000 >&2; printf 'no\033\377\tpower\n' >&2; exit 7";
@@ -150,6 +152,7 @@ fn a_failure_is_one_line_with_the_status_and_the_end_of_stderr() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_processes_of_a_fence_are_killed_at_the_timeout() {
     let mut agent = MockAgent::start(HANGS, "2");
 
@@ -158,6 +161,7 @@ fn the_processes_of_a_fence_are_killed_at_the_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_processes_of_a_fence_are_killed_when_nobody_waits_for_it() {
     let mut agent = MockAgent::start(HANGS, "600");
 
@@ -183,6 +187,7 @@ fn the_processes_of_a_fence_are_killed_when_nobody_waits_for_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_owner_of_the_fence_is_checked_before_each_run() {
     let mut agent = MockAgent::start("exit 0", "60");
     set_mode(&agent.path("fence"), 0o775);
@@ -192,6 +197,7 @@ fn the_owner_of_the_fence_is_checked_before_each_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fence_that_cannot_be_used_is_refused_at_the_start() {
     let directory = private_directory();
     let fence = directory.path().join("fence");

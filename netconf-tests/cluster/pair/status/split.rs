@@ -116,6 +116,7 @@ fn check_choice(chassis: &Chassis, winner: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_operator_can_choose_the_card_that_was_active() {
     let (chassis, active) = split_pair();
     check_split(&chassis);
@@ -125,6 +126,7 @@ fn the_operator_can_choose_the_card_that_was_active() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_cards_keep_their_data_across_restarts_and_the_operator_can_choose_the_other() {
     let (mut chassis, active) = split_pair();
 

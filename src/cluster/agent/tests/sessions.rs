@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn session_ids_are_never_reused() {
     let mut world = World::new();
     let mut seen = std::collections::BTreeSet::new();

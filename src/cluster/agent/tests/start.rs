@@ -157,6 +157,7 @@ fn started_with(initial: &Request, log: RecoveredLog) -> World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn initial_content_must_be_valid_and_is_used_only_for_an_empty_datastore() {
     let world = World::new();
     let good = world.set(Datastore::Running, "a", Some("first"));

@@ -37,6 +37,7 @@ fn random_entry(log: &mut Log, dice: &mut Dice) -> Body {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_contains_everything_that_later_entries_need() {
     for seed in 0..60 {
         let mut dice = Dice(seed);

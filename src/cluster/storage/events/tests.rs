@@ -44,6 +44,7 @@ fn the_log_keeps_its_newest_records_within_its_part_of_the_file_system() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_failure_at_any_moment_keeps_the_synced_records_and_leaves_no_gap() {
     for (operation, seed) in (0..60).flat_map(|at| (0..4).map(move |seed| (at, seed))) {
         let disk = Arc::new(SimulatedDisk::new());
@@ -89,6 +90,7 @@ fn a_failed_write_is_repeated_up_to_a_limit_and_costs_no_stored_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_log_has_a_limit_on_the_largest_file_system() {
     let disk = Arc::new(SimulatedDisk::new());
     let mut log = EventLog::open(disk.clone(), 1, u64::MAX, EventTime(1)).unwrap().0;

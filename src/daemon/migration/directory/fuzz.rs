@@ -9,6 +9,7 @@ use quorate_model::fuzz::{Chance, FuzzTarget, run};
 use std::sync::Arc;
 
 #[test]
+#[ignore = "slow"]
 fn migration() {
     let schema = schema();
     let disk: Arc<dyn Disk> = fixture("pending");

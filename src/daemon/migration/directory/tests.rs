@@ -57,6 +57,7 @@ fn check(name: &str, unsynced: Unsynced, schema: &Arc<Schema>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_step_loses_nothing() {
     let schema = schema();
     for name in ["log", "snapshot", "pending"] {

@@ -484,6 +484,7 @@ fn every_truncation_of_a_payload_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn flipped_bytes_never_panic() {
     let schema = schema();
     let document = config(EVERYTHING).into_bytes();
@@ -570,6 +571,7 @@ mod round_trip {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "slow"]
         fn printing_and_parsing_returns_the_same_tree(content in content()) {
             let schema = schema();
             let once = print(&schema, &tree(&schema, &content));

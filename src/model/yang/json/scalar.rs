@@ -170,6 +170,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_union_respects_the_json_type() {
         let union = "union { type uint16; type string; }";
         check(union, &[("13", Some("13")), ("13.5", None), ("true", None), ("[null]", None)]);

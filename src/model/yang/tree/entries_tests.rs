@@ -238,6 +238,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn the_shape_of_entries_in_key_order_depends_only_on_their_content(
         begin in prop_oneof![Just(0), 0..300_u32],
         edits in system_edits(),
@@ -246,6 +247,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_shape_of_entries_in_user_order_depends_only_on_their_content(
         begin in prop_oneof![Just(0), 0..300_u32],
         edits in user_edits(),

@@ -72,6 +72,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn a_tree_has_the_content_that_its_edits_produce(edits in edits(60)) {
         let (mut content, mut model) = (Container::default(), ModelContent::new());
         for edit in &edits {
@@ -85,6 +86,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_diff_turns_the_old_tree_into_the_new_one(first in edits(80), second in edits(30)) {
         let mut old = Container::default();
         for edit in &first {
@@ -123,6 +125,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn equal_trees_have_equal_digests(first in edits(80), second in edits(20)) {
         let (mut content, mut seen) = (Container::default(), Vec::new());
         for (at, edit) in first.iter().chain(&second).enumerate() {
@@ -152,6 +155,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_tree_can_be_decoded_from_its_bytes(edits in edits(80), chunk_len in 1_usize..200) {
         let mut content = Container::default();
         for edit in &edits {

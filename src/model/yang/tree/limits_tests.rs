@@ -119,6 +119,7 @@ fn list_of(tree: &Tree, node: u32) -> Entries<Container> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_edit_of_a_large_list_opens_few_nodes() {
     for (order, node) in [(OrderedBy::System, LIST), (OrderedBy::User, USER_LIST)] {
         let old = large(order, 100_000);
@@ -154,6 +155,7 @@ fn one_edit_of_a_large_list_opens_few_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_diff_of_a_large_list_contains_only_the_moved_entries() {
     let old = large(OrderedBy::User, 100_000);
     let mut list = list_of(&old, USER_LIST);

@@ -94,6 +94,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn packing_changes_nothing_that_can_be_read(first in edits(80), second in edits(30)) {
         let mut old = Container::default();
         first.iter().for_each(|edit| edit_tree(&mut old, &edit.way, &edit.action));

@@ -71,6 +71,7 @@ fn check_growth(statements: &str, grows: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn look_ups_cost_the_same_in_long_lists() {
     for must in [
         "/c/e[k = current()]/kind = 'm:wire'",
@@ -96,6 +97,7 @@ fn look_ups_cost_the_same_in_long_lists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn constraints_whose_cost_grows_are_named() {
     for must in [
         "count(/c/*[k = current()]) = 1",

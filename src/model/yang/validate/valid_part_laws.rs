@@ -144,6 +144,7 @@ fn nothing_is_reported_as_lacking_that_was_put_back() {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn random_data_are_neither_lost_nor_invalid(
         stored in vec(any::<u8>(), 0..300),
         initial in vec(any::<u8>(), 0..100),

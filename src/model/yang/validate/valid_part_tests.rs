@@ -273,6 +273,7 @@ fn an_entry_without_its_reference_is_removed_for_the_same_reason() {
 
 /// An access list whose entries are removed one by one, and then with the list around them.
 #[test]
+#[ignore = "slow"]
 fn no_entry_of_a_long_ordered_list_is_lost() {
     let model = r#"module v { yang-version 1.1; namespace "urn:v"; prefix v;
         list acl { key g; leaf g { type string; } leaf need { type string; mandatory true; }

@@ -46,6 +46,7 @@ fn parse_all(schema: &Schema) -> (Vec<String>, usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_expressions_of_the_standard_modules_can_be_parsed() {
     let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../yang/standard"));
     let (mut expressions, mut modules) = (0, 0);
@@ -148,6 +149,7 @@ fn the_nodes_that_an_expression_reads_follow_from_the_schema() {
 /// The deepest evaluation that the limits allow must fit on the stack of a thread, even in a deep
 /// tree.
 #[test]
+#[ignore = "slow"]
 fn the_deepest_evaluation_fits_on_a_stack() {
     const LEVELS: usize = 40;
     let open: String = (0..LEVELS).map(|level| format!("container c{level} {{ ")).collect();

@@ -325,6 +325,7 @@ fn get_schema_returns_the_text_of_a_module() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_input_never_panics() {
     let server = server(ALL_FEATURES);
     let messages = [

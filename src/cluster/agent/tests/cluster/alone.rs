@@ -70,6 +70,7 @@ fn call(name: &'static str, revision: u64, text: &str) -> (&'static str, Revisio
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_leader_starts_its_participants_and_refuses_changes() {
     let mut cluster = Cluster::with_participant();
     let at = cluster.open(1);
@@ -117,6 +118,7 @@ fn a_member_without_a_leader_starts_its_participants_and_refuses_changes() {
 /// The commit is left out, as after the restart of a single node (RFC 6241, 8.4.1). But the cluster
 /// may have confirmed it.
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_leader_starts_without_an_unconfirmed_commit() {
     for confirmed_later in [true, false] {
         let mut cluster = Cluster::with_participant();
@@ -151,6 +153,7 @@ fn a_member_without_a_leader_starts_without_an_unconfirmed_commit() {
 
 /// The confirmation waits for the next leader.
 #[test]
+#[ignore = "slow"]
 fn a_confirmation_after_the_timeout_is_refused_by_the_next_leader() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
@@ -177,6 +180,7 @@ fn a_confirmation_after_the_timeout_is_refused_by_the_next_leader() {
 /// Only the absent member knows the full age of the confirmed commit. The others have started again
 /// since then.
 #[test]
+#[ignore = "slow"]
 fn a_confirmation_waits_until_the_age_is_known() {
     for comes_back in [true, false] {
         let mut cluster = Cluster::new(3);
@@ -235,6 +239,7 @@ fn sessions_that_opened_without_a_leader_have_different_ids() {
 /// New session-ids come from the log. Operators must be able to open sessions without them,
 /// especially when there is no majority.
 #[test]
+#[ignore = "slow"]
 fn sessions_can_be_opened_for_as_long_as_there_is_no_majority() {
     let mut cluster = Cluster::new(3);
     cluster.nodes.retain(|id, _| *id == 1);
@@ -249,6 +254,7 @@ fn sessions_can_be_opened_for_as_long_as_there_is_no_majority() {
 /// The connection reports the end of the session once more, after the answer to `<close-session>`.
 /// This late report would end a new session with the same id.
 #[test]
+#[ignore = "slow"]
 fn the_id_of_a_closed_session_is_not_reused_while_its_connection_exists() {
     let mut cluster = Cluster::new(3);
     cluster.nodes.retain(|id, _| *id == 1);

@@ -294,6 +294,7 @@ fn the_search_for_data_of_a_required_application_ends_after_a_fixed_number_of_en
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_search_for_defaults_of_a_required_application_ends_after_a_fixed_number_of_steps() {
     let model = r#"module l { namespace "urn:l"; prefix l; leaf on { type uint8; } list e { key k;
         leaf k { type string; } leaf w { when "/on = 1"; type string; default "w"; } } }"#;
@@ -425,6 +426,7 @@ fn a_full_member_follows_a_policy_that_it_could_not_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_passes_the_required_application_of_a_silent_member_only_if_that_seems_dead() {
     for is_alive in [true, false] {
         let mut cluster = Cluster::with_required(3, None);

@@ -60,6 +60,7 @@ const SLOW: Measured = Measured::Write(SLOW_DISK_MS * 3 / 2);
 const FAST: Measured = Measured::Write(1);
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_leader_transfers_leadership_and_is_not_chosen_while_it_is_slow() {
     for slow in [SLOW, Measured::Lateness(SLOW_THREAD_MS * 3 / 2)] {
         let mut cluster = Cluster::new(3);
@@ -97,6 +98,7 @@ fn if_all_members_are_slow_the_leader_stays_until_one_is_fast() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn if_no_member_can_hold_the_virtual_addresses_each_one_leads_once() {
     let mut cluster = Cluster::new(3);
     let first = cluster.leader();
@@ -108,6 +110,7 @@ fn if_no_member_can_hold_the_virtual_addresses_each_one_leads_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn neither_a_single_pause_nor_a_slow_start_causes_a_transfer_of_leadership() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();

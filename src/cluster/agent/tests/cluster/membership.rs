@@ -98,6 +98,7 @@ fn a_removal_that_leaves_too_few_connected_voters_is_refused() {
 
 /// The origin has missed the removal, so it cannot know whether a new member has the name.
 #[test]
+#[ignore = "slow"]
 fn a_request_about_a_member_that_was_removed_in_the_meantime_is_refused() {
     let mut cluster = Cluster::new(5);
     let (leader, origin) = (cluster.leader(), cluster.follower());

@@ -170,6 +170,7 @@ fn a_named_change_that_changed_nothing_has_no_effect_when_it_is_sent_again() {
 /// The change is sent again minutes later, after a change of the leader, and after more changes
 /// than the history keeps.
 #[test]
+#[ignore = "slow"]
 fn the_name_of_a_change_outlives_the_history_and_the_leader() {
     let mut cluster = Cluster::new(3);
     let add = |value: &str| set(&cluster.schema, Datastore::Running, "a", Some(value));

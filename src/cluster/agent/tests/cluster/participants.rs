@@ -7,6 +7,7 @@ use crate::replication::message::{PrepareAsk, Verdict};
 use quorate_model::management::request::ConfigSource;
 
 #[test]
+#[ignore = "slow"]
 fn participants_of_several_members_amend_a_change_in_the_order_of_their_priority() {
     let priorities = [3, 1, 2];
     let mut cluster = Cluster::with(3, |id| {
@@ -110,6 +111,7 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_validation_proves_leadership_during_its_vote_but_not_before_it() {
     for is_cut_off_before in [false, true] {
         let mut cluster = Cluster::with(3, |_| vec![registration(0, 1)]);

@@ -47,6 +47,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_has_lost_acknowledged_entries_gives_up_its_membership() {
     let mut cluster = Cluster::founded();
     let (leader, id) = (cluster.leader(), cluster.follower());
@@ -134,6 +135,7 @@ fn the_status_of_each_member_says_that_another_one_is_quarantined() {
 
 /// The log of the member is long enough. But the others know its boot counter with another nonce.
 #[test]
+#[ignore = "slow"]
 fn a_member_whose_boot_is_not_the_one_in_the_log_is_quarantined() {
     let mut cluster = Cluster::founded();
     let id = cluster.follower();
@@ -146,6 +148,7 @@ fn a_member_whose_boot_is_not_the_one_in_the_log_is_quarantined() {
 
 /// No other member is left that could decide the requests.
 #[test]
+#[ignore = "slow"]
 fn a_member_answers_its_open_requests_when_it_is_quarantined() {
     let mut cluster = Cluster::founded();
     let id = cluster.follower();
@@ -199,6 +202,7 @@ fn a_member_that_accepted_its_boot_alone_is_quarantined() {
 /// The member was quarantined, and has started again, but could not join again yet. The others may
 /// not notice any more that it has lost entries, because they may have another leader.
 #[test]
+#[ignore = "slow"]
 fn a_quarantined_member_is_quarantined_again_after_a_restart() {
     let mut cluster = Cluster::founded();
     let id = cluster.follower();

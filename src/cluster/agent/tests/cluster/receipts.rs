@@ -53,6 +53,7 @@ fn only_a_member_without_sessions_gives_receipts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_without_a_session_stops_the_receipts_for_a_while() {
     let (mut cluster, at, follower) = start(level::NEWEST);
     let now = cluster.now();

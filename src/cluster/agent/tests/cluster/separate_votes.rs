@@ -92,6 +92,7 @@ fn a_refusal_makes_the_votes_on_top_of_it_void_even_if_they_are_refusals() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_refusal_of_a_stacked_change_is_final_when_the_one_below_is_decided() {
     let (mut cluster, voters) = with_voters(3);
     let replies = ["1", "2"].map(|value| cluster.change("a", value));
@@ -225,6 +226,7 @@ fn a_voter_that_turns_slow_under_a_stack_is_not_passed_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
     let (mut cluster, voters) = with_voters(3);
     let slow = Attached { validates: true, deadline_ms: 60_000, ..cluster.voter("slow", &["a"]) };
@@ -239,6 +241,7 @@ fn a_prepared_change_is_kept_while_the_leader_waits_for_other_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_voter_on_a_member_with_a_full_disk_delays_nobody() {
     let mut cluster = Cluster::for_applications(3);
     let full = cluster.follower();

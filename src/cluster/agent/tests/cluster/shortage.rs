@@ -4,6 +4,7 @@ use super::*;
 use crate::limits::NO_LEADER_WAIT_MS;
 
 #[test]
+#[ignore = "slow"]
 fn a_member_with_a_full_disk_delays_nobody_and_catches_up_later() {
     let mut cluster = Cluster::new(3);
     let (leader, behind) = (cluster.leader(), cluster.follower());
@@ -37,6 +38,7 @@ fn error_of(cluster: &mut Cluster, node: u64, reply: ReplyTo) -> Option<String> 
 
 /// The leader reaches a majority, but this majority cannot store anything.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_is_away_does_not_make_up_for_a_full_disk() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
@@ -67,6 +69,7 @@ fn a_member_that_is_away_does_not_make_up_for_a_full_disk() {
 
 /// The new leader cannot commit the first entry of its term.
 #[test]
+#[ignore = "slow"]
 fn a_new_leader_knows_that_disks_are_full() {
     let mut cluster = Cluster::new(3);
     let (leader, full) = (cluster.leader(), cluster.follower());
@@ -91,6 +94,7 @@ fn a_new_leader_knows_that_disks_are_full() {
 
 /// The member was never silent, although the new leader could not commit anything for a long time.
 #[test]
+#[ignore = "slow"]
 fn a_member_keeps_its_locks_while_a_new_leader_waits_for_disk_space() {
     let mut cluster = Cluster::new(3);
     let (leader, full) = (cluster.leader(), cluster.follower());

@@ -64,6 +64,7 @@ fn members_with_a_later_change_go_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_of_the_cluster_counts_too() {
     let (mut cluster, fork) = after_takeover();
     let leader = cluster.leader();
@@ -95,6 +96,7 @@ fn a_member_stays_if_an_earlier_program_has_taken_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_connected_member_with_a_newer_change_does_not_follow() {
     let mut cluster = Cluster::new(5);
     let leader = cluster.leader();
@@ -120,6 +122,7 @@ fn a_connected_member_with_a_newer_change_does_not_follow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rejoin_is_refused_unless_another_cluster_can_admit_the_node() {
     let rejoin = || ClusterRequest::Rejoin { is_test: true };
     let meeting = |has_leader| {

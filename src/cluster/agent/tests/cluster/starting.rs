@@ -82,6 +82,7 @@ fn netconf_opens_after_a_timeout_if_a_participant_never_starts() {
 
 /// With this policy, every member must agree.
 #[test]
+#[ignore = "slow"]
 fn with_fully_synchronous_a_starting_participant_counts_as_a_refusal() {
     let (mut cluster, at) = Cluster::with_slow_participant(Vec::new());
     let reply = cluster.cluster(at, ClusterRequest::SetPolicy { policy: Policy::FullySynchronous });
@@ -149,6 +150,7 @@ fn a_member_that_restarts_after_its_vote_is_asked_again() {
 /// The replicated state still says that the participant has started, because it started before the
 /// restart of its node. Since the restart, it has not started yet.
 #[test]
+#[ignore = "slow"]
 fn a_change_does_not_wait_for_a_rewriting_participant_that_restarts() {
     let voters = [1, 2, 3];
     let rewriting = || vec![LocalParticipant { rewrites: true, ..registration(0, 1) }];

@@ -18,6 +18,7 @@ fn leadership_is_transferred_to_the_requested_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_transfers_of_leadership_at_the_same_time_are_both_answered() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.leader();
@@ -51,6 +52,7 @@ fn two_transfers_of_leadership_at_the_same_time_are_both_answered() {
 
 /// Without the third node, the member would refuse all requests until the link works again.
 #[test]
+#[ignore = "slow"]
 fn a_node_that_reaches_everybody_takes_over_if_a_link_to_the_leader_breaks() {
     let mut cluster = Cluster::new(3);
     let (leader, cut_off) = (cluster.leader(), cluster.follower());
@@ -86,6 +88,7 @@ fn a_broken_link_is_named_and_bypassed_although_another_member_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_leader_stays_if_nobody_is_better_connected() {
     let mut cluster = Cluster::new(4);
     let term = |cluster: &Cluster| cluster.nodes[&cluster.leader()].agent.around.node.term();
@@ -97,6 +100,7 @@ fn the_leader_stays_if_nobody_is_better_connected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_link_that_fails_again_and_again_counts_as_broken_for_a_while() {
     let mut cluster = Cluster::new(3);
     let (leader, other) = (cluster.leader(), cluster.follower());

@@ -88,6 +88,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_nodes_that_join_a_cluster_of_one_get_their_votes_together() {
     let (mut cluster, at) = Cluster::of_one();
     cluster.add_learners([2, 3], at);
@@ -133,6 +134,7 @@ fn a_joint_configuration_is_left_although_a_new_voter_dies() {
 /// While both new voters are away, nothing can be committed, but nothing is lost. The joint
 /// configuration ends when one of them is back.
 #[test]
+#[ignore = "slow"]
 fn a_joint_configuration_without_a_majority_is_left_when_a_voter_is_back() {
     let (mut cluster, at) = Cluster::of_one();
     cluster.add_learners([2, 3], at);
@@ -156,6 +158,7 @@ fn a_joint_configuration_without_a_majority_is_left_when_a_voter_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_next_leader_leaves_a_joint_configuration() {
     let (mut cluster, at) = Cluster::of_voters(3);
     cluster.add_learners([4, 5], at);
@@ -181,6 +184,7 @@ fn the_next_leader_leaves_a_joint_configuration() {
 
 /// The leader dies while it leaves the joint configuration, in each round after one more message.
 #[test]
+#[ignore = "slow"]
 fn a_joint_configuration_is_left_only_once_if_the_leader_dies() {
     for delivered in 0..40 {
         let (mut cluster, at) = Cluster::of_voters(3);
@@ -211,6 +215,7 @@ fn a_joint_configuration_is_left_only_once_if_the_leader_dies() {
 /// Requests to join or to remove a member wait during the joint configuration, and are answered
 /// after it.
 #[test]
+#[ignore = "slow"]
 fn other_changes_of_members_wait_until_a_joint_configuration_is_left() {
     let (mut cluster, at) = Cluster::of_one();
     cluster.add_learners([2, 3], at);
@@ -280,6 +285,7 @@ fn a_learner_waits_a_limited_time_for_a_second_one() {
 /// For some time, the log still states that the learner is up. If nothing is committed, the learner
 /// does not fall behind either.
 #[test]
+#[ignore = "slow"]
 fn a_learner_without_contact_gets_no_vote() {
     let (mut cluster, at) = Cluster::of_one();
     cluster.add_learners([2], at);

@@ -127,6 +127,7 @@ fn a_commit_on_a_revision_that_the_leader_has_forgotten_is_rebased_or_conflicts(
 
 /// The request may be long, so the pauses between the attempts grow, but only up to a limit.
 #[test]
+#[ignore = "slow"]
 fn the_pauses_before_a_lost_commit_is_sent_again_are_limited() {
     let mut cluster = Cluster::new(3);
     let follower = cluster.follower();

@@ -114,6 +114,7 @@ fn standard_modules_compile() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_standard_module_compiles_on_its_own() {
     let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../yang/standard"));
     let mut compiled = 0;

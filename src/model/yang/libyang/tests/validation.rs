@@ -293,6 +293,7 @@ fn resident_kb() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn validation_does_not_leak_memory() {
     // The memory of other tests must not count, so this one repeats itself in a process of its own.
     if std::env::var_os("QUORATE_TEST_ALONE").is_none() {

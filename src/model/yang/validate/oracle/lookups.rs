@@ -237,6 +237,7 @@ fn run(seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_reaches_every_instance_whose_result_it_turns() {
     let models = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 2000 } else { 150 };
     let turned: usize = (1..=models).map(run).sum();
@@ -244,6 +245,7 @@ fn a_change_reaches_every_instance_whose_result_it_turns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_shapes_of_real_models_are_validated_as_by_libyang() {
     let text = include_str!("../../../../../netconf-tests/yang/bench-shapes.yang");
     // libyang stops with another error if deref() finds nothing.

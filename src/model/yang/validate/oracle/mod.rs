@@ -367,6 +367,7 @@ fn compare(
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_models_are_validated_as_by_libyang() {
     let long = std::env::var_os("QUORATE_TEST_LONG").is_some();
     let steps = if long { 100_000 } else { 1_500 };

@@ -27,6 +27,7 @@ const ALARMS: &str = "module alarm-types { namespace 'urn:alarm-types'; prefix t
     identity down { base link; } }";
 
 #[test]
+#[ignore = "slow"]
 fn standard_models_are_validated_as_by_libyang() {
     let long = std::env::var_os("QUORATE_TEST_LONG").is_some();
     let walks = if long { 200 } else { 4 };

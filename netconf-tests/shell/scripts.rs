@@ -34,6 +34,18 @@ fn commands(agent: &Agent) -> String {
 }
 
 #[test]
+fn the_start_of_an_identity_gets_suggestions() {
+    let modules = ["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec();
+    let agent = Agent::start_with(Settings { modules: Some(modules), ..Settings::default() });
+    let set = |kind| script(&agent, &format!("configure; set interfaces interface e type {kind}"));
+
+    for kind in ["ethernet", "Ethernet", "ianaift:ethernet"] {
+        set(kind).fails_with("Did you mean ethernetCsmacd or ethernet3Mbit?");
+    }
+    assert!(!set("éther").result().unwrap_err().contains("Did you mean"));
+}
+
+#[test]
 fn netconf_reads_what_a_script_has_committed() {
     let logins = Logins::new();
     let agent = Agent::start_with(logins.settings());

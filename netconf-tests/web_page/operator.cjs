@@ -8,8 +8,20 @@ const { chromium } = require("playwright-core");
 
 const { PAGE_URL, PAGE_PASSWORD, PAGE_PROCESS, OTHER_URL, CHROMIUM } = process.env;
 
+/** Runs in the page. Throws whenever a table appears in which a row and the head differ in their number of cells. */
+function watchTables() {
+  const check = () => {
+    for (const table of document.querySelectorAll("table")) {
+      const [head, ...rows] = table.rows;
+      const odd = rows.find((row) => row.cells.length !== head.cells.length);
+      if (odd) throw new Error(`${odd.cells.length} cells below ${head.cells.length} headers: ${head.innerText}`);
+    }
+  };
+  new MutationObserver(check).observe(document, { childList: true, subtree: true });
+}
+
 class Operator {
-  /** Uncaught errors, violations of the content security policy, and requests to other hosts. */
+  /** Uncaught errors, uneven tables, violations of the content security policy, and requests to other hosts. */
   faults = [];
 
   /** The member to which the load balancer passes new connections. */
@@ -38,6 +50,7 @@ class Operator {
     const executablePath = CHROMIUM ?? execSync("command -v chromium", { encoding: "utf8" }).trim();
     this.browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
     this.page = await this.browser.newPage({ baseURL, ignoreHTTPSErrors: true, locale: "en-US", permissions: ["clipboard-write"] });
+    await this.page.addInitScript(watchTables);
     this.page.on("pageerror", (error) => this.faults.push(error.stack));
     this.page.on("console", (message) => message.text().includes("Content Security Policy") && this.faults.push(message.text()));
     this.page.on("request", (request) => request.url().startsWith(baseURL) || this.faults.push(request.url()));

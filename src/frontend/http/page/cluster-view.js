@@ -77,7 +77,7 @@ function clockText({ "clock-offset": offset }) {
   return `${Math.round(Math.abs(seconds) / size)} ${unit} ${seconds > 0 ? "ahead" : "behind"}`;
 }
 
-/** @type {(state: ClusterState, member: Member) => import("./dom.js").Child[]} */
+/** @type {(state: ClusterState, member: Member) => import("./widgets.js").Cell[]} */
 function memberRow(state, member) {
   const { text, tone } = roleOf(state, member);
   const lag = member.name === state.leader ? "0" : member.progress?.lag;
@@ -86,8 +86,7 @@ function memberRow(state, member) {
     badge(text, tone),
     lag ? `${lag} ${lag === "1" ? "entry" : "entries"}` : "Unknown",
     clockText(member),
-    div("code", member.address),
-    member.site && div("muted small", `Site ${member.site}`),
+    [div("code", member.address), member.site && div("muted small", `Site ${member.site}`)],
     leadButton(state, member),
   ];
 }

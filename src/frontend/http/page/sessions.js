@@ -49,7 +49,7 @@ export function sessionsCard(signal) {
     ]);
   }
   async function refresh() {
-    const rows = await Promise.all(activeMembers().map((member) => rowsOf(member).catch(() => [["Unknown", "", member]])));
+    const rows = await Promise.all(activeMembers().map((member) => rowsOf(member).catch(() => [["Unknown", "", member, "", "", "", ""]])));
     const content = table("Sessions", ["Id", "User", "Member", "Transport", "From", "Since", "Actions"], rows.flat());
     if (!content.isEqualNode(body.firstChild)) fill(body, content);
   }

@@ -5,6 +5,7 @@ import { ApiError } from "./api.js";
 import { div, fill, html } from "./dom.js";
 import { icon } from "./icons.js";
 
+/** @typedef {Child | Child[]} Cell */
 /** @typedef {"neutral" | "info" | "good" | "warning" | "bad"} Tone */
 
 /** @type {(text: string, tone?: Tone) => HTMLElement} */
@@ -89,7 +90,7 @@ export function deferred(load, classes = "deferred") {
   return element;
 }
 
-/** @type {(label: string, columns: string[], rows: Child[][]) => HTMLElement} */
+/** @type {(label: string, columns: string[], rows: Cell[][]) => HTMLElement} */
 export function table(label, columns, rows) {
   const head = html(
     "thead",

@@ -26,6 +26,7 @@ mod alarms;
 mod applications;
 mod audit;
 mod backup;
+mod build_tools;
 mod central_logins;
 mod changed_models;
 mod checking;

@@ -21,8 +21,12 @@ jobs:
     needs: version
     uses: ./.github/workflows/check.yml
 
+  advisories:
+    needs: version
+    uses: ./.github/workflows/advisories.yml
+
   release:
-    needs: check
+    needs: [check, advisories]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:

@@ -337,6 +337,21 @@ fn the_replicated_state_depends_on_no_tuning_value() {
     check_no_faults(&faults);
 }
 
+/// The bill of materials says that the vulnerabilities of these parsers cannot be reached.
+#[test]
+fn only_tests_call_the_data_parsers_of_libyang() {
+    let parsers = ["lyd_parse", "ly_ctx_new_yl", "yang2::data", "DataTree", "from_yang_library"];
+    let mut faults = Vec::new();
+    for source in sources("src") {
+        for (number, line) in source.shipped_lines() {
+            if parsers.iter().any(|name| line.contains(name)) {
+                faults.push(format!("{}:{number}: parse data with our own code", source.path));
+            }
+        }
+    }
+    check_no_faults(&faults);
+}
+
 /// Otherwise, the target of a log line would begin with the name of the crate.
 #[test]
 fn the_cluster_states_the_target_of_each_log_line() {

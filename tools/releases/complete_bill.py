@@ -10,6 +10,12 @@ import sys
 from pathlib import Path
 from typing import Any, NamedTuple
 
+# The vulnerabilities of our libyang, each with its place. All are in its parsers of data.
+LIBYANG_VULNERABILITIES = {
+    "CVE-2026-41401": "the parser of XML data, when it removes metadata",
+    "CVE-2026-44673": "the parser of data in the binary format LYB",
+}
+
 
 class Library(NamedTuple):
     name: str
@@ -72,12 +78,31 @@ def add_library(bill: dict[str, Any], library: Library) -> None:
     )
 
 
+def vulnerabilities(library: Library) -> list[dict[str, Any]]:
+    """Says why those of libyang do not affect us. tools/lints/tidy.rs checks the reason."""
+    reason = "Quorate reads data with its own parsers. Only its tests call those of libyang."
+    return [
+        {
+            "id": name,
+            "source": {"name": "NVD", "url": f"https://nvd.nist.gov/vuln/detail/{name}"},
+            "affects": [{"ref": library.purl}],
+            "analysis": {
+                "state": "not_affected",
+                "justification": "code_not_reachable",
+                "detail": f"The fault is in {place}. {reason}",
+            },
+        }
+        for name, place in LIBYANG_VULNERABILITIES.items()
+    ]
+
+
 def main() -> None:
     # The references to our own crates contain the build directory.
     bill = json.loads(sys.stdin.read().replace(Path.cwd().as_uri(), "file:///quorate"))
 
     for library in (libyang(), pcre2(), mimalloc(), musl(Path(sys.argv[1]))):
         add_library(bill, library)
+    bill["vulnerabilities"] = vulnerabilities(libyang())
     json.dump(bill, sys.stdout, indent=2)
 
 

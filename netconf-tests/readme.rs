@@ -92,10 +92,24 @@ fn the_table_of_releases_has_this_version() {
 
 #[test]
 fn a_hook_vetoes_and_then_a_confirmed_commit_outlives_its_member() {
+    check_cluster_examples(&part("tools/build/cluster.sh", "[datastores]\n", "\n\n"));
+}
+
+/// The directories of earlier quickstarts keep the default.
+#[test]
+#[ignore = "slow"]
+fn the_examples_also_work_if_each_member_has_its_own_candidate() {
+    check_cluster_examples("");
+}
+
+/// Runs README's examples in a cluster with these settings under `[datastores]`.
+fn check_cluster_examples(datastores: &str) {
     let python = interop::program("python");
     let modules = Some(["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec());
-    let file =
-        format!("[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n");
+    let file = format!(
+        "[datastores]\n{datastores}\n\
+         [[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n"
+    );
     let mut cluster =
         Cluster::start_like(3, &Settings { modules, file, ssh: Ssh::On, ..Settings::default() });
     let [first, second] = [0, 1].map(|node| &cluster.nodes[node].agent);

@@ -95,15 +95,15 @@ class TransactionBench(Rows):
 
         public = self.ssh_key.with_suffix(".pub").read_text().strip()
         self.settings = self.options.work / "quorate.toml"
-        self.settings.write_text(
-            f'[[users]]\nname = "{getpass.getuser()}"\nadmin = true\nauthorized-keys = ["{public}"]'
-        )
+        user = f'name = "{getpass.getuser()}"\nadmin = true\nauthorized-keys = ["{public}"]'
 
-        for condition in ("fast disk", "slow flash", "distance"):
+        conditions = ("fast disk", "slow flash", "distance")
+        for scope, condition in itertools.product(("node", "cluster"), conditions):
+            self.settings.write_text(f'datastores.candidate-scope = "{scope}"\n[[users]]\n{user}')
             with contextlib.ExitStack() as self.running:
-                self.attempt(None, condition, partial(self.measure, condition))
+                self.attempt(None, condition, partial(self.measure, scope, condition))
 
-    def measure(self, condition: str) -> None:
+    def measure(self, scope: str, condition: str) -> None:
         clusters = {"Quorate": self.start(self.options.agent, condition)}
         if self.options.earlier:
             clusters["earlier"] = self.start(self.options.earlier, condition)
@@ -121,7 +121,8 @@ class TransactionBench(Rows):
                 median = statistics.median(times)
                 trips = f"the time of {median / ROUND_TRIP_MS:.1f} round trips"
                 note = trips if condition == "distance" else ""
-                self.row(ENTRIES, f"{condition}, {place}, {way}, {label}", median, "ms", note=note)
+                name = f"scope {scope}, {condition}, {place}, {way}, {label}"
+                self.row(ENTRIES, name, median, "ms", note=note)
 
     def start(self, program: pathlib.Path, condition: str) -> Nodes:
         """Starts three members, each with the hooks and an idle session."""

@@ -54,6 +54,7 @@ mode = "0600"
 
 [datastores]
 startup = "mirror"
+candidate-scope = "cluster"
 
 [cluster]
 node-name = "$name"

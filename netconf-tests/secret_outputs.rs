@@ -67,7 +67,7 @@ fn attach_talker(agent: &Agent) {
 fn write_through_all_front_ends(agent: &Agent, ann: &mut Session) -> String {
     let web = http::Client::at(agent).user("ann");
     let mut gnmi = gnmi::Client::at(agent);
-    gnmi.iter_mut().for_each(|client| client.check("user ann"));
+    gnmi.check("user ann");
 
     let mut received = String::new();
     for leaf in ["by-mark", "by-path", "by-type"] {
@@ -84,12 +84,10 @@ fn write_through_all_front_ends(agent: &Agent, ann: &mut Session) -> String {
             assert_eq!(response.status == 204, is_valid, "{response:?}");
             received += &format!("{response:?}");
 
-            if let Some(client) = &mut gnmi {
-                let answer = client
-                    .ask(&format!("set update /tunnels/tunnel[name=g]/{leaf} {}", value("g")));
-                assert_eq!(answer == "ok", is_valid, "{answer}");
-                received += &answer;
-            }
+            let answer =
+                gnmi.ask(&format!("set update /tunnels/tunnel[name=g]/{leaf} {}", value("g")));
+            assert_eq!(answer == "ok", is_valid, "{answer}");
+            received += &answer;
 
             let lines = format!("configure; set tunnels tunnel c {leaf} {}; commit", value("c"));
             let result = script(agent, &lines).result();

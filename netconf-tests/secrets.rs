@@ -334,9 +334,7 @@ fn the_list_of_subscriptions_has_no_hidden_keys() {
         owner.establish(&terms("running", filter, "on-change{sync-on-start=false}"));
     }
     owner.establish("stream=NETCONF stream-xpath-filter=/a:box/a:item[a:id='MARKER']");
-    if let Some(client) = &mut gnmi {
-        client.check("subscribe on_change /box/item[id=MARKER] => sync");
-    }
+    gnmi.check("subscribe on_change /box/item[id=MARKER] => sync");
 
     for (user, filters) in [("guest", 0), ("ann", 0), ("boss", 3)] {
         let listed =

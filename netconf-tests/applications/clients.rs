@@ -20,6 +20,7 @@ mod scripted;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod slow;
 mod successors;
+mod upgrades;
 #[allow(clippy::print_stdout, reason = "the tests read its output")]
 mod whole;
 

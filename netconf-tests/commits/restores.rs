@@ -65,11 +65,10 @@ fn check(dialect: &str, rules: &str, edit: &str, user: &str, expected: Option<&s
              root copy-config{{target{{startup}} source{{running}}}} => ok"
         ));
 
-        let result = match (way, &mut gnmi) {
-            (Way::Gnmi, None) => continue,
-            (Way::Gnmi, Some(client)) => {
-                client.check(&format!("user {user}"));
-                let answer = client.ask(&format!("set replace / json_ietf:{JSON}"));
+        let result = match way {
+            Way::Gnmi => {
+                gnmi.check(&format!("user {user}"));
+                let answer = gnmi.ask(&format!("set replace / json_ietf:{JSON}"));
                 if answer == "ok" { Ok(()) } else { Err(answer) }
             }
             _ => restore(&agent, people.session(user), user, way),

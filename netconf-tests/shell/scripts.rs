@@ -34,14 +34,15 @@ fn commands(agent: &Agent) -> String {
 }
 
 #[test]
-fn the_start_of_an_identity_gets_suggestions() {
+fn a_part_of_an_identity_gets_suggestions() {
     let modules = ["ietf-interfaces", "iana-if-type"].map(str::to_owned).to_vec();
     let agent = Agent::start_with(Settings { modules: Some(modules), ..Settings::default() });
     let set = |kind| script(&agent, &format!("configure; set interfaces interface e type {kind}"));
 
     for kind in ["ethernet", "Ethernet", "ianaift:ethernet"] {
-        set(kind).fails_with("Did you mean ethernetCsmacd or ethernet3Mbit?");
+        set(kind).fails_with("Did you mean ethernet3Mbit or ethernetCsmacd or ");
     }
+    set("loopback").fails_with("Did you mean softwareLoopback?");
     assert!(!set("éther").result().unwrap_err().contains("Did you mean"));
 }
 

@@ -14,7 +14,7 @@ use quorate_model::yang::schema::SUBSCRIPTIONS;
 use quorate_model::yang::schema::{NodeId, NodeKind, Schema, Type};
 use quorate_model::yang::secrets::degrees::Secrecy;
 use quorate_model::yang::tree::{Child, Seed, Text};
-use quorate_model::yang::types::short_values::parse_value;
+use quorate_model::yang::types::short_values::{parse_value, similar_identities};
 use quorate_model::yang::types::words::type_text;
 use std::ops::Range;
 
@@ -235,11 +235,13 @@ impl<'a> WordParser<'a> {
         let value = parse_value(schema, node, &pasted_binary(schema, node, text));
         let value = value.map_err(|error| {
             let values = schema.type_of(node).map(|it| type_text(schema, it)).unwrap_or_default();
-            let hint = if values.contains("identity") {
-                ", from a module in the setting `modules`"
-            } else {
-                ""
-            };
+            let is_identity = values.contains("identity");
+            if is_identity && let Some(names) = suggestion(schema, node, text) {
+                let leaf = &schema.node(node).name;
+                return self.fault(format!("\"{leaf}\" has no such value. Did you mean {names}?"));
+            }
+
+            let hint = if is_identity { ", from a module in the setting `modules`" } else { "" };
             self.fault(format!("{} ({}: {values}{hint})", error.message, schema.node(node).name))
         })?;
         self.advance();
@@ -514,4 +516,17 @@ pub(super) fn matching<'i, 'n, T>(
         .iter()
         .filter(|item| if is_exact { name(item) == wanted } else { name(item).starts_with(wanted) })
         .collect()
+}
+
+/// Returns some identities that the user may have meant, unless the text is such a name already.
+fn suggestion(schema: &Schema, node: NodeId, text: &str) -> Option<String> {
+    const NAMES_MAX: usize = 3;
+
+    let mut names = similar_identities(schema, node, text);
+    if names.is_empty() || names.contains(&text) {
+        return None;
+    }
+
+    names.truncate(NAMES_MAX);
+    Some(names.join(" or "))
 }

@@ -5,20 +5,6 @@ use crate::yang::error::Cause;
 use crate::yang::schema::{IdentityId, ModuleId, Schema};
 use crate::yang::tree::Text;
 
-const SUGGESTIONS_MAX: usize = 3;
-
-/// Returns the end of a message, with the names that begin with `typed` in any case.
-fn suggestion<'a>(typed: &str, names: impl Iterator<Item = &'a str>) -> String {
-    let fits =
-        |name: &&str| name.get(..typed.len()).is_some_and(|it| it.eq_ignore_ascii_case(typed));
-    let similar: Vec<&str> = names.filter(fits).take(SUGGESTIONS_MAX).collect();
-    if typed.is_empty() || similar.is_empty() {
-        return String::new();
-    }
-
-    format!(". Did you mean {}?", similar.join(" or "))
-}
-
 impl Schema {
     /// Returns the canonical form `module-name:identity`. The identity must be derived from all
     /// `bases`.
@@ -42,20 +28,15 @@ impl Schema {
         Ok(smol_str::format_smolstr!("{}:{name}", self.module(module).name))
     }
 
-    /// Returns the error for a name that `module` lacks. It names the module that has it, or
-    /// identities that begin with the name.
+    /// Returns the error for a name that `module` lacks. It names the module that has it.
     fn no_identity(&self, module: ModuleId, name: &str, bases: &[IdentityId]) -> ValueError {
         let derived = bases.iter().take(1).flat_map(|base| &self.identity(*base).derived);
-        let derived = derived.map(|id| self.identity(*id));
-        let namesake = derived.clone().find(|it| *it.name == *name);
+        let namesake = derived.map(|id| self.identity(*id)).find(|it| *it.name == *name);
         let lack = format!("module {} has no identity \"{name}\"", self.module(module).name);
         match namesake.map(|it| self.module(it.module)) {
             Some(other) if !other.implemented => self.no_module(&other.namespace),
             Some(other) => ValueError::new(format!("{lack}, but {} has", other.name)),
-            None => {
-                let allowed = derived.filter(|it| self.module(it.module).implemented);
-                ValueError::new(lack + &suggestion(name, allowed.map(|it| &*it.name)))
-            }
+            None => ValueError::new(lack),
         }
     }
 

@@ -51,6 +51,30 @@ fn only_namesake(schema: &Schema, node: NodeId, name: &str) -> Option<Text> {
     values.next().filter(|_| values.next().is_none())
 }
 
+/// Returns the identities of a leaf whose names contain the typed name, in any case. Those that begin
+/// with it come first.
+pub fn similar_identities<'a>(schema: &'a Schema, node: NodeId, text: &str) -> Vec<&'a str> {
+    let typed = text.rsplit(':').next().unwrap_or(text).to_lowercase();
+    if typed.is_empty() {
+        return Vec::new();
+    }
+
+    let mut similar = Vec::new();
+    for identity in &schema.identities {
+        let name = &*identity.name;
+        let Some(place) = name.to_lowercase().find(&typed) else { continue };
+
+        let value = format!("{}:{name}", schema.module(identity.module).name);
+        if canonical(schema, node, &value).is_ok_and(|it| is_identity(schema, node, &it)) {
+            similar.push((place, name));
+        }
+    }
+
+    similar.sort_unstable();
+    similar.dedup();
+    similar.into_iter().map(|(_, name)| name).collect()
+}
+
 fn is_identity(schema: &Schema, node: NodeId, value: &str) -> bool {
     let facts = schema.value_type(node, value).map(|id| schema.type_facts(id));
     matches!(facts, Some(Type::Identityref(_)))

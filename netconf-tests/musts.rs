@@ -17,6 +17,15 @@ fn files(directory: &str, prefix: &str) -> Vec<(String, String)> {
         .collect()
 }
 
+/// Returns whether the source has this test, and `tools/test --all` runs it.
+fn defines(source: &str, name: &str) -> bool {
+    let Some((before, _)) = source.split_once(&format!("\nfn {name}()")) else { return false };
+    let attribute = before.lines().last().unwrap_or_default();
+    ["#[test]", "#[ignore = \"slow\"", "#[ignore = \"slow, ", "#[ignore = \"needs "]
+        .iter()
+        .any(|start| attribute.starts_with(start))
+}
+
 fn check(rfc: &str, table: &str) {
     let is_row = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let rows: Vec<&str> = table.lines().filter(is_row).collect();
@@ -30,7 +39,6 @@ fn check(rfc: &str, table: &str) {
             continue;
         }
         for test in columns[2].split(", ") {
-            let defines = |source: &str, name| source.contains(&format!("#[test]\nfn {name}()"));
             let exists = match test.rsplit_once("::") {
                 Some((module, name)) => {
                     let file =

@@ -119,6 +119,13 @@ def to_an_older_revision():
     release.roll_back("2")
     assert release.files() == files[1]
 
+    # The manual undoes a rollback by an upgrade with the values from before it.
+    release.replace_pods(0, 1, 2)
+    release.changes -= 1
+    release.upgrade()
+    release.replace_pods(0, 1, 2)
+    assert release.files() == files[-1]
+
 
 with api_server():
     print(run("helm", "version", "--short"), end="")

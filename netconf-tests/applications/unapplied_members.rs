@@ -1,6 +1,7 @@
 //! A change that the device of one member lacks (PROTOCOL E5, L18, U0).
 
 use super::plant::{self, PORT, ports, replacement, set, steps, unapplied};
+use crate::cluster::pair::chassis::{Chassis, Fence};
 use crate::shell::script;
 use crate::support::agent::Settings;
 use crate::support::alarms::await_no_alarm;
@@ -202,4 +203,27 @@ fn a_member_with_a_full_disk_is_named_with_that_reason_until_it_has_caught_up() 
 
     disk.free();
     eventually("a plain ok", || (!change(0).contains("applied=")).then_some(()));
+}
+
+/// A card without power closes no connection.
+#[test]
+#[ignore = "slow"]
+fn no_ok_waits_for_the_driver_of_a_fenced_card() {
+    let chassis = Chassis::start_like(&plant::settings());
+    let (active, standby) = (chassis.cluster.leader(), chassis.cluster.follower());
+    let driver = Driver::start(&chassis.cluster, standby, json!({ "wait": true }));
+    let mut session = chassis.cluster.session(active);
+    driver.set_failing(true);
+    await_named(&mut session, "lan lan/a1");
+
+    chassis.set_fence(active, Fence::Lies);
+    chassis.card(standby).pause();
+    chassis.card(active).agent.await_log("the partner is fenced, going on alone");
+    eventually("a learner", || {
+        let status = chassis.card(active).try_status()?;
+        (status["member"][standby]["voting"] == false).then_some(())
+    });
+
+    let reply = set(&mut session, "lan lan/a1 lan/a2").raw;
+    assert!(!reply.contains("applied="), "{reply}");
 }

@@ -109,6 +109,9 @@ pub(crate) const OUTCOME_REPORT_MS: u64 = 2_000;
 pub(crate) const OUTCOME_QUESTIONS_MAX: usize = 6;
 /// Milliseconds for which a client waits for the answer to another client's question, before it asks itself.
 pub(crate) const OUTCOME_TURN_MS: u64 = 20;
+
+/// Milliseconds after which an ok that waits for another member begins to watch whether that one has ended.
+pub(crate) const OUTCOME_WATCH_MS: u64 = 50;
 /// Milliseconds for which `retry-application` waits for the repair.
 pub(crate) const RETRY_WAIT_MS: u64 = 20_000;
 /// Milliseconds between two writes of the file about applications.

@@ -492,6 +492,7 @@ impl Snapshot {
             connected: own || connected,
             stays_learner: member.role.stays_learner,
             is_witness: member.role.is_witness,
+            is_down: !member.up,
             broken_links: others.map(|other| self.name_of(*other)).collect(),
             newest_feature_level: member.newest_level.0,
             active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),

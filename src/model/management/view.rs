@@ -356,6 +356,8 @@ pub struct MemberState {
     pub stays_learner: bool,
     /// True if the member has the setting `leads = false`.
     pub is_witness: bool,
+    /// True if the log says that the member has ended. After a fence, its connection can still seem open.
+    pub is_down: bool,
     /// True if this node has a connection to the member.
     pub connected: bool,
     /// The names of the members that have no connection to this one, although both run.

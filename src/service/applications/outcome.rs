@@ -4,16 +4,17 @@ use super::active::AwaitedActiveOnly;
 use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
 use crate::device::delivery::receipts::{Asker, Laggard, Receipt};
-use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, RETRY_WAIT_MS};
+use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, OUTCOME_WATCH_MS, RETRY_WAIT_MS};
 use crate::runtime::tasks::spawn;
 use crate::service::SessionService;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::view::ClusterView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The applications that have not applied a change, although the ok has waited for them.
 ///
@@ -231,7 +232,7 @@ impl SessionService {
         }
 
         let cluster = self.cluster();
-        let all = cluster.member_applications.iter();
+        let all = cluster.member_applications.iter().filter(|(it, _)| !is_down(&cluster, it));
         for (member, it) in all.filter(|(_, it)| !active_only.contains_key(&it.name)) {
             let wait_ms = it.wait_ms.filter(|_| cluster.policy != Policy::Majority);
             if wait_ms.is_some() || it.has_failed && matches!(question, Question::Repetition(_)) {
@@ -250,11 +251,24 @@ impl SessionService {
         question: Question,
     ) -> (String, Vec<Laggard>) {
         let patience = Duration::from_millis(asked.wait_ms.saturating_add(OUTCOME_REPORT_MS));
-        let laggards = match timeout(patience, self.ask_in_turn(&member, &question)).await {
-            Ok(Ok(Standing { laggards, .. })) => laggards,
-            Ok(Err(_)) | Err(_) => asked.awaited.into_iter().map(silent).collect(),
+        let answer = tokio::select! {
+            biased;
+            answer = timeout(patience, self.ask_in_turn(&member, &question)) => answer.ok(),
+            Some(()) = self.sees_down(&member, patience) => None,
+        };
+
+        let laggards = match answer {
+            Some(Ok(Standing { laggards, .. })) => laggards,
+            Some(Err(_)) | None => asked.awaited.into_iter().map(silent).collect(),
         };
         (member, laggards)
+    }
+
+    /// Waits until the log says that a member has ended.
+    async fn sees_down(&self, member: &str, within: Duration) -> Option<()> {
+        // Most answers come sooner, and need no look at each new view.
+        sleep(Duration::from_millis(OUTCOME_WATCH_MS)).await;
+        self.agent.seen(within, |view| is_down(&view.cluster, member).then_some(())).await
     }
 
     /// Starts a repair of an application on one member, or on all connected ones. Returns those on which
@@ -351,6 +365,10 @@ impl SessionService {
             own_member: (cluster.members.len() > 1).then(|| cluster.node_name.clone()),
         })
     }
+}
+
+fn is_down(cluster: &ClusterView, member: &str) -> bool {
+    cluster.members.iter().any(|it| it.name == member && it.is_down)
 }
 
 fn silent(application: String) -> Laggard {

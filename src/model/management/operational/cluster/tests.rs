@@ -30,6 +30,7 @@ fn member(name: &str, incarnation: u64, progress: Option<MemberProgress>) -> Mem
         voter: true,
         stays_learner: false,
         is_witness: false,
+        is_down: false,
         active: true,
         last_contact_ms: progress.is_some().then_some(12),
         broken_links: Vec::new(),

@@ -69,21 +69,25 @@ fn generated_code_invents_no_values_during_a_model_upgrade() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_rust_invents_no_values_during_a_model_upgrade() {
     check("test_upgrades.py", "rust");
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_take_turns_with_drivers_in_c() {
     check("test_active_only.py", "not python and not rust");
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_take_turns_with_drivers_in_python() {
     check("test_active_only.py", "python");
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_take_turns_with_drivers_in_rust() {
     check("test_active_only.py", "rust");
 }

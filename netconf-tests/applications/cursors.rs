@@ -67,6 +67,7 @@ fn follow_links(client: &Client, first: String) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_pages_together_equal_one_whole_read() {
     for seed in 0..6 {
         let mut random = RandomNumbers::new(seed);

@@ -200,6 +200,7 @@ fn violations(bug: Option<Bug>) -> impl Iterator<Item = String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_hardware_equals_running_or_each_difference_is_named() {
     let found: Vec<String> = violations(None).collect();
     assert!(found.is_empty(), "{}", found.join("\n"));

@@ -38,7 +38,10 @@ fn start(logins: &Logins) -> (Agent, tempfile::TempDir) {
 /// Checks which words the help for a line has. `last` is one of them, and ends the wait.
 #[track_caller]
 fn check_help(terminal: &Terminal, line: &str, last: &str, offered: &[&str], omitted: &[&str]) {
-    let screen = terminal.presses("C-u").presses("C-l").types(line).shows(&format!("  {last}"));
+    // The previous help may have the same last word.
+    terminal.presses("C-u C-l").awaits("only the prompt", |screen| !screen.contains("\n  "));
+
+    let screen = terminal.types(line).shows(&format!("  {last}"));
     let has = |word: &&str| screen.contains(&format!("\n  {word}"));
     assert!(offered.iter().all(has) && !omitted.iter().any(has), "{screen}");
 }

@@ -6,6 +6,8 @@
 
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::ffi::c_void;
+use std::ptr::null_mut;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// New blocks come from mimalloc.
@@ -17,9 +19,11 @@ const FRUGAL: u8 = 2;
 /// Nothing has been allocated yet.
 const UNUSED: u8 = 3;
 
-/// Blocks of this size always come from the C library, which maps each of them. So they grow without a
-/// copy, and leave the process as soon as they are freed.
+/// Each block of this size has a mapping of its own. So it grows without a copy, and leaves the process as
+/// soon as it is freed. The C library would put it into a gap of its heap, where neither holds.
 const LARGE_BYTES: usize = 1 << 20;
+/// Every mapping has this alignment.
+const PAGE_BYTES_MIN: usize = 4 << 10;
 
 /// `Allocator` follows it. Nothing else names mimalloc, so a program with another one does not link it.
 static MODE: AtomicU8 = AtomicU8::new(UNUSED);
@@ -115,41 +119,56 @@ fn disable_huge_pages() {
     }
 }
 
-/// Returns whether a new block of this size comes from the C library.
+/// Returns whether a block has a mapping of its own.
 #[inline]
-fn goes_to_system(bytes: usize) -> bool {
-    #[cold]
-    fn prepare_large_block() {
-        if MODE.load(Ordering::Relaxed) == FRUGAL {
-            super::memory::trim_for_large_block();
-        }
-
-        // Unless the threshold is set, glibc raises it to the size of each freed block.
-        #[cfg(target_env = "gnu")]
-        {
-            static SET: std::sync::Once = std::sync::Once::new();
-            SET.call_once(|| {
-                // SAFETY: It takes only numbers, and locks the allocator itself.
-                unsafe { nix::libc::mallopt(nix::libc::M_MMAP_THRESHOLD, 128 << 10) };
-            });
-        }
-    }
-
-    if bytes >= LARGE_BYTES {
-        prepare_large_block();
-        return true;
-    }
-    is_frugal()
+fn is_mapped(layout: Layout) -> bool {
+    layout.size() >= LARGE_BYTES && layout.align() <= PAGE_BYTES_MIN
 }
 
-/// Returns whether the C library has allocated a block. Whoever has such a block also sees the mode
-/// in which it was allocated.
+/// Returns a new mapping, which is full of zeros, or null.
+#[cold]
+fn map(bytes: usize) -> *mut u8 {
+    use nix::libc::{MAP_ANONYMOUS, MAP_PRIVATE, PROT_READ, PROT_WRITE, mmap};
+
+    prepare_mapping();
+
+    let (access, kind) = (PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS);
+    // SAFETY: The kernel chooses an unused address.
+    block_at(unsafe { mmap(null_mut(), bytes, access, kind, -1, 0) })
+}
+
+/// Changes the size of a mapping. After a failure, it returns null, and the mapping is as before.
+///
+/// # Safety
+/// `block` is a mapping of `old_bytes`, and nothing else refers to it.
+#[cold]
+unsafe fn remap(block: *mut u8, old_bytes: usize, bytes: usize) -> *mut u8 {
+    use nix::libc::{MREMAP_MAYMOVE, mremap};
+
+    prepare_mapping();
+
+    // SAFETY: The caller guarantees it.
+    block_at(unsafe { mremap(block.cast(), old_bytes, bytes, MREMAP_MAYMOVE) })
+}
+
+fn prepare_mapping() {
+    if MODE.load(Ordering::Relaxed) == FRUGAL {
+        super::memory::trim_for_large_block();
+    }
+}
+
+fn block_at(mapping: *mut c_void) -> *mut u8 {
+    if mapping == nix::libc::MAP_FAILED { null_mut() } else { mapping.cast() }
+}
+
+/// Returns whether the C library has allocated a block that is not mapped. Whoever has such a block also
+/// sees the mode in which it was allocated.
 #[inline]
-fn is_of_system(block: *mut u8, layout: Layout) -> bool {
+fn is_of_system(block: *mut u8) -> bool {
     // SAFETY: It only looks the address up in a table.
     let is_of_mimalloc =
         || unsafe { libmimalloc_sys::mi_is_in_heap_region(block.cast_const().cast()) };
-    layout.size() >= LARGE_BYTES || MODE.load(Ordering::Relaxed) == FRUGAL && !is_of_mimalloc()
+    MODE.load(Ordering::Relaxed) == FRUGAL && !is_of_mimalloc()
 }
 
 /// Returns whether every block of mimalloc has this alignment, so that its quicker functions suffice.
@@ -164,7 +183,9 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: The caller has the same duties.
         unsafe {
-            if goes_to_system(layout.size()) {
+            if is_mapped(layout) {
+                map(layout.size())
+            } else if is_frugal() {
                 System.alloc(layout)
             } else if has_usual_alignment(layout) {
                 libmimalloc_sys::mi_malloc(layout.size()).cast()
@@ -178,7 +199,9 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: The caller has the same duties.
         unsafe {
-            if goes_to_system(layout.size()) {
+            if is_mapped(layout) {
+                map(layout.size())
+            } else if is_frugal() {
                 System.alloc_zeroed(layout)
             } else {
                 MiMalloc.alloc_zeroed(layout)
@@ -190,7 +213,9 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         // SAFETY: The caller has the same duties.
         unsafe {
-            if is_of_system(block, layout) {
+            if is_mapped(layout) {
+                nix::libc::munmap(block.cast(), layout.size());
+            } else if is_of_system(block) {
                 System.dealloc(block, layout);
             } else {
                 MiMalloc.dealloc(block, layout);
@@ -202,19 +227,70 @@ unsafe impl GlobalAlloc for Allocator {
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
         // SAFETY: The caller has the same duties, and guarantees that the new layout is valid.
         unsafe {
-            match (is_of_system(block, layout), goes_to_system(bytes)) {
-                (true, true) => System.realloc(block, layout, bytes),
-                (false, false) => MiMalloc.realloc(block, layout, bytes),
-                (true, false) | (false, true) => {
-                    let moved =
-                        self.alloc(Layout::from_size_align_unchecked(bytes, layout.align()));
-                    if !moved.is_null() {
-                        moved.copy_from_nonoverlapping(block, bytes.min(layout.size()));
-                        self.dealloc(block, layout);
-                    }
-                    moved
+            let new = Layout::from_size_align_unchecked(bytes, layout.align());
+            if is_mapped(layout) && is_mapped(new) {
+                return remap(block, layout.size(), bytes);
+            }
+
+            if !is_mapped(layout) && !is_mapped(new) {
+                match (is_of_system(block), is_frugal()) {
+                    (true, true) => return System.realloc(block, layout, bytes),
+                    (false, false) => return MiMalloc.realloc(block, layout, bytes),
+                    (true, false) | (false, true) => {}
                 }
             }
+
+            let moved = self.alloc(new);
+            if !moved.is_null() {
+                moved.copy_from_nonoverlapping(block, bytes.min(layout.size()));
+                self.dealloc(block, layout);
+            }
+            moved
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Allocator, GlobalAlloc, LARGE_BYTES, Layout};
+
+    fn layout(bytes: usize) -> Layout {
+        Layout::array::<u8>(bytes).unwrap()
+    }
+
+    #[test]
+    fn a_large_block_stays_out_of_a_gap_in_the_heap() {
+        // The tests use the allocator of the C library. The last block keeps the heap from shrinking.
+        let mut small: Vec<Vec<u8>> = (0..256).map(|_| vec![1; 32 << 10]).collect();
+        let _last = small.pop();
+        let gap: Vec<_> = small.iter().map(|it| it.as_ptr().addr()).collect();
+        drop(small);
+
+        // SAFETY: The block is freed with its layout.
+        unsafe {
+            let block = Allocator.alloc(layout(LARGE_BYTES));
+            Allocator.dealloc(block, layout(LARGE_BYTES));
+
+            let covered = block.addr()..block.addr() + LARGE_BYTES;
+            assert!(!gap.iter().any(|address| covered.contains(address)));
+        }
+    }
+
+    #[test]
+    fn a_large_block_keeps_its_content_when_it_grows_or_cannot_grow() {
+        let (first, second) = (LARGE_BYTES + 1, 5 * LARGE_BYTES + 7);
+
+        // SAFETY: Each access is inside the block, and each call has its present layout.
+        unsafe {
+            let block = Allocator.alloc_zeroed(layout(first));
+            block.add(first - 1).write(7);
+
+            let block = Allocator.realloc(block, layout(first), second);
+            block.add(second - 1).write(8);
+            assert!(Allocator.realloc(block, layout(second), isize::MAX.unsigned_abs()).is_null());
+
+            assert_eq!([0, first - 1, second - 1].map(|at| block.add(at).read()), [0, 7, 8]);
+            Allocator.dealloc(block, layout(second));
         }
     }
 }

@@ -286,6 +286,8 @@ pub(crate) const COMPILATION_BYTES_OF_NODE: u64 = 900;
 pub(crate) const FREE_GROWTH_BYTES: u64 = 1 << 20;
 /// The time for which one snapshot waits for memory, in all. Then it goes on, because the log grows.
 pub(crate) const SNAPSHOT_PAUSES_MS_MAX: u64 = 2000;
+/// The time for which a large import waits for a snapshot in a small budget, or a snapshot for such an import.
+pub(crate) const MEMORY_TURN_MS_MAX: u64 = 60_000;
 /// The least bytes that are divided, however large the models are.
 pub(crate) const MEMORY_USABLE_MIN: u64 = 16 << 20;
 /// The largest budget in which the allocator saves memory instead of time.

@@ -130,10 +130,16 @@ class Life:
         self.delete_all(lambda card, revision: card.command("cluster", "rollback", str(revision)))
 
     def own_export(self):
-        export = self.cards[0].directory / "export.xml"
+        card = self.cards[0]
+        export = card.directory / "export.xml"
         export.unlink(missing_ok=True)
-        self.cards[0].command("export", export)
-        self.delete_all(lambda *_: self.cards[0].command("import", export))
+        card.command("export", export)
+
+        def import_during_snapshot(*_):
+            card.call(TAKE_SNAPSHOT)
+            card.command("import", export)
+
+        self.delete_all(import_during_snapshot)
 
     def confirmed_commit(self):
         card, change, before = self.any_card(), self.next_change(), list(self.blocks)

@@ -16,6 +16,7 @@ pub(crate) mod lone_start;
 pub(crate) mod lookup;
 pub(crate) mod member_clocks;
 pub(crate) mod memory;
+pub(crate) mod memory_turns;
 pub(crate) mod moving;
 pub(crate) mod operator_file;
 pub(crate) mod outgoing;

@@ -3,6 +3,7 @@
 use super::{Engine, EngineError, now};
 use crate::daemon::snapshots::{self, CleanUp};
 use crate::limits::RESUME_LOG_BYTES;
+use crate::runtime::memory_turns::TURNS;
 use crate::runtime::{clock, memory};
 use quorate_cluster::agent::effects::SnapshotPurpose;
 use quorate_cluster::agent::input::Input;
@@ -75,13 +76,20 @@ impl Engine {
         }
     }
 
+    /// Begins a snapshot, unless it can wait for an import that needs the memory.
     fn write_snapshot(&mut self) {
+        let turn = TURNS.for_snapshot();
+        let (space, is_full) = (self.space, self.agent.room().is_full());
+        if turn.is_none() && !is_full && !TURNS.is_overdue(clock::now()) {
+            return;
+        }
+
         let SnapshotContent { meta, state } = self.agent.snapshot();
         self.usage.snapshot_begins(state.revision);
         let (disk, schema) = (Arc::clone(&self.disk), Arc::clone(&self.schema));
-        let (space, is_full) = (self.space, self.agent.room().is_full());
         let events = self.events.clone();
         self.in_background(move || {
+            let _turn = turn;
             events.make_durable();
             memory::yield_to_requests(state.kept.largest_bytes());
             match snapshots::write(&disk, meta.clone(), state, space, &schema) {

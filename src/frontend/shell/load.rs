@@ -2,8 +2,9 @@
 
 use super::console::{Typed, Unseen};
 use super::{ShellResult, ShellSession};
-use crate::limits::{IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
-use crate::runtime::memory;
+use crate::limits::{FREE_GROWTH_BYTES, IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
+use crate::runtime::memory_turns::{ImportTurn, TURNS};
+use crate::runtime::{clock, memory};
 use crate::service::write::candidate::LoadedText;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
@@ -20,6 +21,8 @@ impl ShellSession<'_> {
             self.console
                 .print("Enter the text. End it with Ctrl-D, or with a line that has only a dot.");
         }
+
+        let _turn = self.turn_for_file(length.unwrap_or_default()).await;
         let text = match length {
             Some(length) => self.read_file(length).await,
             None => self.read_text().await.map(String::into_bytes),
@@ -38,6 +41,20 @@ impl ShellSession<'_> {
             self.complain("warning: the text has no nacm, so it deletes the access rules: then only administrators can write".to_owned());
         }
         Ok(())
+    }
+
+    /// Waits for a snapshot to end, if it could take the memory that a file needs until it is parsed.
+    async fn turn_for_file(&mut self, length: usize) -> Option<ImportTurn<'static>> {
+        let bytes = u64::try_from(length).unwrap_or(u64::MAX);
+        let is_large = bytes > FREE_GROWTH_BYTES && !memory::has_plenty_for(bytes);
+        let is_refused_anyway = length > memory::shares().received();
+
+        // Other users must not hold up snapshots.
+        let may_wait = memory::is_frugal() && self.session.client().admin;
+        if !may_wait || !is_large || is_refused_anyway {
+            return None;
+        }
+        TURNS.for_import(clock::now).await
     }
 
     /// Reads a text whose length is known, so that a cut one is never loaded.

@@ -152,7 +152,7 @@ impl Attacker {
         let name = ServerName::try_from(names(greeting.to, &greeting)).expect("a name");
         let connection = ClientConnection::new(Arc::new(config), name).expect("a connection");
         let mut stream = StreamOwned::new(connection, connect(address));
-        send_frame(&mut stream, &postcard::to_stdvec(&Opening::Greeting(greeting)).expect("bytes"))
+        send_frame(&mut stream, &postcard::to_vec(&Opening::Greeting(greeting)).expect("bytes"))
             .ok()?;
         for message in [vec![REMOVED], victim.garbage(), victim.heartbeat()] {
             // The member may have closed the connection already.
@@ -174,7 +174,7 @@ impl Attacker {
         config.alpn_protocols = vec![b"quorate-peer/1".to_vec()];
         let config = Arc::new(config);
         let lie = Opening::Removed("you have no seat any more".to_owned());
-        let lie = postcard::to_stdvec(&lie).expect("bytes");
+        let lie = postcard::to_vec(&lie).expect("bytes");
         let mut sent = 0;
         while sent < times {
             let (stream, _) = listener.accept().expect("a member");
@@ -214,9 +214,10 @@ impl Victim {
 
 fn consensus(message: &Message) -> Vec<u8> {
     let frame = message.encode_to_vec();
-    [vec![CONSENSUS], postcard::to_stdvec(&(frame, Lane::Prompt)).expect("bytes")].concat()
+    [vec![CONSENSUS], postcard::to_vec(&(frame, Lane::Prompt)).expect("bytes")].concat()
 }
 
+#[expect(deprecated, reason = "the agent uses ring, too")]
 fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
@@ -311,9 +312,9 @@ fn the_disk_of_a_removed_member_gives_no_access() {
     }
 
     // The invalid log entry is in no log, so all members can restart.
-    for node in 0..3 {
-        if cluster.nodes[node].agent.is_running() {
-            assert!(cluster.nodes[node].agent.terminate().success());
+    for node in &mut cluster.nodes[..3] {
+        if node.agent.is_running() {
+            assert!(node.agent.terminate().success());
         }
     }
     (0..3).for_each(|node| cluster.nodes[node].spawn_with(&[]));

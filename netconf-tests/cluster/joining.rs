@@ -76,9 +76,9 @@ fn two_nodes_that_join_at_the_same_time_get_their_votes() {
     for node in joining {
         cluster.ready(node);
     }
-    for node in 0..3 {
+    for node in &cluster.nodes[..3] {
         eventually("three voters", || {
-            let status = cluster.nodes[node].status();
+            let status = node.status();
             let members = status["member"].as_array().expect("members").iter();
             let voting = members.filter(|member| member["voting"].as_bool() == Some(true)).count();
             let settled = status["outgoing-voter"].as_array().expect("names").is_empty();

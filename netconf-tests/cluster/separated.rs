@@ -94,10 +94,10 @@ mod long {
             eventually("no leader", || node.status()["leader"].is_null().then_some(()));
         }
         cluster.nodes[0].cluster_command(&["fall-back", "--to", "1"]);
-        for node in 0..3 {
-            cluster.nodes[node].agent.kill();
-            network.set_links(node, false);
-            cluster.nodes[node].spawn_with(&[]);
+        for (at, node) in cluster.nodes.iter_mut().enumerate() {
+            node.agent.kill();
+            network.set_links(at, false);
+            node.spawn_with(&[]);
         }
         configure_links(&network, &cluster);
         let text = "major node-0: An operator has made this node use revision 1. It requests the same from the \
@@ -123,9 +123,9 @@ mod long {
     #[ignore = "waits for starts without a leader: `tools/check --long` runs it"]
     fn the_links_come_up_after_a_power_cut_of_all_nodes() {
         let (network, mut cluster) = start();
-        for node in 0..3 {
-            cluster.nodes[node].agent.kill();
-            network.set_links(node, false);
+        for (at, node) in cluster.nodes.iter_mut().enumerate() {
+            node.agent.kill();
+            network.set_links(at, false);
         }
         cluster.nodes.iter_mut().for_each(|node| node.spawn_with(&[]));
         configure_links(&network, &cluster);

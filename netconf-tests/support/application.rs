@@ -55,7 +55,7 @@ pub(crate) fn run_if_asked() -> bool {
     if application.needed_entry().is_empty() {
         application.open_links();
     }
-    agent.participant(registration, application).run().expect("an agent that ends");
+    let _status = agent.participant(registration, application).run().expect("an agent that ends");
     true
 }
 

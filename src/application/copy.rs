@@ -26,7 +26,7 @@ pub(crate) fn encode_copy(
 ) -> Result<Vec<u8>, RequestError> {
     let paths: Vec<String> = paths.iter().map(|it| schema.path_names(it.node)).collect();
     // Postcard fails only for data without a known length.
-    let mut bytes = postcard::to_stdvec(&paths).unwrap_or_default();
+    let mut bytes = postcard::to_vec(&paths).unwrap_or_default();
     encode_tree(tree, schema, &mut |chunk| bytes.extend_from_slice(chunk));
     if bytes.len() > COPY_BYTES_MAX {
         let limit = COPY_BYTES_MAX >> 20;

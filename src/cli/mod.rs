@@ -122,7 +122,6 @@ pub fn definition() -> clap::Command {
 }
 
 /// Runs the command that the arguments of the process name, and returns its exit status.
-#[must_use]
 pub fn main() -> ExitCode {
     crate::runtime::plugin_files::ignore_plugin_files();
 

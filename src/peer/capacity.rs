@@ -74,7 +74,7 @@ impl<'de> Deserialize<'de> for StatedBytes {
 #[cfg(test)]
 mod tests {
     use super::Capacity;
-    use postcard::{from_bytes, to_stdvec};
+    use postcard::{from_bytes, to_vec};
 
     #[test]
     fn requests_with_and_without_a_capacity_are_read_by_both_versions() {
@@ -82,9 +82,9 @@ mod tests {
             below_device_health,
             from_device_health,
         };
-        let earliest = to_stdvec("settings").unwrap();
-        let earlier = to_stdvec(&("settings", Some(5_u64))).unwrap();
-        let later = to_stdvec(&("settings", of(Some(5), Some(7)))).unwrap();
+        let earliest = to_vec("settings").unwrap();
+        let earlier = to_vec(&("settings", Some(5_u64))).unwrap();
+        let later = to_vec(&("settings", of(Some(5), Some(7)))).unwrap();
 
         assert_eq!(from_bytes(&earliest), Ok(("settings", of(None, None))));
         assert_eq!(from_bytes(&earlier), Ok(("settings", of(Some(5), None))));

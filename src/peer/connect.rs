@@ -478,7 +478,7 @@ pub(super) async fn write_opening(
     opening: &Opening,
 ) -> Result<(), FrameError> {
     // Postcard only fails for sequences of unknown length, and a greeting contains none.
-    let frame = postcard::to_stdvec(opening).unwrap_or_default();
+    let frame = postcard::to_vec(opening).unwrap_or_default();
     frame::write(stream, &frame, HANDSHAKE_TIMEOUT).await
 }
 

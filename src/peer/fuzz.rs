@@ -56,7 +56,7 @@ fn check(runtime: &Runtime, input: &[u8], chance: &mut Chance) -> bool {
             good = true;
         }
         if let Ok(opening) = postcard::from_bytes::<Opening>(frame) {
-            let bytes = postcard::to_stdvec(&opening).unwrap();
+            let bytes = postcard::to_vec(&opening).unwrap();
             assert_eq!(postcard::from_bytes::<Opening>(&bytes).unwrap(), opening);
         }
         if let Ok(entry) = Entry::decode(frame) {
@@ -137,11 +137,11 @@ fn peer() {
         ConnectionPurpose::Snapshot,
         MemberList::default(),
     ));
-    let greeting = postcard::to_stdvec(&greeting).unwrap();
+    let greeting = postcard::to_vec(&greeting).unwrap();
     let mut corpus = corpus();
     corpus.push([header(&greeting).as_slice(), &greeting, &corpus[0]].concat());
     let side = Side::of(&Default::default(), "n1:8830".to_owned(), Default::default());
-    let meeting = postcard::to_stdvec(&Opening::Meeting(side, None)).unwrap();
+    let meeting = postcard::to_vec(&Opening::Meeting(side, None)).unwrap();
     corpus.push([header(&meeting).as_slice(), &meeting, &corpus[0]].concat());
     let check = |input: &[u8], chance: &mut Chance| check(&runtime, input, chance);
     let tokens = ["\0\0\0\0", "\0\0\0\u{1}", "\u{7f}", "\0\0\u{10}\0", "\u{0}\u{0}\u{10}\u{1}"];

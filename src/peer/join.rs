@@ -34,7 +34,6 @@ use quorate_model::management::view::View;
 use rustls::pki_types::ServerName;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -243,7 +242,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     let lost = |reason: String| JoinError::Lost { member: member(), reason };
     // Postcard only fails for sequences of unknown length, and the request contains none.
     let answers = if listener.is_some() { ANSWERS } else { 0 };
-    let request = postcard::to_stdvec(&(request, answers, &applicant.datastores, Capacity::own()))
+    let request = postcard::to_vec(&(request, answers, &applicant.datastores, Capacity::own()))
         .unwrap_or_default();
     let exchange = async {
         frame::write(&mut stream, &request, ANSWER_TIMEOUT).await?;
@@ -251,7 +250,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     };
     let answer: Result<_, FrameError> = tokio::select! {
         answer = exchange => answer,
-        never = greet(listener, session.greeting(&secret)) => match never {},
+        never = greet(listener, session.greeting(&secret)) => never,
     };
     let answer = answer.map_err(|error| lost(error.to_string()))?;
     match postcard::take_from_bytes(&answer) {
@@ -275,8 +274,8 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
 
 /// Answers the question of `check_address` at the address of this node. Closes all other
 /// connections: members may connect already.
-async fn greet(listener: Option<TcpListener>, greeting: Digest) -> Infallible {
-    let Some(listener) = listener else { return std::future::pending().await };
+async fn greet(listener: Option<TcpListener>, greeting: Digest) -> ! {
+    let Some(listener) = listener else { std::future::pending::<!>().await };
     loop {
         let Ok((mut stream, _)) = listener.accept().await else {
             sleep(RETRY_INTERVAL).await;
@@ -470,7 +469,7 @@ pub(super) async fn admit(
     let has_jumped = is_granted && agent.view().cluster.revision >= REVISION_JUMP;
     // Postcard only fails for sequences of unknown length, and the reply contains none.
     let reply =
-        postcard::to_stdvec(&(reply, learners, replaces_member, has_jumped)).unwrap_or_default();
+        postcard::to_vec(&(reply, learners, replaces_member, has_jumped)).unwrap_or_default();
     match frame::write(&mut stream, &reply, STEP_TIMEOUT).await {
         Ok(()) => {}
         Err(error) if is_granted => {

@@ -105,8 +105,12 @@ impl ClusterSecret {
         let mut stream =
             connect(seed, &TlsConnector::from(Arc::new(seed_client()?)), STEP_TIMEOUT).await?;
         let [ours, theirs] = self.proofs(&stream)?;
-        frame::write(&mut stream, &postcard::to_extend(&question, ours.to_vec())?, STEP_TIMEOUT)
-            .await?;
+        frame::write(
+            &mut stream,
+            &postcard::serialize_with_flavor(&question, ours.to_vec())?,
+            STEP_TIMEOUT,
+        )
+        .await?;
 
         // A search waits for the state of every seed.
         let patience =
@@ -223,8 +227,12 @@ pub(super) async fn answer<F: Future<Output = SeedReply>>(
         bail!(OTHER_SECRET);
     };
     let reply = reply(postcard::from_bytes(question)?).await;
-    Ok(frame::write(&mut stream, &postcard::to_extend(&reply, ours.to_vec())?, STEP_TIMEOUT)
-        .await?)
+    Ok(frame::write(
+        &mut stream,
+        &postcard::serialize_with_flavor(&reply, ours.to_vec())?,
+        STEP_TIMEOUT,
+    )
+    .await?)
 }
 
 /// Answers one question as a member.

@@ -16,6 +16,7 @@ use quorate_cluster::raft::SnapshotMeta;
 use quorate_cluster::replication::snapshot::SnapshotDecoder;
 use quorate_cluster::replication::state::State;
 use quorate_cluster::storage::{Disk, Reserve, SnapshotReader, SnapshotWriter};
+use quorate_model::base::binary::{DecodeError, EncodeError};
 use quorate_model::base::ids::{Incarnation, LogIndex};
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
@@ -70,7 +71,9 @@ pub(super) enum SnapshotTransferError {
     #[error("the snapshot cannot be read or written: {0}")]
     Disk(String),
     #[error("a frame is not valid: {0}")]
-    Form(#[from] postcard::Error),
+    Form(#[from] DecodeError),
+    #[error("a frame cannot be written: {0}")]
+    Encoding(#[from] EncodeError),
     #[error("the receiver reports: {0}")]
     Refused(String),
     #[error("the agent has ended")]
@@ -145,7 +148,7 @@ fn read_pieces(
 ) -> Result<(), String> {
     let mut reader = SnapshotReader::open(disk, index).map_err(|error| error.to_string())?;
     let header = SnapshotHeader { meta: reader.meta().clone(), bytes: reader.file_bytes(), frame };
-    let header = postcard::to_stdvec(&header).map_err(|error| error.to_string())?;
+    let header = postcard::to_vec(&header).map_err(|error| error.to_string())?;
 
     let mut batch = PieceBatch::default();
     let mut piece = header;
@@ -179,7 +182,7 @@ pub(super) async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
         }
         Err(error) => (TransferOutcome::Failed(error.to_string()), Err(error)),
     };
-    let outcome = postcard::to_stdvec(&outcome)?;
+    let outcome = postcard::to_vec(&outcome)?;
     frame::write(stream, &outcome, STALL_TIMEOUT).await?;
     result
 }

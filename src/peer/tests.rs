@@ -526,7 +526,7 @@ async fn greet(
     purpose: ConnectionPurpose,
 ) -> Option<Opening> {
     let greeting = Opening::Greeting(from.greeting(to, purpose, MemberList::default()));
-    let bytes = postcard::to_stdvec(&greeting).unwrap();
+    let bytes = postcard::to_vec(&greeting).unwrap();
     frame::write(stream, &bytes, TIMEOUT).await.ok()?;
     let answer = frame::read(stream, 1 << 16, TIMEOUT).await.ok()?;
     postcard::from_bytes(&answer).ok()

@@ -2,12 +2,13 @@
 //! authority.
 
 use super::authority::{Credentials, MemberName, fingerprint};
+use crate::runtime::cryptography::tls_provider;
 use quorate_model::base::ids::Digest;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
     Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor, verify_server_name,
 };
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
@@ -55,7 +56,7 @@ impl Tls {
         let chain = credentials.chain();
         let certificate = chain.first().filter(|certificate| is_certificate_of(certificate, own));
         let certificate = certificate.ok_or(TlsError::OtherMember)?.clone();
-        let provider = Arc::new(ring::default_provider());
+        let provider = tls_provider();
         let mut roots = RootCertStore::empty();
         roots.add(credentials.authority())?;
         let roots = Arc::new(roots);
@@ -117,7 +118,7 @@ fn client_without_key(
     authority: Option<Digest>,
     protocol: &[u8],
 ) -> Result<ClientConfig, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = tls_provider();
     let verifier = Arc::new(AnyMember { authority, provider: Arc::clone(&provider) });
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?

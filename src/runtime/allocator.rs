@@ -86,7 +86,7 @@ fn is_frugal() -> bool {
     fn after_collecting() -> bool {
         if MODE.compare_exchange(COLLECTING, FAST, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
             // SAFETY: It frees only pages that no block uses.
-            unsafe { libmimalloc_sys::mi_collect(true) };
+            unsafe { mimalloc::sys::mi_collect(true) };
         }
         MODE.load(Ordering::Relaxed) == FRUGAL
     }
@@ -95,27 +95,10 @@ fn is_frugal() -> bool {
         FAST => false,
         FRUGAL => true,
         UNUSED => {
-            disable_huge_pages();
             share_one_heap();
             MODE.compare_exchange(UNUSED, FAST, Ordering::Relaxed, Ordering::Relaxed) == Err(FRUGAL)
         }
         _ => after_collecting(),
-    }
-}
-
-/// Does what `MIMALLOC_ALLOW_THP=0` does, unless that variable is set. If the kernel's mode is `always`,
-/// transparent huge pages triple the memory. The feature `no_thp` of mimalloc does not prevent that.
-#[cold]
-fn disable_huge_pages() {
-    use nix::libc::{PR_SET_THP_DISABLE, c_ulong, getenv, prctl};
-    const ON: c_ulong = 1;
-    const NONE: c_ulong = 0;
-
-    // SAFETY: The name ends with a null byte, and `prctl` takes only numbers. Neither allocates.
-    unsafe {
-        if getenv(c"MIMALLOC_ALLOW_THP".as_ptr()).is_null() {
-            prctl(PR_SET_THP_DISABLE, ON, NONE, NONE, NONE);
-        }
     }
 }
 
@@ -167,7 +150,7 @@ fn block_at(mapping: *mut c_void) -> *mut u8 {
 fn is_of_system(block: *mut u8) -> bool {
     // SAFETY: It only looks the address up in a table.
     let is_of_mimalloc =
-        || unsafe { libmimalloc_sys::mi_is_in_heap_region(block.cast_const().cast()) };
+        || unsafe { mimalloc::sys::mi_any_heap_contains(block.cast_const().cast()) };
     MODE.load(Ordering::Relaxed) == FRUGAL && !is_of_mimalloc()
 }
 
@@ -188,7 +171,7 @@ unsafe impl GlobalAlloc for Allocator {
             } else if is_frugal() {
                 System.alloc(layout)
             } else if has_usual_alignment(layout) {
-                libmimalloc_sys::mi_malloc(layout.size()).cast()
+                mimalloc::sys::mi_malloc(layout.size()).cast()
             } else {
                 MiMalloc.alloc(layout)
             }

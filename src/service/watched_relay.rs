@@ -48,7 +48,7 @@ impl WatchedMessage {
     }
 
     fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, MARK.to_vec()).unwrap_or_default()
+        postcard::serialize_with_flavor(self, MARK.to_vec()).unwrap_or_default()
     }
 
     /// Sends this message as the answer to a request.

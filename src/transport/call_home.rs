@@ -218,7 +218,7 @@ impl HomeCall {
             log_end(
                 manager,
                 ended.map(|()| lasted()),
-                Some(due.unwrap_or(pause)).filter(|_| pause != last_pause),
+                (pause != last_pause).then_some(due.unwrap_or(pause)),
             );
         }
     }

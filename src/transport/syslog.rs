@@ -10,6 +10,7 @@ use crate::credentials::certificates::{CredentialError, certificates, private_ke
 use crate::credentials::x509::trust::ClientTrust;
 use crate::limits::{CERTIFICATE_FILE_BYTES_MAX, SYSLOG_PATIENCE_MS};
 use crate::runtime::clock;
+use crate::runtime::cryptography::tls_provider;
 use crate::runtime::lookup::{Lookup, with_zone_advice};
 use crate::runtime::outgoing::Dialer;
 use rustix::net::sockopt;
@@ -259,7 +260,7 @@ impl fmt::Display for SyslogAddress {
 impl SyslogTlsFiles {
     fn read(&self) -> io::Result<ClientConfig> {
         let authorities = read_file(&self.authorities, certificates)?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = tls_provider();
         let verifier = ReceiverVerifier {
             trust: ClientTrust { authorities, ..ClientTrust::default() },
             time: LastKnownTime::read(&self.data_dir).now(),

@@ -91,10 +91,6 @@ install_packages() {
     [[ -n $packages_listed ]] || as_root apt-get update -qq || true
     packages_listed=yes
 
-    # Ubuntu has apt, but not Debian's recent Rust.
-    if [[ " $* " == *' cargo-web '* ]] && ! apt-cache show cargo-web 2>/dev/null | grep '^Version' >/dev/null; then
-        die "this needs Rust $(rust_version) or later: see https://rustup.rs"
-    fi
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install --yes -qq --no-install-recommends "$@" \
         </dev/null >/dev/null
 }
@@ -117,24 +113,29 @@ need_packages() {
     echo 'They are optional, so this continues without them.' >&2
 }
 
-# Installs the packages that a build needs, and those in the arguments. It adds Debian's Rust only if
-# the user has none.
-build_packages() {
-    local rust=() wanted
-    if ! find_cargo; then
-        wanted="this needs Rust $(rust_version) or later"
-        if command -v rustup >/dev/null; then
-            die "$wanted. Run: rustup update stable && rustup override set stable --path ${root@Q}"
-        elif [[ -x /usr/bin/cargo ]]; then
-            die "$wanted: see https://rustup.rs, or replace Debian's cargo by its package cargo-web"
-        fi
+# Installs rustup and the required Rust for this user. The profiles of the shell stay as they are.
+install_rust() {
+    echo "installing Rust $(rust_version) with rustup, in ${RUSTUP_HOME:-$HOME/.rustup} and ${CARGO_HOME:-$HOME/.cargo}"
+    curl --proto =https --silent --show-error --fail https://static.rust-lang.org/rustup/rustup-init.sh |
+        RUSTUP_INIT_SKIP_PATH_CHECK=yes sh -s -- -y --quiet --no-modify-path --profile minimal \
+            --default-toolchain "$(rust_version)" ||
+        die "this needs Rust $(rust_version) or later: see https://rustup.rs"
+}
 
-        rust=(rustc-web cargo-web)
-        command -v apt-get >/dev/null || die "$wanted: see https://rustup.rs"
+# Installs the packages that a build needs, and those in the arguments. Debian's Rust is too old, so it
+# adds rustup if the user has neither that nor a recent Rust.
+build_packages() {
+    local needed=(build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler "$@") rustup
+    if find_cargo; then
+        need_packages "${needed[@]}"
+        return
     fi
 
-    need_packages build-essential ca-certificates cmake patch pkg-config libpcre2-dev protobuf-compiler \
-        "${rust[@]}" "$@"
+    if rustup=$(PATH=$PATH:${CARGO_HOME:-$HOME/.cargo}/bin command -v rustup); then
+        die "this needs Rust $(rust_version) or later. Run: ${rustup@Q} update stable && ${rustup@Q} override set stable --path ${root@Q}"
+    fi
+    need_packages "${needed[@]}" curl
+    install_rust
 }
 
 # Installs the packages of the default tests. None of them starts a service.

@@ -77,11 +77,23 @@ need_cargo() {
     need_patched_russh
     [[ $# -eq 0 ]] && return 0
     cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 && return 0
-    if command -v rustup >/dev/null; then
-        rustup component add rustfmt clippy
-    else
-        need_packages rustfmt-web rust-web-clippy
-    fi
+    command -v rustup >/dev/null || die 'this needs rustfmt and clippy: see https://rustup.rs'
+    rustup component add rustfmt clippy
+}
+
+# Puts the Node.js that tools/lints/package.json requires on the PATH. Debian's is too old.
+need_node() {
+    local wanted version place
+    wanted=$(sed -n 's/.*"node": ">=\(.*\)".*/\1/p' "$root/tools/lints/package.json")
+    version=$(node --version 2>/dev/null || echo v0)
+    ! at_least "${version#v}" "$wanted" || return 0
+
+    place=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-$root/target}/nodejs-$wanted")
+    export PATH=$place/bin:$PATH
+    [[ ! -x $place/bin/node ]] || return 0
+
+    command -v micromamba >/dev/null || die "this needs Node.js $wanted or later, or micromamba to install it: see https://nodejs.org"
+    micromamba create --quiet --yes --prefix "$place" --channel conda-forge "nodejs=$wanted" >&2
 }
 
 # Creates the virtual environment of the interoperability tests. Creates it again when their

@@ -46,7 +46,7 @@ def pcre2() -> Library:
 
 
 def mimalloc() -> Library:
-    header = crate_folder("libmimalloc-sys") / "c_src/mimalloc/v3/include/mimalloc.h"
+    header = crate_folder("libmimalloc-sys") / "mimalloc/include/mimalloc.h"
     (parts,) = re.findall(r"#define MI_MALLOC_VERSION (\d+)(\d\d)(\d\d)\b", header.read_text())
     version = ".".join(str(int(part)) for part in parts)
     purl = f"pkg:github/microsoft/mimalloc@v{version}"

@@ -58,7 +58,7 @@ def other_sections(report: dict[str, Any], packages: Path) -> list[str]:
     files = {
         "libyang": folders["libyang2-sys"] / "libyang/LICENSE",
         "A part of libyang": Path("tools/releases/libyang-tree.txt"),
-        "mimalloc": folders["libmimalloc-sys"] / "c_src/mimalloc/v3/LICENSE",
+        "mimalloc": folders["libmimalloc-sys"] / "mimalloc/LICENSE",
         "siphasher": folders["siphasher"] / "COPYING",
         "PCRE2, in the static program and the image": debian / "libpcre2-8-0/copyright",
         "musl, in the static program and the image": debian / "musl/copyright",

@@ -44,6 +44,6 @@ pub(super) fn run_if_asked() -> bool {
     let Some((arguments, hardware)) = own_invocation() else { return false };
     let agent = Agent::from_arguments(arguments.into_iter().map(Into::into)).unwrap();
     let registration = Registration::new("panel").path("/plant:panel");
-    agent.participant(registration, Panel { hardware }).run().unwrap();
+    let _status = agent.participant(registration, Panel { hardware }).run().unwrap();
     true
 }

@@ -65,8 +65,8 @@ fn models_that_lose_data_raise_an_alarm_at_once_and_need_a_command() {
 #[ignore = "slow"]
 fn the_data_of_the_switch_are_tried_again_and_their_repair_lets_it_go_on() {
     let mut cluster = start(|_, _| {});
-    for node in 0..2 {
-        reboot(&mut cluster.nodes[node], WITHOUT_A, Duration::ZERO);
+    for node in &mut cluster.nodes[..2] {
+        reboot(node, WITHOUT_A, Duration::ZERO);
     }
     let mut session = cluster.session(0);
     session.ok("<lock><target><running/></target></lock>");

@@ -373,7 +373,7 @@ impl Sequence {
         let is_stale = content.is_stale && !self.kind.is_linked();
         let freshness = if is_stale { Freshness::Stale } else { Freshness::Current };
 
-        let lost = Some(std::mem::take(&mut self.lost)).filter(|_| !is_planted(Bug::LossUnmarked));
+        let lost = (!is_planted(Bug::LossUnmarked)).then_some(std::mem::take(&mut self.lost));
         let occasion = WholeOccasion { purpose, freshness, lost: lost.unwrap_or_default() };
         let additions = device.begin_whole(now, &self.schema, content.version(), occasion);
         let is_repair = purpose == WholePurpose::Repair;

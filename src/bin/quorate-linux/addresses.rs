@@ -7,7 +7,7 @@ use crate::netlink::{Netlink, OWN_PROTOCOL, Request, family_of};
 use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, Parseable};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{
-    AddressAttribute, AddressFlags, AddressMessage, AddressProtocol, AddressScope, CacheInfo,
+    AddressAttribute, AddressCacheInfo, AddressFlags, AddressMessage, AddressProtocol, AddressScope,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -135,7 +135,7 @@ pub(crate) fn addition(
 ) -> Request {
     let mut message = message(link, prefix);
     if let Some(seconds) = lifetime_s {
-        let mut lifetimes = CacheInfo::default();
+        let mut lifetimes = AddressCacheInfo::default();
         lifetimes.ifa_preferred = seconds;
         lifetimes.ifa_valid = seconds;
         message.attributes.push(AddressAttribute::CacheInfo(lifetimes));

@@ -136,7 +136,7 @@ impl Adoption<'_> {
 
         let mut takeover = addresses::addition((*link, *prefix), None, NLM_F_REPLACE);
         if let (RouteNetlinkMessage::NewAddress(message), _) = &mut takeover {
-            message.attributes.push(AddressAttribute::Flags(*flags & AddressFlags::Nodad));
+            message.attributes.push(AddressAttribute::Flags(*flags & AddressFlags::NoDad));
         }
         let name = format!("address {prefix} of {name}");
         self.takeovers.push((name.clone(), takeover));

@@ -8,19 +8,20 @@ use netlink_packet_core::Parseable;
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{AddressAttribute, AddressFlags, AddressMessage, AddressScope};
 use netlink_packet_route::route::{
-    RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHop, RouteNextHopFlags,
-    RoutePreference, RouteProtocol, RouteType,
+    RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHop, RouteNextHopAttribute,
+    RouteNextHopFlags, RoutePreference, RouteProtocol, RouteType,
 };
 use std::collections::BTreeSet;
 use std::io;
 
 const UNKNOWN: &str = "special attributes";
+const OTHER_FAMILY: &str = "gateway of another family";
 
 const ADDRESS_FLAGS: [(AddressFlags, &str); 4] = [
-    (AddressFlags::Noprefixroute, "`noprefixroute`"),
-    (AddressFlags::Managetempaddr, "`mngtmpaddr`"),
-    (AddressFlags::Homeaddress, "`home`"),
-    (AddressFlags::Mcautojoin, "`autojoin`"),
+    (AddressFlags::NoPrefixRoute, "`noprefixroute`"),
+    (AddressFlags::ManageTempAddr, "`mngtmpaddr`"),
+    (AddressFlags::HomeAddress, "`home`"),
+    (AddressFlags::McAutoJoin, "`autojoin`"),
 ];
 
 /// A route in any table of the kernel.
@@ -49,7 +50,7 @@ impl FoundRoute {
             let route = Route::of(&message)?;
             Some(Self {
                 is_in_main_table: message.header.table == RouteHeader::RT_TABLE_MAIN,
-                has_onlink_flag: message.header.flags.contains(RouteFlags::Onlink),
+                has_onlink_flag: message.header.flags.contains(RouteFlags::OnLink),
                 extra: extra_of_route(&route, &message),
                 route,
             })
@@ -143,7 +144,7 @@ fn extra_of_attribute(attribute: &RouteAttribute) -> Option<&'static str> {
         RouteAttribute::Source(_) => Some("`from`"),
         RouteAttribute::Preference(_) => Some("`pref`"),
         RouteAttribute::NhId(_) => Some("`nhid`"),
-        RouteAttribute::Via(_) => Some("gateway of another family"),
+        RouteAttribute::Via(_) => Some(OTHER_FAMILY),
         _ => Some(UNKNOWN),
     }
 }
@@ -153,10 +154,14 @@ fn extra_of_hop(hop: &RouteNextHop) -> Option<&'static str> {
     if hop.hops != 0 {
         return Some("`weight`");
     }
-    if hop.flags.contains(RouteNextHopFlags::Onlink) {
+    if hop.flags.contains(RouteNextHopFlags::OnLink) {
         return Some("`onlink`");
     }
-    hop.attributes.iter().find_map(extra_of_attribute)
+    hop.attributes.iter().find_map(|attribute| match attribute {
+        RouteNextHopAttribute::Gateway(_) => None,
+        RouteNextHopAttribute::Via(_) => Some(OTHER_FAMILY),
+        _ => Some(UNKNOWN),
+    })
 }
 
 fn extra_of_address(address: &Address, message: &AddressMessage) -> Option<&'static str> {

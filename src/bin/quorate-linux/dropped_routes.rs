@@ -6,8 +6,7 @@ use crate::settings::store;
 use anyhow::Result;
 use netlink_packet_core::{Emitable, NLM_F_APPEND, NLM_F_CREATE, Parseable};
 use netlink_packet_route::route::{
-    RouteAttribute, RouteFlags, RouteHeader, RouteMessage, RouteNextHopFlags, RouteProtocol,
-    RouteScope,
+    RouteAttribute, RouteFlags, RouteMessage, RouteNextHopFlags, RouteProtocol, RouteScope,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use nix::libc::{EEXIST, ENODEV};
@@ -83,7 +82,8 @@ fn routes_of_others(kernel: &mut Netlink) -> Result<Vec<Vec<u8>>> {
     for address_family in [AddressFamily::Inet, AddressFamily::Inet6] {
         for protocol in PROTOCOLS {
             let mut wanted = RouteMessage::default();
-            wanted.header = RouteHeader { address_family, protocol, ..RouteHeader::default() };
+            wanted.header.address_family = address_family;
+            wanted.header.protocol = protocol;
             routes.extend(kernel.dump(&RouteNetlinkMessage::GetRoute(wanted), as_request)?);
         }
     }
@@ -102,15 +102,15 @@ fn as_request(payload: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
 
-    route.header.flags &= RouteFlags::Onlink;
+    route.header.flags &= RouteFlags::OnLink;
     route.attributes.retain(|attribute| !matches!(attribute, RouteAttribute::CacheInfo(_)));
     for attribute in &mut route.attributes {
         if let RouteAttribute::MultiPath(hops) = attribute {
-            hops.iter_mut().for_each(|hop| hop.flags &= RouteNextHopFlags::Onlink);
+            hops.iter_mut().for_each(|hop| hop.flags &= RouteNextHopFlags::OnLink);
         }
     }
 
-    let mut request = vec![0; route.buffer_len()];
-    route.emit(&mut request);
+    let mut request = Vec::new();
+    route.emit(&mut request).ok()?;
     Some(request)
 }

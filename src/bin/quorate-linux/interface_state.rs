@@ -83,7 +83,7 @@ pub(crate) fn report(
     }
     for it in Neighbour::all(kernel)?
         .into_iter()
-        .filter(|it| !it.hardware_address.is_empty() && it.state != NeighbourState::Noarp)
+        .filter(|it| !it.hardware_address.is_empty() && it.state != NeighbourState::NoArp)
     {
         tables.entry((it.link, it.ip.is_ipv4())).or_default().neighbours.push(it);
     }
@@ -239,7 +239,7 @@ fn address(Address { prefix, flags, protocol, .. }: &Address) -> Value {
         _ => "link-layer",
     };
     let states = [
-        (AddressFlags::Dadfailed, "duplicate"),
+        (AddressFlags::DadFailed, "duplicate"),
         (AddressFlags::Optimistic, "optimistic"),
         (AddressFlags::Tentative, "tentative"),
         (AddressFlags::Deprecated, "deprecated"),
@@ -259,7 +259,7 @@ fn address(Address { prefix, flags, protocol, .. }: &Address) -> Value {
 
 fn neighbour(Neighbour { ip, hardware_address, state, is_router, .. }: &Neighbour) -> Value {
     let is_learned = *state != NeighbourState::Permanent;
-    let state = match state {
+    let state = match *state {
         NeighbourState::Stale => "stale",
         NeighbourState::Delay => "delay",
         NeighbourState::Probe => "probe",

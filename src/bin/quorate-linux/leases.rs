@@ -136,7 +136,7 @@ pub(crate) fn synchronize_routes(kernel: &mut Netlink, leases: &Leases) -> io::R
         if let (RouteNetlinkMessage::NewRoute(message), _) = &mut request
             && !route.is_on_link()
         {
-            message.header.flags |= RouteFlags::Onlink;
+            message.header.flags |= RouteFlags::OnLink;
         }
         requests.push((route.prefix, request));
     }

@@ -1,7 +1,7 @@
 //! The links of the kernel.
 
-use crate::netlink::{Netlink, OWN_PROTOCOL, Request, bytes_in, text_in};
-use netlink_packet_core::{Emitable, NlasIterator, ParseableParametrized};
+use crate::netlink::{Netlink, OWN_PROTOCOL, Request, attributes_in, bytes_in, text_in};
+use netlink_packet_core::ParseableParametrized;
 use netlink_packet_route::link::{
     LinkAttribute, LinkFlags, LinkHeader, LinkLayerType, LinkMessage, State, Stats64,
 };
@@ -32,6 +32,9 @@ const ATTRIBUTES: [u16; 11] = [
 
 /// Below this MTU, the kernel removes IPv6 from a link (RFC 8200, 5).
 pub(crate) const IPV6_MTU_MIN: u32 = 1280;
+
+/// The size of `struct ifinfomsg`, which the attributes follow.
+const HEADER_BYTES: usize = 16;
 
 const IFLA_VLAN_ID: u16 = 1;
 const IFLA_BOND_MODE: u16 = 1;
@@ -106,11 +109,11 @@ impl Link {
             layer: header.link_layer_type,
             ..Self::default()
         };
-        for attribute in NlasIterator::new(payload.get(header.buffer_len()..)?).flatten() {
-            if attribute.kind() == IFLA_LINKINFO {
+        for attribute in attributes_in(payload.get(HEADER_BYTES..)?) {
+            if attribute.kind_bare() == IFLA_LINKINFO {
                 link.driver = text_in(attribute.value(), IFLA_INFO_KIND).unwrap_or_default();
                 link.details = bytes_in(attribute.value(), IFLA_INFO_DATA).unwrap_or_default();
-            } else if ATTRIBUTES.contains(&attribute.kind()) {
+            } else if ATTRIBUTES.contains(&attribute.kind_bare()) {
                 match LinkAttribute::parse_with_param(&attribute, AddressFamily::Unspec) {
                     Ok(LinkAttribute::IfName(name)) => link.name = name,
                     Ok(LinkAttribute::IfAlias(alias)) => link.alias = alias,

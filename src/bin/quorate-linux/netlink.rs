@@ -1,12 +1,12 @@
 //! Requests to the kernel, and its events (rtnetlink(7)).
 
 use netlink_packet_core::{
-    NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer,
-    NetlinkMessage, NlasIterator,
+    Emitable, EncodeError, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NetlinkBuffer,
+    NetlinkMessage, NlaBuffer, NlasIterator,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
-use netlink_sys::{Socket, protocols::NETLINK_ROUTE};
-use nix::libc::{ENOBUFS, MSG_DONTWAIT};
+use netlink_sys::Socket;
+use nix::libc::{EINVAL, ENOBUFS, MSG_DONTWAIT, NETLINK_ROUTE};
 use std::io;
 use std::net::IpAddr;
 
@@ -21,6 +21,8 @@ const BATCH_LEN: usize = 64;
 const DUMP_ATTEMPTS: usize = 8;
 /// The attributes of an error follow its code and the header of the request.
 const ERROR_HEADER_BYTES: usize = 20;
+const NLMSG_ERROR: u16 = 2;
+const NLMSG_DONE: u16 = 3;
 const NLMSGERR_ATTR_MSG: u16 = 1;
 
 /// A netlink socket, either for requests or for events.
@@ -48,13 +50,13 @@ pub(crate) struct KernelError {
 impl Netlink {
     /// Opens a socket that gets the events of these groups.
     pub(crate) fn open(groups: &[u32]) -> io::Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE)?;
+        let socket = Socket::new(NETLINK_ROUTE)?;
         let port = socket.bind_auto()?.port_number();
         socket.set_cap_ack(true)?;
         socket.set_ext_ack(true)?;
-        socket.set_netlink_get_strict_chk(true)?;
+        socket.set_netlink_strict_chk(true)?;
         groups.iter().try_for_each(|group| socket.add_membership(*group))?;
-        Ok(Self { socket, port, received: Vec::with_capacity(DATAGRAM_BYTES) })
+        Ok(Self { socket, port, received: vec![0; DATAGRAM_BYTES] })
     }
 
     /// Carries out requests in their order. Returns the labels of those that have failed.
@@ -66,9 +68,17 @@ impl Netlink {
         while requests.peek().is_some() {
             let (mut bytes, mut labels) = (Vec::new(), Vec::new());
             for (sequence, (label, request)) in (0..).zip(requests.by_ref().take(BATCH_LEN)) {
-                encode(&mut bytes, sequence, request);
-                labels.push(Some(label));
+                if let Err(error) = encode(&mut bytes, sequence, request) {
+                    failed.push((label, KernelError { errno: EINVAL, reason: error.to_string() }));
+                    labels.push(None);
+                } else {
+                    labels.push(Some(label));
+                }
             }
+            if bytes.is_empty() {
+                continue;
+            }
+
             // The kernel carries them out during this call.
             self.socket.send(&bytes, 0)?;
             let is_complete = self.drain(|packet| {
@@ -149,15 +159,14 @@ impl Netlink {
 
     fn send(&self, request: Request) -> io::Result<()> {
         let mut bytes = Vec::new();
-        encode(&mut bytes, 0, request);
+        encode(&mut bytes, 0, request).map_err(io::Error::other)?;
         self.socket.send(&bytes, 0).map(drop)
     }
 
     fn receive(&mut self, flags: i32, visit: &mut dyn FnMut(&Packet<'_>)) -> io::Result<()> {
-        self.received.clear();
-        self.socket.recv(&mut self.received, flags)?;
-        let mut rest = self.received.as_slice();
-        while let Ok(packet) = NetlinkBuffer::new_checked(rest) {
+        let len = self.socket.recv(&mut self.received, flags)?;
+        let mut rest = self.received.get(..len).unwrap_or_default();
+        while let Ok(packet) = NetlinkBuffer::new(rest) {
             visit(&packet);
             rest = usize::try_from(packet.length())
                 .ok()
@@ -173,29 +182,32 @@ pub(crate) fn family_of(ip: IpAddr) -> AddressFamily {
     if ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 }
 }
 
+/// Returns the attributes in these bytes, or none if one of them is cut.
+pub(crate) fn attributes_in(bytes: &[u8]) -> impl Iterator<Item = NlaBuffer<'_>> {
+    NlasIterator::new(bytes).into_iter().flatten()
+}
+
 /// Returns the value of the attribute of this kind.
 pub(crate) fn bytes_in(attributes: &[u8], kind: u16) -> Option<Vec<u8>> {
-    let found = NlasIterator::new(attributes).flatten().find(|found| found.kind() == kind)?;
+    let found = attributes_in(attributes).find(|found| found.kind_bare() == kind)?;
     Some(found.value().to_vec())
 }
 
 /// Returns the text in the attribute of this kind.
 pub(crate) fn text_in(attributes: &[u8], kind: u16) -> Option<String> {
-    let found = NlasIterator::new(attributes).flatten().find(|it| it.kind() == kind)?;
+    let found = attributes_in(attributes).find(|it| it.kind_bare() == kind)?;
     Some(String::from_utf8_lossy(found.value()).trim_end_matches('\0').to_owned())
 }
 
-fn encode(out: &mut Vec<u8>, sequence: u32, (message, flags): Request) {
-    let (mut message, start) = (NetlinkMessage::from(message), out.len());
+fn encode(out: &mut Vec<u8>, sequence: u32, (message, flags): Request) -> Result<(), EncodeError> {
+    let mut message = NetlinkMessage::from(message);
     message.header.flags = NLM_F_REQUEST | flags;
     message.header.sequence_number = sequence;
-    message.finalize();
-    out.resize(start + message.buffer_len(), 0);
-    message.serialize(out.split_at_mut(start).1);
+    message.emit(out)
 }
 
 fn error_in(packet: &Packet<'_>) -> Option<KernelError> {
-    let payload = Some(packet.payload()).filter(|_| packet.message_type() == NLMSG_ERROR)?;
+    let payload = (packet.message_type() == NLMSG_ERROR).then(|| packet.payload())?;
     let errno = -i32::from_ne_bytes(*payload.first_chunk()?);
     let reason = text_in(payload.get(ERROR_HEADER_BYTES..)?, NLMSGERR_ATTR_MSG);
     Some(KernelError {

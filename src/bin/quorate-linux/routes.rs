@@ -4,8 +4,8 @@ use crate::configuration::{NextHop, Prefix, SpecialNextHop};
 use crate::netlink::{Netlink, OWN_PROTOCOL, Request, family_of};
 use netlink_packet_core::{NLM_F_CREATE, Parseable};
 use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteNextHop, RouteProtocol,
-    RouteScope, RouteType,
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteNextHop, RouteNextHopAttribute,
+    RouteProtocol, RouteScope, RouteType,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use std::collections::BTreeMap;
@@ -54,7 +54,8 @@ impl Route {
         protocol: RouteProtocol,
     ) -> io::Result<Vec<Self>> {
         let mut message = RouteMessage::default();
-        message.header = RouteHeader { address_family: family, protocol, ..RouteHeader::default() };
+        message.header.address_family = family;
+        message.header.protocol = protocol;
         kernel.dump(&RouteNetlinkMessage::GetRoute(message), Self::parse)
     }
 
@@ -87,8 +88,7 @@ impl Route {
                     route.hops = vec![Hop::of(*link, attributes)]
                 }
                 RouteAttribute::MultiPath(all) => {
-                    route.hops =
-                        all.iter().map(|it| Hop::of(it.interface_index, &it.attributes)).collect()
+                    route.hops = all.iter().map(Hop::of_list).collect()
                 }
                 _ => {}
             }
@@ -198,6 +198,13 @@ impl Hop {
         }
     }
 
+    fn of_list(hop: &RouteNextHop) -> Self {
+        let gateway = hop.attributes.iter().find_map(|it| {
+            if let RouteNextHopAttribute::Gateway(address) = it { ip_of(address) } else { None }
+        });
+        Self { link: hop.interface_index, gateway }
+    }
+
     fn configured(next: &NextHop, links: &BTreeMap<String, u32>) -> Option<Self> {
         let mut address = next.next_hop_address.iter().flat_map(|it| it.split('%'));
         let gateway = address
@@ -227,21 +234,19 @@ impl Hop {
     fn in_list(&self) -> RouteNextHop {
         let mut hop = RouteNextHop::default();
         hop.interface_index = self.link;
-        hop.attributes.extend(self.gateway());
+        hop.attributes.extend(self.gateway.map(|ip| RouteNextHopAttribute::Gateway(ip.into())));
         hop
     }
 }
 
 fn message(Prefix { ip, len }: Prefix, metric: u32, protocol: RouteProtocol) -> RouteMessage {
     let mut message = RouteMessage::default();
-    message.header = RouteHeader {
-        address_family: family_of(ip),
-        destination_prefix_length: len,
-        table: RouteHeader::RT_TABLE_MAIN,
-        protocol,
-        scope: RouteScope::NoWhere,
-        ..RouteHeader::default()
-    };
+    message.header.address_family = family_of(ip);
+    message.header.destination_prefix_length = len;
+    message.header.table = RouteHeader::RT_TABLE_MAIN;
+    message.header.protocol = protocol;
+    message.header.scope = RouteScope::Nowhere;
+
     message
         .attributes
         .extend([RouteAttribute::Destination(ip.into()), RouteAttribute::Priority(metric)]);

@@ -32,7 +32,7 @@ pub(crate) fn faults(kernel: &mut Netlink, interfaces: &Interfaces) -> io::Resul
         }
     }
 
-    for (name, prefix) in with_flag(kernel, &links, interfaces, AddressFlags::Dadfailed)? {
+    for (name, prefix) in with_flag(kernel, &links, interfaces, AddressFlags::DadFailed)? {
         faults.push(format!(
             "address {prefix} of {name}: it is a duplicate of another machine's, so delete it. If \
              that machine has given it up, set it again in a later commit"
@@ -54,7 +54,7 @@ pub(crate) fn await_detection(kernel: &mut Netlink, changed: &Interfaces) -> io:
     let end = clock::uptime() + DETECTION_MAX;
     while clock::uptime() < end {
         let tentative = with_flag(kernel, &links, changed, AddressFlags::Tentative)?;
-        if tentative == with_flag(kernel, &links, changed, AddressFlags::Dadfailed)? {
+        if tentative == with_flag(kernel, &links, changed, AddressFlags::DadFailed)? {
             break;
         }
         #[expect(

@@ -42,7 +42,7 @@ impl PreparedModels {
         let directory = file.with_file_name("");
         DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
 
-        let mut bytes = postcard::to_stdvec(self)?;
+        let mut bytes = postcard::to_vec(self)?;
         bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
 
         // Mocks often start together.

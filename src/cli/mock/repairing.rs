@@ -62,7 +62,7 @@ pub(in crate::cli) fn run_child(folder: &Path, output: &Path) -> anyhow::Result<
     set_parent_process_death_signal(Some(Signal::KILL))?;
 
     let result = repair_folder(folder).map_err(|error| format!("{error:#}"));
-    fs::write(output, postcard::to_stdvec(&result)?)?;
+    fs::write(output, postcard::to_vec(&result)?)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -234,7 +234,7 @@ pub(super) fn conflict_with_forgotten() -> RequestError {
 /// Encodes errors for a message to another member.
 pub(super) fn encode(errors: &[RequestError]) -> Vec<u8> {
     // Postcard fails only for data without a known length. There are none in an error.
-    postcard::to_stdvec(errors).unwrap_or_default()
+    postcard::to_vec(errors).unwrap_or_default()
 }
 
 /// Decodes the errors in a message from another member. Returns at least one error.

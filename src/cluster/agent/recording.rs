@@ -15,6 +15,7 @@ use crate::raft::{EntryPayload, LogPosition, RaftConfig, RecoveredLog, SnapshotM
 use crate::replication::message::Room;
 use crate::replication::snapshot::{self, SnapshotError};
 use crate::replication::state::State;
+use quorate_model::base::binary::EncodeError;
 use quorate_model::base::ids::{Digest, Incarnation, Revision};
 use quorate_model::base::time::Now;
 use quorate_model::datastore::candidate::Candidate;
@@ -147,7 +148,7 @@ impl Outline {
 #[derive(Debug, thiserror::Error)]
 pub enum RecordingError {
     #[error(transparent)]
-    Record(#[from] postcard::Error),
+    Record(#[from] EncodeError),
     #[error(transparent)]
     State(#[from] SnapshotError),
     #[error(transparent)]
@@ -206,7 +207,7 @@ impl Record<'_> {
 
     /// Encodes the record, with its length.
     pub fn encode(&self) -> Result<Vec<u8>, RecordingError> {
-        let mut bytes = postcard::to_extend(self, vec![0; LENGTH_BYTES])?;
+        let mut bytes = postcard::serialize_with_flavor(self, vec![0; LENGTH_BYTES])?;
         let length = bytes.len().saturating_sub(LENGTH_BYTES);
         let length = u64::try_from(length).unwrap_or(u64::MAX).to_le_bytes();
         bytes.iter_mut().zip(length).for_each(|(byte, part)| *byte = part);

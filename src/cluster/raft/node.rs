@@ -289,7 +289,7 @@ impl RaftNode {
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
         );
         let term = self.term();
-        let stated = Some(message.commit).filter(|_| is_of_leader && message.term >= term.0);
+        let stated = (is_of_leader && message.term >= term.0).then_some(message.commit);
         if is_of_leader && message.term > term.0 {
             // The next leader may need the acknowledgements of this node.
             self.raw.raft.pending_request_snapshot = 0;

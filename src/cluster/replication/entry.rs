@@ -9,6 +9,7 @@ use crate::raft::EntryPayload;
 use crate::replication::confirmed::ConfirmedStep;
 use crate::rules::Rules;
 use bytes::Bytes;
+use quorate_model::base::binary::DecodeError;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, RequestDigest, Revision, SessionId, SessionKey, Term, TxId,
@@ -441,20 +442,21 @@ impl Entry {
         let failed = |error: &dyn std::fmt::Display| EntryError(error.to_string());
         let mut start = Vec::with_capacity(LENGTH_BYTES + HEAD_BYTES_USUAL + more);
         start.extend_from_slice(&[0; LENGTH_BYTES]);
-        let mut bytes = postcard::to_extend(self, start).map_err(|error| failed(&error))?;
+        let mut bytes =
+            postcard::serialize_with_flavor(self, start).map_err(|error| failed(&error))?;
         if let Body::Decision(decision) = &self.body
             && decision.empties_candidate
         {
             let more = (decision.view.as_deref().unwrap_or_default(), true);
-            bytes = postcard::to_extend(&more, bytes).map_err(|error| failed(&error))?;
+            postcard::to_extend(&more, &mut bytes).map_err(|error| failed(&error))?;
         } else if let Body::Decision(decision) = &self.body
             && let Some(view) = &decision.view
         {
-            bytes = postcard::to_extend(view, bytes).map_err(|error| failed(&error))?;
+            postcard::to_extend(view, &mut bytes).map_err(|error| failed(&error))?;
         } else if let Body::Schema { data: Some(data), .. } = &self.body
             && !data.local.is_empty()
         {
-            bytes = postcard::to_extend(&data.local, bytes).map_err(|error| failed(&error))?;
+            postcard::to_extend(&data.local, &mut bytes).map_err(|error| failed(&error))?;
         }
         let head = bytes.len().saturating_sub(LENGTH_BYTES);
         let length = u32::try_from(head).map_err(|error| failed(&error))?;
@@ -501,7 +503,7 @@ impl Entry {
         if let Some(why) = level.too_new_for(level::NEWEST) {
             return Err(EntryError(why));
         }
-        let failed = |error: postcard::Error| EntryError(error.to_string());
+        let failed = |error: DecodeError| EntryError(error.to_string());
         let (mut entry, rest) = postcard::take_from_bytes::<Entry>(head).map_err(failed)?;
         let rest = Some(rest).filter(|rest| !rest.is_empty());
         if let Body::Decision(decision) = &mut entry.body {

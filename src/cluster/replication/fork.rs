@@ -45,6 +45,6 @@ pub(crate) fn content_digest(state: &State, schema: &Schema) -> Digest {
     );
 
     // Postcard only fails for sequences of unknown length.
-    let bytes = postcard::to_allocvec(&content).unwrap_or_default();
+    let bytes = postcard::to_vec(&content).unwrap_or_default();
     Digest(Sha256::digest(bytes).into())
 }

@@ -175,7 +175,7 @@ pub fn encode(
         tokens: state.tokens.clone(),
         policy: state.policy,
     };
-    let head = with_later_parts(postcard::to_stdvec(&head).map_err(error)?, state, schema)?;
+    let head = with_later_parts(postcard::to_vec(&head).map_err(error)?, state, schema)?;
     write(MAGIC);
     write(&u64::try_from(head.len()).map_err(error)?.to_le_bytes());
     write(&head);
@@ -201,35 +201,35 @@ fn with_later_parts(
             locks: state.locks.iter().map(|lock| lock.user.clone()).collect(),
             confirmed: state.confirmed.as_ref().and_then(|pending| pending.holder.clone()),
         };
-        head = postcard::to_extend(&holders, head).map_err(error)?;
+        postcard::to_extend(&holders, &mut head).map_err(error)?;
     }
     if state.level >= LOCAL_DATA {
-        head = postcard::to_extend(&LocalHead::of(state, schema), head).map_err(error)?;
+        postcard::to_extend(&LocalHead::of(state, schema), &mut head).map_err(error)?;
     }
     if state.level >= ROLES {
         let members = state.members.iter().map(|member| member.role).collect();
         let roles = RolesHead { members, is_read_only: state.is_read_only };
-        head = postcard::to_extend(&roles, head).map_err(error)?;
+        postcard::to_extend(&roles, &mut head).map_err(error)?;
     }
     if state.level >= level::SEEDS {
         let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
-        head = postcard::to_extend(&Vec::from_iter(of_learners), head).map_err(error)?;
+        postcard::to_extend(&Vec::from_iter(of_learners), &mut head).map_err(error)?;
     }
     if state.level >= level::ONE_DEVICE {
-        head = postcard::to_extend(&DeviceHead::of(state, schema), head).map_err(error)?;
+        postcard::to_extend(&DeviceHead::of(state, schema), &mut head).map_err(error)?;
     }
     if state.level >= level::PARTIAL_LOCKS {
         let parts = (state.partial_locks.named(schema), state.ages.named(schema));
-        head = postcard::to_extend(&parts, head).map_err(error)?;
+        postcard::to_extend(&parts, &mut head).map_err(error)?;
     }
     if state.level >= level::WEB_LOGINS {
-        head = postcard::to_extend(&state.web_logins, head).map_err(error)?;
+        postcard::to_extend(&state.web_logins, &mut head).map_err(error)?;
     }
     // Earlier programs ignore the end of the head, so this needs no feature level.
-    head = postcard::to_extend(&state.event_time, head).map_err(error)?;
+    postcard::to_extend(&state.event_time, &mut head).map_err(error)?;
     if state.level >= level::CONVERGENCE {
-        head = postcard::to_extend(&StoredFooting::of(state, schema), head).map_err(error)?;
-        head = postcard::to_extend(&state.voting_site, head).map_err(error)?;
+        postcard::to_extend(&StoredFooting::of(state, schema), &mut head).map_err(error)?;
+        postcard::to_extend(&state.voting_site, &mut head).map_err(error)?;
     }
     Ok(head)
 }

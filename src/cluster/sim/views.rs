@@ -225,7 +225,7 @@ impl World {
         }
         let names = state.running.view_names(&state.member_names());
         let (revision, other) = (state.revision, names[self.chance.place(names.len())].clone());
-        let member = Some(other.clone()).filter(|_| self.chance.below(3) == 0);
+        let member = (self.chance.below(3) == 0).then(|| other.clone());
         let (scope, value) = (ViewScope { member, is_local: false }, self.next_value(0));
         let on_candidate = |steps: Vec<Action>| {
             [

@@ -160,7 +160,7 @@ impl MemberIdentity {
 
     fn encode(&self, cipher: &Cipher, number: u64) -> Result<Vec<u8>, DiskError> {
         // Postcard only fails for sequences of unknown length, and there are none here.
-        let body = postcard::to_stdvec(&(number, self)).unwrap_or_default();
+        let body = postcard::to_vec(&(number, self)).unwrap_or_default();
         let body =
             cipher.stored(RecordPlace::Identity, &body).map_err(DiskError::of_encryption(FILE))?;
         let format = if cipher.key.is_some() { ENCRYPTED_FORMAT } else { FORMAT };

@@ -264,12 +264,14 @@ pub(super) fn choose_mask(excluded: &BTreeSet<u32>) -> u32 {
 pub(super) fn excluded_masks(payload: &[u8], offset: u64) -> impl Iterator<Item = u32> {
     let sector = u64_of(SECTOR);
     let skip = usize_of((sector - offset % sector) % sector);
-    payload.get(skip..).unwrap_or_default().chunks_exact(SECTOR).filter_map(prevailing_word)
+    let (sectors, _rest) = payload.get(skip..).unwrap_or_default().as_chunks();
+    sectors.iter().filter_map(prevailing_word)
 }
 
 /// Returns the word that fills a whole sector, with at most one exception.
-fn prevailing_word(sector: &[u8]) -> Option<u32> {
-    let words = || sector.chunks_exact(4).filter_map(|mut word| take_u32(&mut word));
+fn prevailing_word(sector: &[u8; SECTOR]) -> Option<u32> {
+    let words =
+        || sector.as_chunks::<4>().0.iter().filter_map(|word| take_u32(&mut word.as_slice()));
     let mut first = words();
     let (a, b, c) = (first.next()?, first.next()?, first.next()?);
     let word = if a == b || a == c { a } else { b };

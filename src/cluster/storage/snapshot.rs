@@ -93,7 +93,7 @@ impl SnapshotWriter {
             finished: false,
         };
         // Postcard only fails for sequences of unknown length, and there are none here.
-        let meta = postcard::to_stdvec(&writer.meta).unwrap_or_default();
+        let meta = postcard::to_vec(&writer.meta).unwrap_or_default();
         let mut head = MAGIC.to_vec();
         head.extend_from_slice(&u32_of(meta.len()).to_le_bytes());
         head.extend_from_slice(&crc32fast::hash(&meta).to_le_bytes());

@@ -12,11 +12,7 @@ const FILE: &str = "introduction";
 /// Writes the file durably.
 pub(in crate::daemon) fn write(disk: &dyn Disk, members: &MemberList) -> Result<(), DiskError> {
     // Postcard fails only for sequences of unknown length, and the list contains none.
-    replace_file(
-        disk,
-        FILE,
-        &postcard::to_stdvec(&(members, &members.learners)).unwrap_or_default(),
-    )
+    replace_file(disk, FILE, &postcard::to_vec(&(members, &members.learners)).unwrap_or_default())
 }
 
 /// Reads the member list from the file. It is empty if the file is missing or damaged.

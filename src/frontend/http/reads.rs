@@ -322,7 +322,7 @@ impl Exchange<'_> {
         let CutPage { mut entries, count, has_more } = cut;
 
         let next_page = match steps.last() {
-            Some(last) if has_more => Some(self.next_page(Some(last).filter(|_| !is_natural), end)),
+            Some(last) if has_more => Some(self.next_page((!is_natural).then_some(last), end)),
             _ => None,
         };
 

@@ -40,7 +40,7 @@ struct RequestLine {
 
 impl<Line: Serialize + for<'de> Deserialize<'de>> RelayedHttp<Line> {
     fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, MARK.to_vec()).unwrap_or_default()
+        postcard::serialize_with_flavor(self, MARK.to_vec()).unwrap_or_default()
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {

@@ -21,34 +21,41 @@ macro_rules! number {
 number!(
     /// The number of a committed configuration. Revisions have no gaps; revision 0 is the empty
     /// configuration.
-    Revision, u64
+    Revision,
+    u64
 );
 number!(
     /// A Raft term.
-    Term, u64
+    Term,
+    u64
 );
 number!(
     /// A position in the replicated log. The fence of a lock and the generation of a confirmed
     /// commit are log indexes too.
-    LogIndex, u64
+    LogIndex,
+    u64
 );
 number!(
     /// The Raft id of a member. The log assigns it, and it is never reused within a lineage.
-    Incarnation, u64
+    Incarnation,
+    u64
 );
 number!(
     /// The NETCONF session-id in messages (RFC 6241, 8.1): 1 to 2^32-1. It is not reused while the
     /// log exists.
-    SessionId, u32
+    SessionId,
+    u32
 );
 
 number!(
     /// The identifier of a cluster, drawn at random when the cluster is founded.
-    ClusterId, u128
+    ClusterId,
+    u128
 );
 number!(
     /// The identifier of one history of a cluster, drawn at random when the cluster is founded.
-    Lineage, u128
+    Lineage,
+    u128
 );
 
 /// Distinguishes two requests that a client sends under the same name: the first bytes of the

@@ -1,6 +1,7 @@
 //! Types and constants that every module uses: identifiers, time, limits.
 
 pub mod advice;
+pub mod binary;
 pub mod compact;
 pub mod growth;
 pub mod host_keys;

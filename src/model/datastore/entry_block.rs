@@ -220,7 +220,7 @@ mod tests {
     fn check(levels: usize) -> bool {
         let value = EditValue::Container(Box::new([]));
         let empty = EditNode { node: NodeId(1), operation: EditOperation::Merge, value };
-        let innermost = postcard::to_stdvec(&empty).unwrap();
+        let innermost = postcard::to_vec(&empty).unwrap();
 
         // The last byte is the number of children.
         let mut outer = innermost.clone();

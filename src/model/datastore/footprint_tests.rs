@@ -131,6 +131,6 @@ fn no_root_contains_another() {
 
 #[test]
 fn a_footprint_that_claims_more_roots_than_it_has_is_refused() {
-    let claim = postcard::to_stdvec(&(usize::MAX / 2)).unwrap();
+    let claim = postcard::to_vec(&(usize::MAX / 2)).unwrap();
     assert!(postcard::from_bytes::<Footprint>(&claim).is_err());
 }

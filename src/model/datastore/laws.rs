@@ -428,7 +428,7 @@ fn packed_entries_have_the_same_effect_and_cost_and_can_be_sent() {
         let (before, edit) = (random.tree(), random.edit());
         let mut packed = edit.clone();
         packed_entries += pack(random.schema, &mut packed.nodes);
-        let sent: Edit = postcard::from_bytes(&postcard::to_stdvec(&packed).unwrap()).unwrap();
+        let sent: Edit = postcard::from_bytes(&postcard::to_vec(&packed).unwrap()).unwrap();
         assert_eq!(sent, packed);
         // The second time, the edit meets equal entries.
         let again = apply_edit(random.schema, &before, &edit).map(|it| it.tree).unwrap_or_default();

@@ -34,7 +34,7 @@ pub(super) fn at_declaration(xml: &str) -> Option<(&str, &str)> {
     while let Some(comment) = rest.strip_prefix("<!--") {
         rest = comment.split_once("-->")?.1.trim_start();
     }
-    Some((rest, xml.strip_suffix(rest)?)).filter(|_| rest.starts_with("<?xml"))
+    rest.starts_with("<?xml").then_some((rest, xml.strip_suffix(rest)?))
 }
 
 #[cfg(test)]

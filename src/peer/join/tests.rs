@@ -57,7 +57,7 @@ async fn a_removed_member_cannot_read_the_secret_or_admit_a_node() {
         members: MemberList::default(),
         receipt: Digest::default(),
     };
-    let reply = postcard::to_stdvec(&JoinReply::Granted(Box::new(grant))).unwrap();
+    let reply = postcard::to_vec(&JoinReply::Granted(Box::new(grant))).unwrap();
     frame::write(&mut stream, &reply, ANSWER_TIMEOUT).await.unwrap();
     let error = asked.await.unwrap().unwrap_err();
     assert!(matches!(error, JoinError::OtherCluster { .. }), "{error}");

@@ -31,7 +31,7 @@ impl LoginTicket {
     /// Returns a text that is valid for some minutes from `now`, or until the password changes.
     pub(crate) fn signed(&self, key: &hmac::Key, now: WallTime) -> String {
         let end_ms = (now.0 + TICKET_VALID_MS).min(self.since.0 + TICKET_RENEWABLE_MS);
-        let content = postcard::to_stdvec(&(self, end_ms)).unwrap_or_default();
+        let content = postcard::to_vec(&(self, end_ms)).unwrap_or_default();
 
         let signature = hmac::sign(key, &[&content, self.hash.as_bytes()].concat());
         URL_SAFE_NO_PAD.encode([signature.as_ref(), &content].concat())

@@ -157,7 +157,8 @@ impl EventWriter {
         let length: usize = events.iter().map(|it| it.path.len() + it.content.len()).sum();
         let buffer = Vec::with_capacity(length + size_of::<StreamEvent>());
         // Writing to a vector cannot fail.
-        let content = postcard::to_extend(&(self.position, &events), buffer).unwrap_or_default();
+        let content =
+            postcard::serialize_with_flavor(&(self.position, &events), buffer).unwrap_or_default();
         let record = self.log.record(time, content);
         self.bytes += record.content.len();
         self.records.push(SharedRecord::new(&record, events));

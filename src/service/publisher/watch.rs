@@ -123,7 +123,7 @@ impl ClientSession {
         let may_exceed = |used| has_room && (self.is_configured || used <= bytes_max / 16);
         let add =
             |used: usize| (used + bytes <= bytes_max || may_exceed(used)).then_some(used + bytes);
-        if total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if total.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             let message = format!(
                 "the data of all subscriptions would take more than {} MiB: select less",
                 bytes_max >> 20

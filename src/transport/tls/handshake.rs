@@ -5,6 +5,7 @@ use crate::credentials::certificates::parse;
 use crate::credentials::x509::names::fingerprint;
 use crate::credentials::x509::signatures::verify_ecdsa;
 use crate::credentials::x509::trust::{Acceptance, CheckTime, ClientTrust, wall_time};
+use crate::runtime::cryptography::tls_provider;
 use quorate_model::base::time::WallTime;
 use quorate_model::management::alarms::transports::TransportState;
 use ring::digest::{self, SHA256, SHA384, SHA512};
@@ -46,7 +47,7 @@ impl TlsIdentity {
         key: PrivateKeyDer<'static>,
         trust: Arc<ClientTrust>,
     ) -> Result<Self, String> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = tls_provider();
         let key = provider
             .key_provider
             .load_private_key(key)

@@ -254,7 +254,7 @@ pub(super) fn decide(
     // large.
     let Evaluated { base, views, after, index, other_indexes, difference, .. } =
         Arc::unwrap_or_clone(evaluated);
-    let member = Some(views.member).filter(|_| has_layout);
+    let member = has_layout.then_some(views.member);
     let decision = Decision {
         request: asked.head.clone(),
         base,

@@ -95,7 +95,7 @@ impl OwnData {
 
 impl ProvisionalRecord {
     fn encode(&self) -> Vec<u8> {
-        let bytes = postcard::to_allocvec(self).unwrap_or_default();
+        let bytes = postcard::to_vec(self).unwrap_or_default();
         [&bytes, &Sha256::digest(&bytes)[..]].concat()
     }
 

@@ -9,6 +9,7 @@ use crate::replication::message::PeerMessage;
 use crate::replication::snapshot::{SnapshotDecoder, SnapshotError};
 use crate::replication::state::State;
 use crate::rules::Rules;
+use quorate_model::base::binary::DecodeError;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::running::LocalDifference;
 use quorate_model::datastore::stated::Stated;
@@ -24,7 +25,7 @@ pub(crate) enum ReplayError {
     #[error("this is no recording of this version of quorate")]
     OtherVersion,
     #[error(transparent)]
-    Record(#[from] postcard::Error),
+    Record(#[from] DecodeError),
     #[error(transparent)]
     State(#[from] SnapshotError),
     #[error("the recorded models cannot be used: {0}")]

@@ -438,7 +438,7 @@ fn next_leader(around: &Surroundings) -> Option<Incarnation> {
     if around.node.is_leader() {
         return around.best_successor();
     }
-    Some(around.parameters.incarnation).filter(|_| around.node.is_voter())
+    around.node.is_voter().then_some(around.parameters.incarnation)
 }
 
 fn known_member(around: &Surroundings, name: &str) -> Result<Incarnation, RequestError> {

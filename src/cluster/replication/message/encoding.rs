@@ -2,6 +2,8 @@
 
 use super::PeerMessage;
 use crate::raft::EntryPayload;
+use postcard::BufferFull;
+use std::convert::Infallible;
 
 /// The reason why bytes are not a valid message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +19,8 @@ impl PeerMessage {
     pub fn encode(&self) -> Result<Vec<u8>, MessageError> {
         let frame_bytes = if let Self::Consensus { frame, .. } = self { frame.len() } else { 0 };
         let bytes = Vec::with_capacity(OTHER_BYTES_USUAL.saturating_add(frame_bytes));
-        postcard::to_extend(self, bytes).map_err(|error| MessageError(error.to_string()))
+        postcard::serialize_with_flavor(self, bytes)
+            .map_err(|error| MessageError(error.to_string()))
     }
 
     /// Returns whether this is a request whose encoded form is longer than `bytes`.
@@ -50,18 +53,20 @@ struct BytesLeft(usize);
 
 impl postcard::ser_flavors::Flavor for BytesLeft {
     type Output = ();
+    type PushError = BufferFull;
+    type FinalizeError = Infallible;
 
-    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, data: &[u8]) -> Result<(), BufferFull> {
         let left = self.0.checked_sub(data.len());
-        self.0 = left.ok_or(postcard::Error::SerializeBufferFull)?;
+        self.0 = left.ok_or(BufferFull)?;
         Ok(())
     }
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), BufferFull> {
         self.try_extend(&[byte])
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

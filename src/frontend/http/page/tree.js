@@ -20,7 +20,7 @@ const TYPING_PAUSE_MS = 150;
 function branch(path, node, label, signal) {
   const link = html("a", { title: node.module, class: !node.config && !isOperational() && "muted" }, label);
   const children = html("div", { class: "branches", hidden: true });
-  const toggle = button(icon("chevron"), () => expand(children.hidden), {
+  const toggle = button(icon("chevron"), () => expand(Boolean(children.hidden)), {
     "aria-label": `Children of ${label}`,
     "aria-expanded": "false",
     disabled: node.kind === "leaf-list",

@@ -209,7 +209,7 @@ impl JsonStream {
         };
         if let Some(text) = text {
             self.name(member, b"\"@", out);
-            out.extend(text.bytes().chain([b',']));
+            out.extend(text.bytes().chain(*b","));
         }
     }
 

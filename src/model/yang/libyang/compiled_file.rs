@@ -7,6 +7,7 @@
 use super::TextChecksum;
 use super::derived::name_index;
 use super::readings::{ReadingLog, StoredReadings};
+use crate::base::binary::EncodeError;
 use crate::base::ids::Digest;
 use crate::yang::matcher::PatternMatcher;
 use crate::yang::schema::{CaseOf, NodeFacts, NodeId, Schema, SchemaNode, Type};
@@ -83,13 +84,14 @@ impl<'a> CompiledFile<'a> {
         schema: &mut Schema,
         key: &CompilationKey,
         readings: &ReadingLog,
-    ) -> postcard::Result<Vec<u8>> {
+    ) -> Result<Vec<u8>, EncodeError> {
         let head = FileHead {
             settings: key.settings,
             dir_count: key.dirs.len(),
             readings: readings.stored(&key.dirs),
         };
-        let bytes = postcard::to_extend(&(key.program, head), [MARK, &[0; 4]].concat())?;
+        let bytes =
+            postcard::serialize_with_flavor(&(key.program, head), [MARK, &[0; 4]].concat())?;
 
         let warnings = schema.warnings.clone();
         move_warnings(schema, &key.dirs, &placeholders(&key.dirs));
@@ -156,7 +158,7 @@ fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, UnusableFile>
     Ok(value)
 }
 
-fn append_schema(schema: &Schema, bytes: Vec<u8>) -> postcard::Result<Vec<u8>> {
+fn append_schema(schema: &Schema, mut bytes: Vec<u8>) -> Result<Vec<u8>, EncodeError> {
     let skipped = SkippedParts {
         rpcs: schema.names.rpcs.clone(),
         notifications: schema.names.notifications.clone(),
@@ -178,10 +180,10 @@ fn append_schema(schema: &Schema, bytes: Vec<u8>) -> postcard::Result<Vec<u8>> {
             children: node.children.iter().map(|child| NodeId(child.0 - own)).collect(),
             cases: node.cases.clone(),
         };
-        nodes = postcard::to_extend(&stored, nodes)?;
+        postcard::to_extend(&stored, &mut nodes)?;
     }
 
-    let mut bytes = postcard::to_extend(&(schema, skipped, facts), bytes)?;
+    postcard::to_extend(&(schema, skipped, facts), &mut bytes)?;
     bytes.append(&mut nodes);
     Ok(bytes)
 }

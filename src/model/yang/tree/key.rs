@@ -195,7 +195,7 @@ mod tests {
             let bytes = vec![7; len];
             let key = Key::from(bytes.clone());
             assert_eq!(key.as_bytes(), bytes);
-            let stored = postcard::to_allocvec(&key).unwrap();
+            let stored = postcard::to_vec(&key).unwrap();
             assert_eq!(postcard::from_bytes::<Key>(&stored).unwrap(), key);
         }
         assert!(size_of::<Key>() <= 24);

@@ -57,7 +57,7 @@ impl PrefixMax {
         let mut at = rank + 1;
         while let Some(slot) = self.0.get_mut(at - 1) {
             *slot = (*slot).max(Some(chain));
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
 }

@@ -157,7 +157,7 @@ impl Reference<'_> {
     }
 
     fn targets(&self, way: &str) -> Vec<NodeId> {
-        let mut places = vec![Some(self.leaf).filter(|_| !way.starts_with('/'))];
+        let mut places = vec![(!way.starts_with('/')).then_some(self.leaf)];
         for step in way.split('/').filter(|step| !step.is_empty()) {
             places = match step {
                 ".." => {

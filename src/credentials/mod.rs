@@ -4,6 +4,7 @@ pub(crate) mod account;
 pub(crate) mod authorized_keys;
 pub(crate) mod backoff;
 pub(crate) mod certificates;
+pub(crate) mod cryptography;
 pub(crate) mod lockout;
 pub(crate) mod login_policy;
 pub(crate) mod model_users;

@@ -2,7 +2,7 @@
 //! authority.
 
 use super::authority::{Credentials, MemberName, fingerprint};
-use crate::runtime::cryptography::tls_provider;
+use crate::credentials::cryptography::tls_provider;
 use quorate_model::base::ids::Digest;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{

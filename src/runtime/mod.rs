@@ -6,7 +6,6 @@ pub(crate) mod audit;
 pub(crate) mod clock;
 pub(crate) mod computations;
 pub(crate) mod connection;
-pub(crate) mod cryptography;
 pub(crate) mod descriptors;
 pub(crate) mod disk;
 pub(crate) mod fair_queue;

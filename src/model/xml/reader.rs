@@ -10,6 +10,7 @@ use crate::base::limits::{ATTRIBUTES_MAX, DECLARATIONS_MAX, DEPTH_MAX};
 use memchr::memchr;
 use quick_xml::events::Event as Raw;
 use std::borrow::Cow;
+use std::error::Error;
 use std::io::BufRead;
 
 /// Reads one document from a slice, event by event. After an error, every call returns the same
@@ -280,7 +281,7 @@ impl<'a> Reader<'a> {
         let mut pending = false;
         loop {
             let from = self.at;
-            let raw = self.inner.read_event().map_err(|error| self.malformed(error.to_string()))?;
+            let raw = self.inner.read_event().map_err(|error| self.unreadable(&error))?;
             self.at = usize::try_from(self.inner.buffer_position()).unwrap_or(usize::MAX);
             self.behind_tag = matches!(raw, Raw::Start(_) | Raw::Empty(_) | Raw::End(_));
             match raw {
@@ -310,6 +311,11 @@ impl<'a> Reader<'a> {
                 return Ok(Event::Text);
             }
         }
+    }
+
+    /// The error of quick-xml names only the kind of a fault. Its source has the details.
+    fn unreadable(&self, error: &quick_xml::Error) -> XmlError {
+        self.malformed(error.source().unwrap_or(error).to_string())
     }
 
     fn malformed(&self, reason: impl Into<String>) -> XmlError {

@@ -2,10 +2,10 @@
 
 use super::{TlsUse, TlsVersion};
 use crate::credentials::certificates::parse;
+use crate::credentials::cryptography::tls_provider;
 use crate::credentials::x509::names::fingerprint;
 use crate::credentials::x509::signatures::verify_ecdsa;
 use crate::credentials::x509::trust::{Acceptance, CheckTime, ClientTrust, wall_time};
-use crate::runtime::cryptography::tls_provider;
 use quorate_model::base::time::WallTime;
 use quorate_model::management::alarms::transports::TransportState;
 use ring::digest::{self, SHA256, SHA384, SHA512};

@@ -43,7 +43,7 @@ cargo_version() {
 need_patched_russh() {
     local list target=${CARGO_TARGET_DIR:-$root/target}
     unset RUSTC_WRAPPER CARGO_BUILD_RUSTC_WRAPPER
-    for list in "$target"/{*,*/*}/deps/russh-*.d; do
+    for list in "$target"/{*,*/*}/build/russh/*/out/russh-*.d; do
         [[ ! -e $list ]] || grep --quiet 'russh\.patch' "$list" ||
             rm -f "$list" "${list%/*}/lib$(basename "$list" .d)".{rlib,rmeta}
     done

@@ -25,7 +25,8 @@ class Guest:
         network = f"user,id=n,restrict=on,hostfwd=tcp:127.0.0.1:{self.port}-{ADDRESS}:830"
         # Inside another virtual machine, KVM can open and then fail.
         # With two processors, the emulator can crash a kernel that patches its own code.
-        machine = "-accel tcg -cpu max -smp 1 -m 2048 -nodefaults -display none"
+        # QEMU 7.2 emulates VAES wrongly, which corrupts long packets of SSH.
+        machine = "-accel tcg -cpu max,vaes=off -smp 1 -m 2048 -nodefaults -display none"
         devices = "-device virtio-rng-pci -device virtio-net-pci,netdev=n,romfile="
         serial = "-serial file:console.log -serial unix:shell,server=on,wait=off"
         self.process = subprocess.Popen(

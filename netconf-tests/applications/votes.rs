@@ -242,7 +242,9 @@ fn an_edit_from_within_a_commit_neither_hangs_nor_lets_another_change_pass() {
     session.send(&edit_config("running", "", &(routes([2]) + NAME)));
     other.accept("validate");
     socket.request("edit", route_edit(3)).unwrap();
-    check(&mut session, "a change of its own");
+    let error = session.reply().fails_with("in-use");
+    assert_eq!(error.app_tag.as_deref(), Some("quorate:refused"));
+    assert!(error.message.contains("a change of its own"), "{error:?}");
     socket.answer(&commit, json!({}));
     assert_eq!(added(&socket.accept("commit")), [3]);
 }

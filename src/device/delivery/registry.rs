@@ -69,8 +69,16 @@ pub(super) struct KnownApplication {
 impl Registry {
     /// Refuses a vote in the name of its application.
     pub(crate) fn refuse_vote(&self, call: CallId, reason: &str) {
+        // Nothing is wrong with the change, and this tag tells its client to try again.
+        let answer = HookAnswer::Refuses {
+            reason: reason.to_owned(),
+            tag: Some("in-use".to_owned()),
+            app_tag: None,
+            path: None,
+        };
+
         // If the queue of the agent is full, the vote ends at its deadline.
-        drop(self.inputs.try_send(Input::Participant(call, HookAnswer::No(reason.to_owned()))));
+        drop(self.inputs.try_send(Input::Participant(call, answer)));
     }
 
     /// Creates a registry in which the required applications are absent.

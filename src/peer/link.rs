@@ -167,9 +167,16 @@ impl Link {
         *self.stage.borrow() >= LinkStage::Closed
     }
 
-    /// Returns whether the process on the other side still runs. Waits until it sends something or
-    /// the connection ends, because the last bytes of a process can arrive after its end.
+    /// Returns whether the process on the other side still runs.
+    ///
+    /// One frame does not prove that. If a process ends during an outage of the network, its kernel
+    /// sends its last frames again at any later time. The end of the connection follows them at once.
     async fn is_alive(&self) -> bool {
+        self.sends_after_a_pause().await && self.sends_after_a_pause().await
+    }
+
+    /// Pauses, and then waits for a frame. Returns false if the link is closed first.
+    async fn sends_after_a_pause(&self) -> bool {
         let pause = Duration::from_millis(PEER_PING_MS / 2);
         if timeout(pause, self.reached(LinkStage::Closed)).await.is_ok() {
             return false;

@@ -1,13 +1,13 @@
 //! Runs both ends of a link over pipes, with a simulated clock.
 
 use super::{Lane, Link, LinkIdentity, LinkStage, Links, MemberList, PeerEventSender, Roster};
-use crate::peer::PeerEvent;
+use crate::peer::{PeerEvent, frame};
 use crate::runtime::admission::AdmissionControl;
 use quorate_model::admission::memory::Owner;
 use quorate_model::base::ids::{Boot, Digest, Incarnation};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{DuplexStream, duplex};
+use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -79,4 +79,34 @@ async fn only_the_leader_tells_a_learner_that_it_is_busy() {
     while check(&learner).await == 0 {
         assert!(rounds.next().is_some());
     }
+}
+
+/// Lets the next process of the member connect, and returns whether it counts as a copy.
+async fn refuses_next_process(end: &LinkEnd) -> bool {
+    end.links.lock().insert(PEER, Arc::clone(&end.link));
+    let boot = Boot { counter: 2, nonce: 2 };
+    end.links.runs_already(&LinkIdentity { boot, ..end.link.identity }).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_frames_of_a_dead_process_do_not_make_its_successor_a_copy() {
+    for delay in (0..1400).step_by(100).map(Duration::from_millis) {
+        let [(prompt, mut far), (bulk, _far_bulk)] = [1024; 2].map(duplex);
+        let end = start([prompt, bulk]);
+        tokio::spawn(async move {
+            sleep(delay).await;
+            for _ in 0..3 {
+                far.write_all(&frame::header(&[])).await.ok();
+                sleep(Duration::from_millis(30)).await;
+            }
+        });
+
+        assert!(!refuses_next_process(&end).await, "{delay:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn signs_of_life_make_another_process_a_copy() {
+    let [end, _running] = connected();
+    assert!(refuses_next_process(&end).await);
 }

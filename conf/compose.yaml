@@ -1,6 +1,6 @@
 # Three voters, and any number of learners. src/docs/seeds.md has the commands.
 x-node: &node
-  image: localhost/quorate:0.1.8
+  image: localhost/quorate:0.2.0
   restart: unless-stopped
   secrets: [secret]
   configs: [{source: settings, target: /etc/quorate/quorate.toml}]

@@ -53,7 +53,7 @@ spec:
           labelSelector: {matchLabels: {app: quorate}}
       containers:
         - name: quorate
-          image: localhost/quorate:0.1.8
+          image: localhost/quorate:0.2.0
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           resources: {requests: {cpu: 100m}, limits: {memory: 512Mi}}
           env:

@@ -1,6 +1,6 @@
 # Quorate for Buildroot. Put the file of tools/archive into this directory. See src/docs/firmware.md.
 
-QUORATE_VERSION = 0.1.8
+QUORATE_VERSION = 0.2.0
 # The default name has a suffix for crates that Buildroot adds. This archive has them already.
 QUORATE_SOURCE = quorate-$(QUORATE_VERSION).tar.gz
 # The download runs in another directory.

@@ -1,5 +1,5 @@
 # `tools/image` builds it.
-image: localhost/quorate:0.1.8
+image: localhost/quorate:0.2.0
 
 # The first three pods vote, and further ones are learners.
 replicas: 3

@@ -308,6 +308,8 @@ pub(crate) const KEPT_DISK_PART: u64 = 32;
 // NETCONF
 /// Bytes of the edits in the private candidate of a NETCONF session.
 pub(crate) const PRIVATE_CANDIDATE_BYTES_MAX: usize = 256 << 20;
+/// Bytes of edits that a private candidate may take, whatever the others have.
+pub(crate) const SMALL_CANDIDATE_BYTES: usize = 64 << 10;
 /// Files in the directory for `<url>`.
 pub(crate) const URL_FILES_MAX: usize = 1_000;
 /// Addresses at which `/netconf-server` listens, and managers that it calls, each.

@@ -57,8 +57,10 @@ pub const CONVERGENCE: FeatureLevel = FeatureLevel(20);
 /// From this level on, members tell each other which data their applications check, a vote names
 /// all applications that have taken part, leaders send `Stored`, and running has a larger share of memory.
 pub const DEVICE_HEALTH: FeatureLevel = FeatureLevel(21);
+/// From this level on, every cluster has one candidate, and the state has its editors and its lost edits.
+pub const ONE_CANDIDATE: FeatureLevel = FeatureLevel(22);
 /// The newest level that this program supports.
-pub const NEWEST: FeatureLevel = DEVICE_HEALTH;
+pub const NEWEST: FeatureLevel = ONE_CANDIDATE;
 
 impl FeatureLevel {
     pub const fn next(self) -> Self {

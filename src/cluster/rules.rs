@@ -298,6 +298,14 @@ pub(crate) enum Rule {
     CopiesAreDropped,
     /// The messages that wait for a long entry stay within the memory budget (F12).
     QueuesFollowBudget,
+    /// Every cluster shares its candidate, whatever the settings say (Q1).
+    OneCandidate,
+    /// An edit of node-local data in that candidate changes the member that has received it (Q5).
+    EditStaysLocal,
+    /// A commit fails if the agent has discarded edits (Q6).
+    LossIsReported,
+    /// The leader empties a candidate that keeps too much of an old revision (Q7).
+    OldBaseIsEvicted,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -480,5 +488,9 @@ impl Rule {
         (Rule::OwnStoredProvesNothing, "own-stored-proves-nothing"),
         (Rule::CopiesAreDropped, "copies-are-dropped"),
         (Rule::QueuesFollowBudget, "queues-follow-budget"),
+        (Rule::OneCandidate, "one-candidate"),
+        (Rule::EditStaysLocal, "edit-stays-local"),
+        (Rule::LossIsReported, "loss-is-reported"),
+        (Rule::OldBaseIsEvicted, "old-base-is-evicted"),
     ];
 }

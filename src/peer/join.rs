@@ -22,6 +22,7 @@ use crate::runtime::rare_line::RareLine;
 use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
+use quorate_cluster::agent::statements::compared_datastores;
 use quorate_cluster::level::{self, FeatureLevel};
 use quorate_cluster::replication::limits::REVISION_JUMP;
 use quorate_cluster::storage::MemberIdentity;
@@ -401,9 +402,15 @@ pub(super) struct JoinContext<'a> {
 
 impl JoinContext<'_> {
     /// Checks that the node has the datastores of this member.
-    pub(super) fn check_fit(&self, datastores: Option<&str>) -> Result<(), String> {
-        let ours = &self.terms.datastores;
-        if let Some(theirs) = datastores.filter(|it| it != ours).map(one_line) {
+    pub(super) fn check_fit(
+        &self,
+        datastores: Option<&str>,
+        agent: &AgentHandle,
+    ) -> Result<(), String> {
+        let level = FeatureLevel(agent.view().cluster.feature_level);
+        let ours = compared_datastores(&self.terms.datastores, level);
+        let theirs = datastores.map(|text| compared_datastores(text, level));
+        if let Some(theirs) = theirs.filter(|text| *text != ours).as_deref().map(one_line) {
             return Err(format!(
                 "the new node has other settings under [datastores] ({theirs}) than this member ({ours}): make them equal"
             ));
@@ -526,7 +533,7 @@ async fn grant(
     // Only a node with a token may learn anything about this cluster.
     let stated = rest.get(1..).and_then(|it| postcard::from_bytes::<(&str, Capacity)>(it).ok());
     let (datastores, capacity) = stated.unzip();
-    context.check_fit(datastores)?;
+    context.check_fit(datastores, agent)?;
     capacity.unwrap_or_default().check(agent).await?;
     if rest.first() == Some(&ANSWERS) {
         check_address(&address, session.greeting(&secret)).await?;

@@ -284,7 +284,7 @@ async fn invite(
     context: &JoinContext<'_>,
     agent: &AgentHandle,
 ) -> Result<String, String> {
-    context.check_fit(Some(&wish.datastores))?;
+    context.check_fit(Some(&wish.datastores), agent)?;
     wish.capacity.check(agent).await?;
     let secret = random::bytes().map_err(|error| error.to_string())?;
     let event = SessionEvent::Invite(secret, wish.node, wish.site);

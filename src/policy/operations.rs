@@ -16,6 +16,13 @@ pub(crate) enum RuleAge {
     Any,
 }
 
+/// The candidate that the requests of a session mean.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CandidateKind {
+    Shared,
+    Private,
+}
+
 impl RuleAge {
     /// Returns the age for the check of a request.
     pub(crate) fn tolerated_by(request: &Request, startup: StartupKind) -> Self {
@@ -65,6 +72,15 @@ pub(crate) fn implied_operation(request: &Request) -> Option<&'static str> {
         _ if request.name() == "partial-lock" => Some("lock"),
         _ => None,
     }
+}
+
+/// Returns whether a request takes something from writers: their edits, or the right to make some.
+pub(crate) fn hinders_writers(request: &Request, candidate: CandidateKind) -> bool {
+    let discards = *request == Request::DiscardChanges
+        || implied_operation(request) == Some("discard-changes");
+    let locks = matches!(request, Request::Lock { .. } | Request::Partial(PartialStep::Lock(_)));
+
+    (discards || locks) && !(candidate == CandidateKind::Private && request.touches_candidate())
 }
 
 /// Returns false if a reader would decide about the pending commit of another `owner`, even though

@@ -4,7 +4,9 @@
 use super::{ClientSession, SessionService};
 use crate::device::link::ApplicationLink;
 use crate::limits::{DENIALS_LOGGED, SHORT_FILTER_STEPS};
-use crate::policy::operations::{RuleAge, implied_operation, may_use_persist_id, module_of};
+use crate::policy::operations::{
+    CandidateKind, RuleAge, hinders_writers, implied_operation, may_use_persist_id, module_of,
+};
 use crate::runtime::audit::LOST_BY_LIMIT;
 use crate::runtime::clock;
 use crate::runtime::computations::memory_shortage;
@@ -16,7 +18,7 @@ use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::access::{
-    BASE_MODULE, check_operation, operation_denied, operation_node,
+    BASE_MODULE, check_operation, check_reader, operation_denied, operation_node,
 };
 use quorate_model::management::audit::AUDIT;
 use quorate_model::management::call::Call;
@@ -124,10 +126,11 @@ impl ClientSession {
         Ok((Authorized { rights: None, module: BASE_MODULE, operation: "get" }, sides))
     }
 
-    /// Checks a request to the agent.
+    /// Checks a request to the agent, or to a private candidate.
     pub(super) async fn authorize_request(
         &self,
         request: &Request,
+        candidate: CandidateKind,
     ) -> Result<Authorized, RequestError> {
         let view = match RuleAge::tolerated_by(request, self.service.startup.kind()) {
             RuleAge::Current if !self.is_recovery() => self.service.leased().await?,
@@ -156,6 +159,14 @@ impl ClientSession {
         if !may_use_persist_id(request, reader, owner) {
             let denial = WriteDenied { path: InstancePath::default() };
             return Err(self.noted(&access, denial.into()));
+        }
+
+        if let Some(rights) = access.rights().filter(|rights| rights.are_read_only())
+            && hinders_writers(request, candidate)
+        {
+            let implied = implied_operation(request).map(|name| (BASE_MODULE, name));
+            check_reader(self.schema(), rights, (access.module, access.operation), implied)
+                .map_err(|error| self.noted(&access, error))?;
         }
 
         match implied_operation(request) {

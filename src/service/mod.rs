@@ -21,6 +21,7 @@ pub(crate) mod product;
 pub(crate) mod publisher;
 pub(crate) mod read;
 pub(crate) mod relay;
+mod retention;
 pub(crate) mod revocation;
 pub(crate) mod secrets;
 mod session;
@@ -44,6 +45,7 @@ use self::events::EventStream;
 use self::home_targets::HomeTargets;
 use self::product::Product;
 use self::publisher::Publisher;
+use self::retention::Retention;
 use self::write::startup::Startup;
 use crate::application::home_target::HomeTransport;
 use crate::credentials::private_keys::KeyLeafs;
@@ -168,6 +170,7 @@ pub(crate) struct SessionService {
     limits: SessionLimits,
     computations: Computations,
     read_copies: Arc<ReadCopies>,
+    retention: Arc<Retention>,
     shutdown: Shutdown,
     admission: AdmissionControl,
     passwords: Arc<PasswordLeafs>,
@@ -224,6 +227,7 @@ impl SessionService {
             publisher: Publisher::new(device.clone()),
             subscribers: subscribers::Subscribers::default(),
             read_copies: ReadCopies::new(),
+            retention: Arc::default(),
             access: Arc::default(),
             member_outcomes: Arc::default(),
             own_sign_outs: Arc::default(),
@@ -307,6 +311,7 @@ impl SessionService {
     pub(crate) fn spawn_chores(&self, runtime: &Runtime) -> Vec<JoinHandle<()>> {
         vec![
             runtime.spawn(boxed(publisher::run(self.clone()))),
+            runtime.spawn(boxed(retention::run(self.clone()))),
             runtime.spawn(boxed(report_hangs(self.agent.clone(), self.shutdown()))),
             runtime.spawn(boxed(alarms::report_alarms(self.clone(), self.shutdown()))),
             runtime.spawn(boxed(watch::run(

@@ -8,6 +8,7 @@ use super::state::{
     MemberStatus, WaitStatus,
 };
 use quorate_model::base::advice::{LISTEN_LINE, shell_operand};
+use quorate_model::management::alarms::duration;
 use quorate_protocols::shell::words::printable;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -85,6 +86,7 @@ const CHECKS: &[(Check, Readers)] = &[
     (former_members, Readers::WithShell),
     (locks, Readers::WithShell),
     (confirmed_commit, Readers::WithShell),
+    (candidate_changes, Readers::All),
     (different_settings, Readers::All),
     (divided_votes, Readers::All),
     (learners, Readers::All),
@@ -177,6 +179,26 @@ fn confirmed_commit(state: &ClusterStatus) -> Vec<Line> {
         Line::new(Severity::Hint, text).remedy(remedy)
     };
     state.confirmed_commit.iter().map(line).collect()
+}
+
+/// Changes under a lock end with it, so only the lock is shown then.
+fn candidate_changes(state: &ClusterStatus) -> Vec<Line> {
+    let is_locked = state.locks.iter().any(|lock| lock.datastore == "candidate");
+    let Some(changes) = state.candidate_changes.as_ref().filter(|_| !is_locked) else {
+        return Vec::new();
+    };
+
+    let editor = changes.editor.as_ref().map_or("A session".to_owned(), ToString::to_string);
+    let age = changes.age.map(|seconds| format!(" {} ago", duration(seconds.saturating_mul(1000))));
+    let text = format!(
+        "{} has edited the candidate{}. Until that is committed, nobody can lock the candidate.",
+        printable(&editor),
+        age.unwrap_or_default()
+    );
+    vec![
+        Line::new(Severity::Hint, text)
+            .remedy("To remove the changes: <discard-changes>".to_owned()),
+    ]
 }
 
 fn different_settings(state: &ClusterStatus) -> Vec<Line> {

@@ -53,6 +53,7 @@ pub(crate) struct ClusterStatus {
     #[serde(rename = "lock")]
     pub(crate) locks: Vec<LockStatus>,
     pub(crate) confirmed_commit: Option<ConfirmedCommitStatus>,
+    pub(crate) candidate_changes: Option<CandidateChangesStatus>,
     #[serde(rename = "outgoing-voter")]
     pub(crate) outgoing_voters: Vec<String>,
     #[serde(rename = "member")]
@@ -174,6 +175,16 @@ pub(crate) struct ConfirmedCommitStatus {
     /// In seconds.
     #[serde(rename = "remaining-time")]
     pub(crate) remaining_time: Option<u64>,
+}
+
+/// The first edit in the candidate.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(crate) struct CandidateChangesStatus {
+    /// `None` below feature level 22.
+    #[serde(flatten)]
+    pub(crate) editor: Option<BlockerStatus>,
+    /// In seconds.
+    pub(crate) age: Option<u64>,
 }
 
 /// A session that keeps others from changing the configuration.
@@ -309,6 +320,7 @@ impl ClusterStatus {
                 .unwrap_or_default(),
             locks: state.all("lock").map(LockStatus::of).collect(),
             confirmed_commit: state.child("confirmed-commit").map(ConfirmedCommitStatus::of),
+            candidate_changes: state.child("candidate-changes").map(CandidateChangesStatus::of),
             outgoing_voters: state.texts("outgoing-voter"),
             members: state.all("member").map(MemberStatus::of).collect(),
             applications: state.all("application").map(ApplicationStatus::of).collect(),
@@ -423,6 +435,13 @@ impl ConfirmedCommitStatus {
             persistent,
             remaining_time: commit.get("remaining-time"),
         }
+    }
+}
+
+impl CandidateChangesStatus {
+    fn of(changes: &XmlElement) -> Self {
+        let editor = changes.child("session-id").map(|_| BlockerStatus::of(changes));
+        Self { editor, age: changes.get("age") }
     }
 }
 

@@ -249,6 +249,7 @@ impl Agent {
             | Body::Token { .. }
             | Body::LearnerToken { .. }
             | Body::Candidate { .. }
+            | Body::CandidateUpdate { .. }
             | Body::HostKeys { .. }
             | Body::Logins { .. }
             | Body::Site { .. }

@@ -1,12 +1,13 @@
 //! The requests that an origin sends to the leader, and their form in messages.
 
 use crate::agent::capacity::check_forwarded;
+use crate::agent::context::Context;
 use crate::agent::fault;
 use crate::agent::head::Head;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, ConfirmedStep};
-use crate::replication::entry::RequestHead;
+use crate::replication::entry::{Author, RequestHead, Task};
 use crate::replication::message::{
     Age, CandidateChange, Control, RequestBody, StatedNodes, TxRequest,
 };
@@ -207,6 +208,27 @@ impl RequestedChange {
 }
 
 impl LeaderRequest {
+    /// Returns a change that the leader decides by itself.
+    pub(super) fn of_leader(
+        context: &mut Context,
+        task: Task,
+        comment: &str,
+        change: RequestedChange,
+    ) -> Self {
+        Self {
+            head: context.request_head(Author::Agent(task), SmolStr::default(), context.now.wall),
+            identity: Identity::default(),
+            held: Vec::new(),
+            age: Age::default(),
+            test_only: false,
+            comment: Some(comment.to_owned()),
+            view: None,
+            content: RequestContent::of(change),
+            conditions: ChangeConditions::default(),
+            empties_candidate: false,
+        }
+    }
+
     pub(super) fn txid(&self) -> TxId {
         self.head.txid
     }

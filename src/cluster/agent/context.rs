@@ -2,6 +2,7 @@
 
 use crate::agent::Parameters;
 use crate::agent::access::KnownRights;
+use crate::agent::candidate_losses::CandidateLosses;
 use crate::agent::effects::Effects;
 use crate::agent::evaluation::queue::Evaluations;
 use crate::agent::event::{Answer, ReplyTo};
@@ -14,10 +15,12 @@ use crate::agent::question::QuestionId;
 use crate::agent::status::Facts;
 use crate::agent::switchover::Switchover;
 use crate::agent::views::Indexes;
+use crate::level::{ONE_CANDIDATE, ONE_DEVICE};
 use crate::raft::{RaftNode, RaftStartError};
 use crate::replication::entry::Entry;
 use crate::replication::message::{Room, Verdict};
 use crate::replication::state::State;
+use crate::rules::Rule;
 use crate::rules::Rules;
 use quorate_model::base::ids::{LogIndex, Term};
 use quorate_model::base::time::{Now, Timestamp, WallTime};
@@ -71,6 +74,7 @@ pub(super) struct Context {
     /// True while the member role applies no entries, because its data differ from the log.
     pub(super) is_diverged: bool,
     pub(super) switchover: Switchover,
+    pub(super) losses: CandidateLosses,
     pub(super) rights: KnownRights,
     /// True if readers must get a new view with the next effects.
     pub(super) view_is_stale: bool,
@@ -98,6 +102,19 @@ pub(super) enum Phase {
 }
 
 impl Context {
+    /// Returns whether the clients of this node use the candidate of the cluster (PROTOCOL Q1).
+    pub(super) fn shares_candidate(&self) -> bool {
+        self.shares_candidate_in(&self.state)
+    }
+
+    /// Returns whether they would in this state.
+    pub(super) fn shares_candidate_in(&self, state: &State) -> bool {
+        if state.level < ONE_CANDIDATE || !self.rules.hold(Rule::OneCandidate) {
+            return self.parameters.has_cluster_scope && state.level >= ONE_DEVICE;
+        }
+        state.cluster_identity.is_some() && self.parameters.datastores.may_commit()
+    }
+
     /// Returns the state before the log is applied.
     ///
     /// # Errors
@@ -116,6 +133,7 @@ impl Context {
 
         Ok(Self {
             now: Now { monotonic: Timestamp(0), wall: WallTime(0) },
+            losses: CandidateLosses::new(parameters.models.kept.had_edits),
             switchover: Switchover::new(
                 parameters.incarnation,
                 schema.schema_id,

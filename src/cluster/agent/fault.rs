@@ -2,10 +2,12 @@
 
 use crate::agent::head::NotProposed;
 use crate::replication::confirmed::NotYours;
+use crate::replication::lost_edits::LossCause;
 use crate::replication::state::State;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
 use quorate_model::management::access::operation_denied;
 use quorate_model::management::app_tag::AppTag;
+use quorate_model::management::editors::CandidateChanges;
 use quorate_model::management::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use quorate_model::management::request::UNKNOWN_PERSIST_ID;
 use quorate_model::management::view::{Blocker, PendingCommit};
@@ -66,8 +68,52 @@ pub(super) fn lock_denied(session: u32, message: impl Into<String>) -> RequestEr
     protocol(ErrorTag::LockDenied, message).with(ErrorInfo::SessionId(session))
 }
 
-pub(super) fn candidate_has_changes() -> RequestError {
-    lock_denied(0, "candidate has changes: commit or discard them first")
+pub(super) fn candidate_has_changes(changes: &CandidateChanges) -> RequestError {
+    lock_denied(0, changes.lock_refusal())
+}
+
+/// Returns the error for the commit of a candidate that lacks edits which were answered with ok.
+pub(super) fn candidate_discarded(cause: LossCause) -> RequestError {
+    let what = match cause {
+        LossCause::Models => {
+            "the switch to new YANG modules has discarded changes in the candidate"
+        }
+        LossCause::Memory => {
+            "running has changed so much that the changes in the candidate were discarded to free memory"
+        }
+        LossCause::Replaced => {
+            "`quorate cluster finish-upgrade` or `init` has replaced the candidate, and discarded its changes"
+        }
+    };
+    let message =
+        format!("{what}, so nothing was committed: send all edits again, or discard-changes");
+    operation_failed(message).tagged(AppTag::CandidateDiscarded)
+}
+
+/// Returns the error for a session whose lock has ended with its candidate (PROTOCOL Q8).
+pub(super) fn candidate_lock_ended() -> RequestError {
+    let message = "`quorate cluster finish-upgrade` or `init` has replaced the candidate, and ended \
+                   the lock of this session: send <unlock>, and begin again";
+    lock_denied(0, message).tagged(AppTag::LockLost)
+}
+
+/// Returns the error for an edit of node-local data at `path`, while the candidate has those of `owner`.
+pub(super) fn other_local_changes(owner: &str, path: &str) -> RequestError {
+    in_use(format!(
+        "this edit touches node-local data at {path}, but the candidate has changes of the \
+         node-local data of {owner}, and holds those of only one member: <commit> them first, or \
+         remove them with <discard-changes>"
+    ))
+}
+
+/// Returns the error for an edit that makes a candidate too large for the end of a confirmed commit.
+pub(super) fn too_many_unconfirmed_edits(bytes_max: usize) -> RequestError {
+    let message = format!(
+        "while a confirmed commit is pending, the changes in the candidate may take {} KiB of \
+         memory: commit them in parts, confirm that commit first, or raise memory-mib",
+        bytes_max >> 10
+    );
+    resource_denied(AppTag::MemoryFull.name(), message)
 }
 
 pub(super) fn operation_failed(message: impl Into<String>) -> RequestError {

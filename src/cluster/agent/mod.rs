@@ -5,9 +5,9 @@
 //! role borrows the `Surroundings`. Only `Agent` knows more than one role.
 //!
 //! A node first applies its log. It is `Ready` when its `NodeUp` is applied and a confirmed commit
-//! that the restart ended is rolled back. Then NETCONF opens. A node decides requests on its
-//! candidate at once. The leader evaluates requests on running on its `head`, the state after
-//! everything proposed. These requests are answered when their log entry is applied.
+//! that the restart ended is rolled back. Then NETCONF opens. A single node decides requests on its
+//! candidate at once. The leader evaluates all others on its `head`, the state after everything
+//! proposed. These requests are answered when their log entry is applied.
 
 pub mod effects;
 pub mod event;
@@ -15,6 +15,8 @@ pub mod event;
 mod access;
 mod applying;
 mod asked;
+mod candidate_losses;
+mod candidate_memory;
 mod capacity;
 mod clients;
 mod context;
@@ -273,6 +275,7 @@ impl Agent {
     /// of the candidate can begin a vote.
     fn go_on_after_events(&mut self) {
         loop {
+            self.session.look_after_candidate(&mut self.around);
             while self.session.begin_waiting_request(&mut self.around) {
                 self.pass_on();
             }

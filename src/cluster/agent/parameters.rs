@@ -4,7 +4,7 @@ use crate::agent::effects::ModelsNote;
 use crate::agent::member::participants::LocalParticipant;
 use crate::agent::pair::KeptArming;
 use crate::agent::sharing::KeptCopy;
-use crate::level::{FeatureLevel, ONE_DEVICE};
+use crate::level::FeatureLevel;
 use crate::raft::ConfState;
 use crate::replication::message::CommonSettings;
 use crate::replication::state::{ClusterIdentity, State};
@@ -49,8 +49,10 @@ pub struct Parameters {
     pub keeps_data: bool,
     pub datastores: Datastores,
     pub memory: MemoryShares,
-    /// True if the clients of this node use the candidate of the cluster.
-    pub shares_candidate: bool,
+    /// True for `candidate-scope = "cluster"`, which counts only below the feature level `ONE_CANDIDATE`.
+    pub has_cluster_scope: bool,
+    /// True if a start ends all changes that were not saved, as with `startup = true`.
+    pub forgets_unsaved: bool,
     /// The SSH host keys in the files of this node.
     pub host_keys: Arc<HostKeys>,
     /// Of the voters that are equally well connected, the one with the highest number leads (PROTOCOL L15).
@@ -79,13 +81,6 @@ pub struct Parameters {
     pub common: CommonSettings,
     pub seeds: SeedParameters,
     pub models: ModelParameters,
-}
-
-impl Parameters {
-    /// Returns whether the clients of this node use the candidate of the cluster in this state.
-    pub(super) fn shares_candidate_in(&self, state: &State) -> bool {
-        self.shares_candidate && state.level >= ONE_DEVICE
-    }
 }
 
 /// The models of this node besides the served ones. The default is for a node that has never had others.

@@ -4,6 +4,7 @@
 
 use crate::agent::asked::RequestContent;
 use crate::agent::context::Phase;
+use crate::agent::leader::candidate::discard_unsaved;
 use crate::agent::member::feed::feed;
 use crate::agent::origin::Order;
 use crate::agent::surroundings::Surroundings;
@@ -160,6 +161,7 @@ impl Agent {
             | Body::Token { .. }
             | Body::LearnerToken { .. }
             | Body::Candidate { .. }
+            | Body::CandidateUpdate { .. }
             | Body::HostKeys { .. }
             | Body::Logins { .. }
             | Body::Site { .. }
@@ -251,6 +253,14 @@ impl Agent {
             || self.around.peers.alone && self.around.head.has_proposed()
             || self.session.has_pending(initial)
         {
+            return;
+        }
+
+        // The start goes on when the entry is applied.
+        if self.around.parameters.forgets_unsaved && self.around.state.candidate.is_some() {
+            if !discard_unsaved(&mut self.around) {
+                self.around.give_up("the changes in the candidate cannot be discarded".to_owned());
+            }
             return;
         }
 

@@ -1,5 +1,6 @@
 //! The names in the message `Settings` (PROTOCOL G5). A member ignores those that it does not know.
 
+use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::replication::message::CommonSettings;
 use quorate_model::management::member_facts::MemberFacts;
 
@@ -15,6 +16,12 @@ pub(crate) const ADDRESSES: &str = "virtual addresses";
 /// See `MemberFacts::taken_addresses`.
 pub const TAKEN_ADDRESSES: &str = "fact taken addresses";
 
+/// The settings under `[datastores]`, as one text.
+pub const DATASTORES: &str = "datastores";
+
+/// The part of that text for `candidate-scope = "cluster"`.
+pub const CLUSTER_SCOPE: &str = ", candidate-scope cluster";
+
 const SITE: &str = "fact site";
 const CAUGHT_UP: &str = "fact caught up";
 const PASSWORD_LEAF: &str = "fact password leaf";
@@ -25,6 +32,11 @@ const MISSES_ADDRESSES: &str = "fact misses addresses";
 /// Returns the name for a setting whose difference is only noted.
 pub fn noted(setting: &str) -> String {
     format!("{NOTED}{setting}")
+}
+
+/// Returns the part of a text for `DATASTORES` that must be equal at this feature level.
+pub fn compared_datastores(text: &str, level: FeatureLevel) -> String {
+    if level >= ONE_CANDIDATE { text.replace(CLUSTER_SCOPE, "") } else { text.to_owned() }
 }
 
 /// Returns the facts that are set, except `addresses`, which is a compared setting.

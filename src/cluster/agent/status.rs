@@ -1,45 +1,30 @@
 //! The state of the agent, as readers and operators see it.
 
+mod cluster_state;
+
 use crate::agent::Agent;
-use crate::agent::access::enforcement;
 use crate::agent::capacity::Headroom;
 use crate::agent::context::Context;
-use crate::agent::context::Phase;
-use crate::agent::member::overload::Slowness;
-use crate::agent::peers::Peers;
-use crate::agent::peers::settings::SettingDifferences;
 use crate::agent::session::candidate::NodeCandidate;
-use crate::agent::sharing::{KnownDevices, KnownReports};
 use crate::agent::split::ForeignMembers;
-use crate::agent::surroundings::Surroundings;
-use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS, REFUSAL_COUNTS_MS};
-use crate::raft::{PeerState, RaftStatus, Role};
-use crate::replication::history_marks;
-use crate::replication::state::{Committed, Lock, LockTarget, Member, State};
-use quorate_model::attend::AttendTrouble;
-use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term};
-use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
-use quorate_model::base::models::{ModelOffer, ServedModels};
+use crate::limits::REFUSAL_COUNTS_MS;
+use crate::replication::editors::Editors;
+use crate::replication::footing::Footing;
+use crate::replication::state::{Lock, LockTarget, State};
+use quorate_model::base::ids::{Incarnation, LogIndex, SessionKey, Term};
 use quorate_model::base::time::{Timestamp, WallTime};
 use quorate_model::datastore::ages::{Etag, Versions};
+use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::partial_locks::LockGrant;
 use quorate_model::datastore::store::Datastore;
-use quorate_model::management::copies::{CopySummary, StateCopies};
-use quorate_model::management::member_facts::MemberFacts;
-use quorate_model::management::pair::PairState;
+use quorate_model::management::member_changes::with_local_data_of;
 use quorate_model::management::request::family_of;
-use quorate_model::management::split::AddressClaim;
 use quorate_model::management::view::{
-    AckDegraded, Blocker, ClusterState, ClusterView, HistoryLine, JoinProgress, LockState,
-    MemberProgress, MemberState, NodePhase, OwnDataState, PendingCommit, View,
+    AckDegraded, Blocker, JoinProgress, LockState, PendingCommit, View,
 };
-use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The maximum time since the last keepalive of a member that counts as active, in milliseconds.
-const ACTIVE_MS: u64 = KEEPALIVE_MS * 10;
 
 /// Counters and other facts for operators.
 #[derive(Debug, Clone, Default)]
@@ -59,6 +44,8 @@ pub(super) struct Facts {
     /// The size of running in memory when it was last measured.
     pub(super) measured_bytes: usize,
     pub(super) headroom: Headroom,
+    /// See `View::replaced_bytes`.
+    pub(super) replaced_bytes: u64,
     /// The members that run, but do not work with this one, with the reason and the time at which
     /// it was last reported.
     pub(super) refused: BTreeMap<Incarnation, (String, Timestamp)>,
@@ -80,21 +67,26 @@ impl Facts {
 impl Agent {
     pub(super) fn view(&mut self) -> View {
         let (sessions, running) = (self.session.states(), self.member.in_force(&self.around));
-        let shares_candidate = self.around.parameters.shares_candidate_in(&self.around.state);
+        let shares_candidate = self.around.shares_candidate();
         // Data of earlier YANG modules are not shown before they are converted.
         let shown = |tree: &Tree| match self.around.state.former {
             None => tree.clone(),
             Some(_) => Tree::empty(tree.seed),
         };
-        let edited = match shares_candidate {
-            true => self.around.state.candidate.as_ref().map(|it| (&it.candidate, &it.footing)),
-            false => self.session.candidate().map(NodeCandidate::content),
+        let edited = self.candidate_content();
+        // The node-local data in the candidate may be those of another member (PROTOCOL Q5).
+        let logged = self.around.state.candidate.as_ref().filter(|_| shares_candidate);
+        let is_foreign = logged.is_some_and(|shared| shared.member != self.around.own_name());
+        let shown_here = |tree: &Tree| match is_foreign {
+            true => shown(&with_local_data_of(&self.around.state.running, tree, &running)),
+            false => shown(tree),
         };
         View {
             running: shown(&running),
             has_member_applications: self.around.peers.devices.has_others(),
             oldest_revision: self.around.state.oldest_revision(),
             changed_bytes: self.around.state.kept.newest().map_or(0, |kept| kept.weight()),
+            replaced_bytes: self.around.facts.replaced_bytes,
             provisional: self
                 .member
                 .is_provisional()
@@ -107,11 +99,12 @@ impl Agent {
                 .filter(|_| self.around.state.former.is_none())
                 .map(|_| self.around.state.running.clone()),
             candidate: match edited {
-                Some((edited, footing)) => Some(shown(footing.shown(edited, None).tree())),
+                Some((edited, footing, _)) => Some(shown_here(footing.shown(edited, None).tree())),
                 None => shares_candidate.then(|| shown(&running)),
             },
-            authors_candidate: edited
-                .and_then(|(edited, footing)| Some((footing.author()?, shown(edited.tree())))),
+            authors_candidate: edited.and_then(|(edited, footing, _)| {
+                Some((footing.author()?, shown_here(edited.tree())))
+            }),
             shares_candidate,
             host_keys: self.around.state.shared_host_keys(),
             web_logins: self.around.state.web_logins.clone(),
@@ -143,6 +136,15 @@ impl Agent {
         }
     }
 
+    /// Returns the candidate that the clients of this node use. That of the cluster exists only with edits.
+    fn candidate_content(&self) -> Option<(&Candidate, &Footing, &Editors)> {
+        if !self.around.shares_candidate() {
+            return self.session.candidate().map(NodeCandidate::content);
+        }
+        let shared = self.around.state.candidate.as_deref()?;
+        Some((&shared.candidate, &shared.footing, &shared.editors))
+    }
+
     fn lock_states(&self) -> Vec<LockState> {
         let logged = |target, datastore| {
             self.around
@@ -150,7 +152,7 @@ impl Agent {
                 .lock(target)
                 .map(|lock| LockState { datastore, holder: lock_holder(&self.around.state, lock) })
         };
-        let candidate = match self.around.parameters.shares_candidate_in(&self.around.state) {
+        let candidate = match self.around.shares_candidate() {
             true => logged(LockTarget::Candidate, Datastore::Candidate),
             false => self.session.candidate().and_then(NodeCandidate::lock_state),
         };
@@ -159,57 +161,6 @@ impl Agent {
             .into_iter()
             .flatten()
             .collect()
-    }
-
-    /// Returns the state of the cluster. It is computed only when somebody reads it.
-    fn cluster_view(&self) -> ClusterView {
-        let parameters = &self.around.parameters;
-        let reports = self.sharing.reports();
-        let snapshot = Snapshot {
-            cluster_id: parameters.cluster.0,
-            lineage: parameters.lineage.0,
-            node_name: parameters.name.clone(),
-            boot: parameters.boot.counter,
-            schema: Arc::clone(&self.around.schema),
-            phase: node_phase(&self.around),
-            status: self.around.node.status(),
-            last_term: self.around.node.last_position().term,
-            applied: self.around.applied,
-            state: self.around.state.clone(),
-            queue: self.leader.queue_length(),
-            facts: self.around.facts.clone(),
-            now: self.around.now.monotonic,
-            wall: self.around.now.wall,
-            heard: self.around.peers.heard_all(&self.around.context),
-            connected: self.around.peers.connected().clone(),
-            broken_links: self.around.peers.links.broken().to_vec(),
-            disks_full: self.around.peers.disks_full(&self.around.context),
-            differences: self.around.peers.settings.differences(),
-            member_facts: Arc::clone(self.around.peers.settings.facts()),
-            confirm_within_s: self.around.confirm_within_s(),
-            served_models: self.around.switchover.served(&self.around.state, self.around.applied),
-            learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
-            excused_applications: self.member.excused_applications(&self.around, &reports),
-            awaited_applications: self.member.applications_elsewhere(&self.around, &reports),
-            seed_count: self.around.parameters.seeds.count,
-            offers: self.around.switchover.offers(&self.around.state),
-            reports,
-            copies: self.sharing.copies(),
-            own_data: self.member.own_data_state(&self.around),
-            before_unconfirmed: self.member.before_unconfirmed(&self.around),
-            slowness: self.member.slowness(),
-            running_bytes_max: self.around.memory_for_running(),
-            devices: self.around.peers.devices.clone(),
-            attend_trouble: self.around.peers.attend_trouble(&self.around.context),
-            held_addresses: self.around.peers.held_addresses(),
-            address_claim: self.member.claim(&self.around),
-            keeps_data: parameters.keeps_data,
-            pair: self.around.pair.pair_state(),
-            locks: self.lock_states(),
-        };
-        let pair = snapshot.pair.clone();
-        ClusterView::new(snapshot.state.revision.0, move || snapshot.cluster_state())
-            .with_pair(pair)
     }
 }
 
@@ -262,262 +213,6 @@ impl Context {
     }
 }
 
-fn node_phase(around: &Surroundings) -> NodePhase {
-    let has_others = matches!(around.phase, Phase::Recovering | Phase::Ready);
-    let has_others = has_others && !around.state.members.is_empty();
-    if has_others && around.leaderless_since.is_some() && around.peers.are_all_strangers() {
-        return NodePhase::Outdated;
-    }
-    match around.phase {
-        Phase::Recovering if around.state.members.is_empty() && !around.peers.alone => {
-            NodePhase::Joining
-        }
-        Phase::Recovering if around.state.former.is_some() => NodePhase::Converting,
-        Phase::Recovering if around.node.leader().is_some() => NodePhase::Syncing,
-        Phase::Recovering | Phase::Starting if around.is_open => NodePhase::Stale,
-        Phase::Recovering => NodePhase::Recovering,
-        Phase::Starting if around.awaits_configuration() => NodePhase::Unconfigured,
-        Phase::Starting => NodePhase::Subscribers,
-        Phase::Unfounded => NodePhase::Unfounded,
-        Phase::Ready if around.is_diverged => NodePhase::Diverged,
-        Phase::Ready if Peers::falls_behind(around) => NodePhase::Syncing,
-        Phase::Ready
-            if !around.is_open
-                && around
-                    .parameters
-                    .seeds
-                    .are_awaited(&around.state, &around.node.conf_state()) =>
-        {
-            NodePhase::Recovering
-        }
-        Phase::Ready if !around.is_open => NodePhase::Subscribers,
-        Phase::Ready if around.leaderless_since.is_some() => NodePhase::Stale,
-        Phase::Ready => NodePhase::Ready,
-        Phase::Quarantined => NodePhase::Quarantined,
-        Phase::Stopped => NodePhase::Stopped,
-    }
-}
-
-/// The facts at one moment, from which the state of the cluster is computed. They are cheap to
-/// copy, because trees and maps are shared.
-struct Snapshot {
-    cluster_id: u128,
-    lineage: u128,
-    node_name: String,
-    boot: u64,
-    schema: Arc<Schema>,
-    phase: NodePhase,
-    status: RaftStatus,
-    last_term: Term,
-    applied: LogIndex,
-    state: State,
-    queue: usize,
-    facts: Facts,
-    now: Timestamp,
-    wall: WallTime,
-    /// Milliseconds since the last keepalive of each member. A follower knows only of a busy leader.
-    heard: BTreeMap<Incarnation, u64>,
-    connected: BTreeSet<Incarnation>,
-    broken_links: Vec<[Incarnation; 2]>,
-    disks_full: BTreeSet<Incarnation>,
-    differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
-    member_facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
-    confirm_within_s: Option<u64>,
-    served_models: ServedModels,
-    learner_timeout_ms: Option<u64>,
-    excused_applications: Vec<String>,
-    awaited_applications: Vec<String>,
-    seed_count: u64,
-    offers: BTreeMap<Incarnation, ModelOffer>,
-    reports: KnownReports,
-    copies: Arc<StateCopies>,
-    own_data: OwnDataState,
-    before_unconfirmed: Option<Revision>,
-    slowness: Slowness,
-    running_bytes_max: usize,
-    devices: KnownDevices,
-    attend_trouble: Option<AttendTrouble>,
-    held_addresses: Option<String>,
-    address_claim: AddressClaim,
-    keeps_data: bool,
-    pair: Option<PairState>,
-    locks: Vec<LockState>,
-}
-
-impl Snapshot {
-    fn name_of(&self, incarnation: Incarnation) -> String {
-        let member = self.state.member(incarnation);
-        member.map_or_else(|| incarnation.to_string(), |member| member.name.to_string())
-    }
-
-    fn role(&self) -> &'static str {
-        match self.status.role {
-            Role::Leader => "leader",
-            Role::Candidate => "candidate",
-            Role::PreCandidate => "pre-candidate",
-            Role::Follower if self.status.conf_state.learners.contains(&self.status.id) => {
-                "learner"
-            }
-            Role::Follower => "follower",
-        }
-    }
-
-    #[expect(clippy::too_many_lines, reason = "one line for each field")]
-    fn cluster_state(&self) -> ClusterState {
-        let Self { state, status, facts, .. } = self;
-        let cluster_identity = state.cluster_identity.as_ref();
-        ClusterState {
-            cluster_name: cluster_identity.map(|it| it.name.clone()).unwrap_or_default(),
-            cluster_id: self.cluster_id,
-            lineage: self.lineage,
-            node_name: self.node_name.clone(),
-            incarnation: status.id.0,
-            boot: self.boot,
-            phase: self.phase,
-            role: self.role(),
-            term: status.term.0,
-            // A quarantined member does not learn of a new leader.
-            leader: status
-                .leader
-                .filter(|_| self.phase != NodePhase::Quarantined)
-                .map(|leader| self.name_of(leader)),
-            voted_for: status.vote.map(|vote| self.name_of(vote)),
-            policy: state.policy,
-            is_read_only: state.is_read_only,
-            voting_site: state.voting_site.as_ref().map(|site| site.name.to_string()),
-            left_addresses: state.voting_site.as_ref().and_then(|site| site.left_addresses.clone()),
-            first_index: status.first_index.0,
-            last_index: status.last_index.0,
-            last_term: self.last_term.0,
-            commit_index: status.committed.0,
-            applied_index: self.applied.0,
-            snapshot_index: facts.snapshot_index.0,
-            revision: state.revision.0,
-            digest: state.running.digest(state.models(&self.schema)).to_string(),
-            schema_id: state.schema_id.to_string(),
-            served_models: self.served_models,
-            learner_timeout_ms: self.learner_timeout_ms,
-            excused_applications: self.excused_applications.clone(),
-            awaited_applications: self.awaited_applications.clone(),
-            seed_count: self.seed_count,
-            foreign_members: facts.foreign.addresses(self.now),
-            host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),
-            feature_level: state.level.0,
-            access_control: enforcement(state, &self.schema),
-            outgoing_voters: self.outgoing_voters(),
-            members: state.members.iter().map(|member| self.member_state(member)).collect(),
-            committed: facts.committed,
-            failed: facts.failed,
-            ack_degraded: facts.ack_degraded.clone(),
-            locks: self.locks.clone(),
-            confirmed: self.confirmed(),
-            queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
-            leadership_changes: facts.leadership_changes,
-            last_leadership_change: facts.last_leadership_change,
-            last_commit: last_commit(state),
-            join_progress: facts.join_progress,
-            set_aside: facts.set_aside.clone(),
-            layout: state.running.layout_paths(),
-            former_members: former_members(state),
-            member_alarms: self.reports.alarms(state),
-            removed_members: history_marks::removed_members(state),
-            member_applications: self.devices.of_others(state),
-            waits: self.reports.waits(),
-            copies: self.copy_summaries(),
-            own_data: self.own_data.clone(),
-            before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
-            events_ahead: self.events_ahead(),
-            attend_trouble: self.attend_trouble,
-            held_addresses: self.held_addresses.clone(),
-            address_claim: self.address_claim.clone(),
-            keeps_data: self.keeps_data,
-            pair: self.pair.clone(),
-            is_disk_slow: self.slowness.of_disk,
-            is_thread_slow: self.slowness.of_thread,
-            exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
-            exceeded_safe_memory: self.facts.headroom.exceeded,
-            tokens: state.tokens.iter().map(|token| token.digest).collect(),
-            history: history(state),
-        }
-    }
-
-    fn confirmed(&self) -> Option<PendingCommit> {
-        Some(PendingCommit { remaining_s: self.confirm_within_s, ..pending_commit(&self.state)? })
-    }
-
-    fn outgoing_voters(&self) -> Vec<String> {
-        self.status.conf_state.voters_outgoing.iter().map(|voter| self.name_of(*voter)).collect()
-    }
-
-    fn events_ahead(&self) -> Option<WallTime> {
-        let time = WallTime(self.state.event_time.0 / 1000);
-        (time.0.saturating_sub(self.wall.0) > CLOCK_DIFFERENCE_MS_MAX).then_some(time)
-    }
-
-    fn copy_summaries(&self) -> Vec<CopySummary> {
-        let kept = self.copies.iter().filter(|(_, copy)| !copy.is_adopted());
-        let all = kept.map(|((member, application), copy)| CopySummary {
-            member: self.name_of(*member),
-            application: application.clone(),
-            age_ms: copy.age_ms(self.now),
-            bytes: copy.bytes.len(),
-        });
-        all.collect()
-    }
-
-    fn member_state(&self, member: &Member) -> MemberState {
-        let status = &self.status;
-        let progress = status.peers.iter().find(|peer| peer.member == member.incarnation);
-        let heard = self.heard.get(&member.incarnation).copied();
-        let own = member.incarnation == status.id;
-        let connected = self.connected.contains(&member.incarnation);
-        let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
-        let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
-        let others = others.filter(|other| **other != member.incarnation);
-        let empty_at =
-            self.facts.empty.get(&member.incarnation).filter(|_| status.leader.is_none());
-        let version = if own {
-            Some(env!("CARGO_PKG_VERSION").to_owned())
-        } else {
-            self.facts.versions.get(&member.incarnation).cloned()
-        };
-        let differences = self.differences.get(&member.incarnation).cloned().unwrap_or_default();
-
-        MemberState {
-            version,
-            name: member.name.to_string(),
-            incarnation: member.incarnation.0,
-            address: member.address.to_string(),
-            voter: status.conf_state.voters.contains(&member.incarnation),
-            connected: own || connected,
-            stays_learner: member.role.stays_learner,
-            is_witness: member.role.is_witness,
-            is_down: !member.up,
-            broken_links: others.map(|other| self.name_of(*other)).collect(),
-            newest_feature_level: member.newest_level.0,
-            active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
-            last_contact_ms: heard,
-            other_settings: differences.alarming,
-            noted_settings: differences.noted,
-            facts: self.member_facts.get(&member.incarnation).cloned(),
-            offer: self.offers.get(&member.incarnation).cloned(),
-            disk_full: self.disks_full.contains(&member.incarnation),
-            is_empty: !connected
-                && empty_at.is_some_and(|at| self.now.ms_since(*at) <= EMPTY_MEMBER_MS),
-            refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
-            progress: progress.map(|peer| MemberProgress {
-                matched: peer.matched.0,
-                lag: status.last_index.0.saturating_sub(peer.matched.0),
-                state: match peer.state {
-                    PeerState::Probe => "probe",
-                    PeerState::Replicate => "replicate",
-                    PeerState::Snapshot => "snapshot",
-                },
-            }),
-        }
-    }
-}
-
 /// Describes a session that keeps others from changing the configuration.
 pub(super) fn blocker(
     state: &State,
@@ -556,35 +251,4 @@ pub(super) fn pending_commit(state: &State) -> Option<PendingCommit> {
         family,
         remaining_s: None,
     })
-}
-
-/// Returns the time of the last commit. The log has it, so it is the same after a restart. Later lines
-/// with the same revision are changes of the cluster.
-fn last_commit(state: &State) -> Option<WallTime> {
-    let lines = state.history.iter().rev().take_while(|line| line.revision == state.revision);
-    lines.last().filter(|line| line.revision.0 > 0).map(|line| line.at)
-}
-
-fn former_members(state: &State) -> Vec<String> {
-    let owners = state.running.owners();
-    owners.filter(|it| state.member_named(it).is_none()).map(ToString::to_string).collect()
-}
-
-fn history(state: &State) -> Vec<HistoryLine> {
-    state.history.iter().rev().take(HISTORY_SHOWN_MAX).map(|line| history_line(line)).collect()
-}
-
-fn history_line(line: &Committed) -> HistoryLine {
-    let (comment, confirmed) = history_marks::split(line.comment.as_deref());
-    HistoryLine {
-        number: line.number,
-        revision: line.revision.0,
-        transaction: line.txid.map_or_else(String::new, |txid| txid.to_string()),
-        user: line.user.to_string(),
-        session: line.session,
-        at: line.at,
-        origin: line.origin.to_string(),
-        comment: comment.map(str::to_owned),
-        confirmed,
-    }
 }

@@ -6,7 +6,6 @@
 
 mod dry_runs;
 mod leading;
-mod lost_edits;
 mod offers;
 mod plan;
 
@@ -15,14 +14,12 @@ use crate::agent::context::Phase;
 use crate::agent::effects::ModelsNote;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::switchover::dry_runs::{DryRunFacts, DryRunSchedule};
-use crate::agent::switchover::lost_edits::LostEdits;
 use crate::agent::switchover::offers::OfferExchange;
 use crate::agent::switchover::plan::SwitchPlan;
 use crate::agent::{Agent, KeptAcrossSwitch, ModelParameters, fault};
 use crate::limits::{SWITCH_LIKELY_OPENING_MS, SWITCH_OPENING_MS, SWITCH_STEP_MS, TX_QUEUE_MAX};
-use crate::replication::entry::Body;
 use crate::replication::message::SwitchOrder;
-use crate::replication::state::{LockTarget, Member, State};
+use crate::replication::state::{Member, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, TxId};
 use quorate_model::base::limits::TICK_MS;
@@ -47,10 +44,6 @@ pub(super) struct Switchover {
     command: Option<TxId>,
     /// The order that this leader has sent last, and the time at which it is repeated.
     sent_order: Option<(DryRunOrder, Timestamp)>,
-    /// The edits that the candidate of this node has lost.
-    pub(super) own_edits: LostEdits,
-    /// The same for the candidate of the cluster. Every member follows them, because it may lead later.
-    pub(super) shared_edits: LostEdits,
     /// The requests that came while the leader waited for the open ones.
     held: Vec<LeaderRequest>,
     /// The order of the leader, and until when this member waits for its last entry.
@@ -77,12 +70,6 @@ impl Switchover {
             plan: SwitchPlan::default(),
             command: None,
             sent_order: None,
-            own_edits: if parameters.kept.had_edits {
-                LostEdits::Unnoticed
-            } else {
-                LostEdits::None
-            },
-            shared_edits: LostEdits::None,
             held: Vec::new(),
             ordered: None,
             opens_at: None,
@@ -133,28 +120,6 @@ impl Switchover {
 
     pub(super) fn dry_run_ended(&mut self, now: Timestamp, result: DryRunResult) {
         self.dry_runs.ended(now, result);
-    }
-
-    /// Follows the edits of the candidate of the cluster through an entry that has taken effect.
-    pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
-        let had_edits =
-            || before.candidate.as_ref().is_some_and(|shared| shared.shown(None).is_modified());
-        if matches!(body, Body::Schema { .. }) && had_edits() {
-            self.shared_edits = LostEdits::Unnoticed;
-        } else if matches!(body, Body::Lock { target: LockTarget::Candidate, .. }) {
-            self.shared_edits.locked();
-        } else if matches!(body, Body::Candidate { step: Some(_), .. }) {
-            self.shared_edits.edited();
-        } else if matches!(body, Body::Candidate { step: None, .. })
-            || matches!(body, Body::Decision(decision) if decision.empties_candidate)
-        {
-            self.shared_edits.forget();
-        }
-    }
-
-    /// Returns whether the members must hear of a discard, even if the candidate of the cluster has no changes.
-    pub(super) fn has_lost_shared_edits(&self) -> bool {
-        self.shared_edits != LostEdits::None
     }
 
     /// Returns the request, unless it must wait for the end of an attempt to switch.
@@ -254,7 +219,7 @@ impl Agent {
         let is_modified = self.session.candidate().is_some_and(|candidate| candidate.is_modified());
         KeptAcrossSwitch {
             copies: self.sharing.kept_copies(now),
-            had_edits: is_modified || self.around.switchover.own_edits != LostEdits::None,
+            had_edits: is_modified || self.around.losses.own_edits.cause().is_some(),
             arming: self.around.pair.kept_arming(&self.around.context, now),
         }
     }

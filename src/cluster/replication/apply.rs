@@ -1,19 +1,19 @@
 //! Applies a log entry. The result depends only on the state and the entry, and every member gets
 //! the same result (PROTOCOL A1 to A7).
 
+use super::apply_candidate::{edit_candidate, follow_rollback, update_candidate};
 use super::apply_cluster::{
     add_token, init, raise_level, seat, set_host_keys, set_policy, set_site, set_switch,
 };
 use super::apply_layout::{change_layout, rename};
 use super::apply_sessions::{forget_deleted, lock, partial_step, release, session_end, unlock};
-use super::candidate::{edit_candidate, follow_rollback};
 use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::history_marks::marked;
 use super::models::change_models;
 use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
 use super::voting_site::VotingSite;
 use super::web_logins::change_logins;
-use crate::level::{ACCESS_RULES, FeatureLevel, HOLDERS, PARTIAL_LOCKS};
+use crate::level::{ACCESS_RULES, FeatureLevel, HOLDERS, ONE_CANDIDATE, PARTIAL_LOCKS};
 use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use crate::replication::limits::SESSION_ID_BLOCK;
 use crate::rules::{Rule, Rules};
@@ -107,6 +107,9 @@ pub fn apply(
     {
         follow_rollback(&mut next, pending, knowledge.schema);
     }
+    if state.level >= ONE_CANDIDATE && rules.hold(Rule::LossIsReported) {
+        next.lost_edits.follow(state, &entry.body);
+    }
     let models = next.former.as_deref().unwrap_or(knowledge.schema);
     next.kept.shelve(models);
     // A confirmed commit would keep the same tree in memory.
@@ -178,12 +181,17 @@ fn apply_body(
         Body::Token { request, token } => add_token(state, request, token, false),
         Body::LearnerToken { request, token } => add_token(state, request, token, true),
         Body::Policy { request, policy } => set_policy(state, request, *policy),
-        Body::Level { request, level } => raise_level(state, request, *level, knowledge.schema),
+        Body::Level { request, level, candidate } => {
+            raise_level(state, request, *level, *candidate, knowledge.schema)
+        }
         Body::Seat { request, change } => seat(state, request, change, knowledge.rules),
         Body::Layout { request, change } => change_layout(state, request, change, knowledge),
         Body::Switch { request, switch } => set_switch(state, request, *switch),
         Body::Candidate { request, step } => {
             edit_candidate(state, request, step.as_deref(), knowledge.schema)
+        }
+        Body::CandidateUpdate { request, update } => {
+            update_candidate(state, request, update, knowledge.schema)
         }
         Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
         Body::Logins { request, change } => change_logins(state, request, change),

@@ -5,13 +5,15 @@ use super::apply::{
     Applied, Effect, first_rules, forget_applied_requests, is_closed, member_mut, note, note_from,
     origin_of,
 };
+use super::apply_candidate::follow_raise;
 use super::apply_sessions::release;
+use super::candidate::CandidateAtRaise;
 use super::entry::{RequestHead, Seat, Switch};
 use super::history_marks;
 use super::state::{ClusterIdentity, Member, State, Token};
 use super::voting_site::VotingSite;
 use super::web_logins::withdraw_cookie_key;
-use crate::level::{FeatureLevel, HOLDERS, WEB_LOGINS};
+use crate::level::{FeatureLevel, HOLDERS, ONE_CANDIDATE, WEB_LOGINS};
 use crate::replication::limits::TOKENS_MAX;
 use crate::rules::{Rule, Rules};
 use quorate_model::base::host_keys::HostKeys;
@@ -125,6 +127,7 @@ pub(super) fn raise_level(
     state: &mut State,
     request: &RequestHead,
     level: FeatureLevel,
+    candidate: CandidateAtRaise,
     schema: &Schema,
 ) -> Applied {
     if is_closed(state, request) {
@@ -136,6 +139,9 @@ pub(super) fn raise_level(
     let mut effect = Effect::default();
     if let Some(tree) = first_rules(state, level, schema) {
         effect.revision = Some(state.next_revision(tree.into(), 0));
+    }
+    if state.level < ONE_CANDIDATE && level >= ONE_CANDIDATE {
+        follow_raise(state, candidate);
     }
     // Members that were removed at an earlier level know the seed, and so the key for cookies.
     if std::mem::replace(&mut state.level, level) < WEB_LOGINS {

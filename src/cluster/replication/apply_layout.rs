@@ -3,12 +3,14 @@
 use super::apply::{Applied, Effect, Knowledge, is_closed, note};
 use super::entry::{LayoutChange, RequestHead};
 use super::state::{Committed, State};
+use crate::level::ONE_CANDIDATE;
 use crate::rules::Rule;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::layout::{DataClass, Layout};
 use quorate_model::datastore::running::Running;
 use quorate_model::yang::tree::Tree;
 use smol_str::SmolStr;
+use std::sync::Arc;
 
 /// Applies a change of the layout. It changes the view of no member. But it makes a revision, because
 /// changes that were evaluated before it would be divided wrongly.
@@ -63,6 +65,10 @@ pub(super) fn rename(state: &mut State, old: &str, new: &str) -> Effect {
         return Effect::default();
     }
     state.confirmed.iter_mut().for_each(|pending| pending.base.rename(old, new));
+    let has_level = state.level >= ONE_CANDIDATE;
+    if let Some(shared) = state.candidate.as_mut().filter(|it| has_level && it.member == old) {
+        Arc::make_mut(shared).member = new.into();
+    }
     let mut running = state.running.clone();
     running.rename(old, new);
     let effect = set_running(state, running);

@@ -1,6 +1,7 @@
 //! Log entries. Everything that must last longer than a request is in one of them.
 
-use super::candidate::CandidateStep;
+use super::candidate::{CandidateAtRaise, CandidateUpdate};
+use super::candidate_step::CandidateStep;
 use super::limits::LONG_UNDO_BYTES;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
 use super::web_logins::WebLoginChange;
@@ -118,6 +119,9 @@ pub enum Body {
     Level {
         request: RequestHead,
         level: FeatureLevel,
+        /// Follows the head of the entry, so that an earlier program can still read the new level.
+        #[serde(skip)]
+        candidate: CandidateAtRaise,
     },
     /// A change of the members' records. This entry is the context of a Raft configuration change.
     Seat {
@@ -164,6 +168,11 @@ pub enum Body {
         request: RequestHead,
         site: SmolStr,
         left_addresses: Option<String>,
+    },
+    /// From the feature level `ONE_CANDIDATE` on. `Candidate` then only ends the changes.
+    CandidateUpdate {
+        request: RequestHead,
+        update: CandidateUpdate,
     },
 }
 
@@ -246,6 +255,7 @@ impl Body {
             | Self::Token { request, .. }
             | Self::LearnerToken { request, .. }
             | Self::Candidate { request, .. }
+            | Self::CandidateUpdate { request, .. }
             | Self::HostKeys { request, .. }
             | Self::Logins { request, .. }
             | Self::Site { request, .. }
@@ -302,6 +312,8 @@ pub enum Task {
     Rollback,
     /// A change that the member has made provisionally, while it had no leader (PROTOCOL D8).
     Provisional,
+    /// The leader's updates of the candidate (Q6, Q7). From the feature level `ONE_CANDIDATE` on.
+    Candidate,
 }
 
 impl Author {
@@ -457,6 +469,10 @@ impl Entry {
             && !data.local.is_empty()
         {
             postcard::to_extend(&data.local, &mut bytes).map_err(|error| failed(&error))?;
+        } else if let Body::Level { candidate, .. } = &self.body
+            && *candidate != CandidateAtRaise::default()
+        {
+            postcard::to_extend(candidate, &mut bytes).map_err(|error| failed(&error))?;
         }
         let head = bytes.len().saturating_sub(LENGTH_BYTES);
         let length = u32::try_from(head).map_err(|error| failed(&error))?;
@@ -518,6 +534,8 @@ impl Entry {
         } else if let (Body::Schema { data: Some(data), .. }, Some(rest)) = (&mut entry.body, rest)
         {
             data.local = postcard::from_bytes(rest).map_err(failed)?;
+        } else if let (Body::Level { candidate, .. }, Some(rest)) = (&mut entry.body, rest) {
+            *candidate = postcard::from_bytes(rest).map_err(failed)?;
         }
         Ok(entry)
     }

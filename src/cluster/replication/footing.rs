@@ -48,7 +48,8 @@ impl Trial {
         Self { base_revision: pending.base_revision, owner: pending.owner }
     }
 
-    fn underlies(self, candidate: &Candidate) -> bool {
+    /// Returns whether the base of the candidate contains this commit.
+    pub(crate) fn underlies(self, candidate: &Candidate) -> bool {
         candidate.base_revision() > self.base_revision
     }
 }

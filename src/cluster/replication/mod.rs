@@ -2,17 +2,21 @@
 
 pub mod activity;
 pub mod apply;
+mod apply_candidate;
 mod apply_cluster;
 mod apply_layout;
 mod apply_sessions;
 pub(crate) mod candidate;
+pub(crate) mod candidate_step;
 pub mod confirmed;
+pub(crate) mod editors;
 pub mod entry;
 pub(crate) mod footing;
 pub mod fork;
 pub mod founding;
 pub mod history_marks;
 pub mod limits;
+pub(crate) mod lost_edits;
 pub mod message;
 pub mod models;
 pub(crate) mod names;

@@ -142,6 +142,19 @@ impl EarlierRevisions {
         self.recent.back().map(|past| past.facts).or_else(shelved)
     }
 
+    /// Returns at least the bytes of `revision` that running no longer has. Running must be newer.
+    pub(crate) fn bytes_replaced_since(&self, revision: Revision) -> usize {
+        let mut bytes = 0_usize;
+        // A larger change is not measured to its end.
+        for facts in self.facts().rev().take_while(|facts| facts.memory <= KEPT_MEMORY_MAX) {
+            bytes = bytes.saturating_add(facts.memory);
+            if facts.revision <= revision {
+                return bytes;
+            }
+        }
+        usize::MAX
+    }
+
     /// Returns the revision before running, if it is in memory.
     pub(crate) fn previous(&self) -> Option<&Running> {
         self.recent.back().map(|past| &past.running)

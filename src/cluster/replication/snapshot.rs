@@ -6,29 +6,29 @@
 //! data nodes have names instead of schema numbers, so that a snapshot can be read when the numbers
 //! have changed. These trees are the shared data. The head has the node-local data for each of them.
 
-use super::candidate::{CandidateStep, StoredFooting};
-use super::names::{Named, Names};
+mod head;
+
+use self::head::{
+    CandidateHead, ConfirmedHead, DeviceHead, HoldersHead, LocalHead, RolesHead, StateHeader,
+    with_later_parts,
+};
+use super::candidate::SharedCandidate;
+use super::candidate_step::StoredFooting;
+use super::names::Names;
 use super::revisions::{RevisionsBuilder, WayBack};
-use super::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
+use super::state::State;
 use super::voting_site::VotingSite;
 use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::shelf::Shelving;
-use quorate_model::base::host_keys::HostKeys;
-use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
-use quorate_model::base::policy::Policy;
-use quorate_model::base::time::{EventTime, LogTime, WallTime};
+use quorate_model::base::ids::Digest;
+use quorate_model::base::time::EventTime;
 use quorate_model::base::web_logins::WebLogins;
 use quorate_model::datastore::ages::{Ages, NamedAges};
 use quorate_model::datastore::partial_locks::NamedLocks;
-use quorate_model::datastore::running::{LocalDifference, Running};
+use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;
-use quorate_model::yang::tree::{
-    Seed, Tree, TreeDecoder, apply_encoded, encode_difference, encode_tree,
-};
-use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
-use std::collections::BTreeMap;
+use quorate_model::yang::tree::{Tree, TreeDecoder, apply_encoded, encode_difference, encode_tree};
 use std::sync::Arc;
 
 const MAGIC: &[u8; 4] = b"QRS1";
@@ -38,93 +38,6 @@ const PIECE_BYTES_MAX: usize = 1 << 20;
 const START_BYTES: usize = 12;
 /// Bytes for the length of a piece.
 const LENGTH_BYTES: usize = 4;
-
-#[derive(Serialize, Deserialize)]
-struct StateHeader {
-    /// The feature level in whose formats the snapshot is written.
-    level: FeatureLevel,
-    schema_id: Digest,
-    seed: Seed,
-    revision: Revision,
-    members: Vec<Member>,
-    locks: Vec<Lock>,
-    confirmed: Option<ConfirmedHead>,
-    outcomes: Vec<(TxId, Revision)>,
-    applied_requests: Vec<TxId>,
-    /// The numbers and costs of the earlier revisions, oldest first.
-    kept: Vec<(Revision, u64)>,
-    history: Vec<Arc<Committed>>,
-    names: (Vec<Named>, Option<LogTime>),
-    time: LogTime,
-    next_session_id: u32,
-    next_incarnation: u64,
-    cluster_identity: Option<Arc<ClusterIdentity>>,
-    tokens: Vec<Token>,
-    policy: Policy,
-}
-
-/// The part of the head that the feature level `HOLDERS` has added.
-#[derive(Serialize, Deserialize, Default)]
-struct HoldersHead {
-    /// The users who hold `StateHeader::locks`.
-    locks: Vec<SmolStr>,
-    confirmed: Option<(SmolStr, WallTime)>,
-}
-
-/// The part of the head that the feature level `LOCAL_DATA` has added.
-#[derive(Serialize, Deserialize, Default)]
-struct LocalHead {
-    running: LocalDifference,
-    /// The difference from running.
-    confirmed: LocalDifference,
-    /// For each earlier revision, the difference from the next newer one. Those without one are left out.
-    kept: BTreeMap<Revision, Arc<LocalDifference>>,
-}
-
-/// The part of the head that the feature level `ROLES` has added.
-#[derive(Serialize, Deserialize)]
-struct RolesHead {
-    /// The roles of `StateHeader::members`.
-    members: Vec<SeatRole>,
-    is_read_only: bool,
-}
-
-/// The part of the head that the feature level `ONE_DEVICE` has added.
-#[derive(Serialize, Deserialize, Default)]
-struct DeviceHead {
-    host_keys: Option<Arc<HostKeys>>,
-    candidate: Option<CandidateStep>,
-}
-
-impl DeviceHead {
-    fn of(state: &State, schema: &Schema) -> Self {
-        let step = |it| CandidateStep::between(schema, &state.running, None, it);
-        Self { host_keys: state.host_keys.clone(), candidate: state.candidate.as_deref().map(step) }
-    }
-}
-
-impl LocalHead {
-    fn of(state: &State, schema: &Schema) -> Self {
-        let confirmed =
-            state.confirmed.as_ref().map(|it| state.running.local_difference(&it.base, schema));
-        let kept = state.kept.local_ways_back(&state.running, schema);
-        Self {
-            running: LocalDifference::of(&state.running, schema),
-            confirmed: confirmed.unwrap_or_default(),
-            kept: kept.filter(|(_, difference)| !difference.is_empty()).collect(),
-        }
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct ConfirmedHead {
-    generation: LogIndex,
-    persist_id: Option<String>,
-    owner: SessionKey,
-    base_revision: Revision,
-    timeout_s: u32,
-    alive: Vec<(Incarnation, u64)>,
-}
 
 /// The reason why bytes are not a valid snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -188,50 +101,6 @@ pub fn encode(
         write_diff(&way_back.into_shared().map_err(error)?, write);
     }
     Ok(())
-}
-
-/// Appends the parts that the feature levels have added to the head.
-fn with_later_parts(
-    mut head: Vec<u8>,
-    state: &State,
-    schema: &Schema,
-) -> Result<Vec<u8>, SnapshotError> {
-    if state.level >= HOLDERS {
-        let holders = HoldersHead {
-            locks: state.locks.iter().map(|lock| lock.user.clone()).collect(),
-            confirmed: state.confirmed.as_ref().and_then(|pending| pending.holder.clone()),
-        };
-        postcard::to_extend(&holders, &mut head).map_err(error)?;
-    }
-    if state.level >= LOCAL_DATA {
-        postcard::to_extend(&LocalHead::of(state, schema), &mut head).map_err(error)?;
-    }
-    if state.level >= ROLES {
-        let members = state.members.iter().map(|member| member.role).collect();
-        let roles = RolesHead { members, is_read_only: state.is_read_only };
-        postcard::to_extend(&roles, &mut head).map_err(error)?;
-    }
-    if state.level >= level::SEEDS {
-        let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
-        postcard::to_extend(&Vec::from_iter(of_learners), &mut head).map_err(error)?;
-    }
-    if state.level >= level::ONE_DEVICE {
-        postcard::to_extend(&DeviceHead::of(state, schema), &mut head).map_err(error)?;
-    }
-    if state.level >= level::PARTIAL_LOCKS {
-        let parts = (state.partial_locks.named(schema), state.ages.named(schema));
-        postcard::to_extend(&parts, &mut head).map_err(error)?;
-    }
-    if state.level >= level::WEB_LOGINS {
-        postcard::to_extend(&state.web_logins, &mut head).map_err(error)?;
-    }
-    // Earlier programs ignore the end of the head, so this needs no feature level.
-    postcard::to_extend(&state.event_time, &mut head).map_err(error)?;
-    if state.level >= level::CONVERGENCE {
-        postcard::to_extend(&StoredFooting::of(state, schema), &mut head).map_err(error)?;
-        postcard::to_extend(&state.voting_site, &mut head).map_err(error)?;
-    }
-    Ok(head)
 }
 
 /// Forgets the oldest revisions, so that the others take at most `bytes_max` bytes in a snapshot.
@@ -303,6 +172,7 @@ pub struct SnapshotDecoder<'a> {
     web_logins: WebLogins,
     event_time: EventTime,
     footing: StoredFooting,
+    candidate: CandidateHead,
     voting_site: Option<Arc<VotingSite>>,
     is_read_only: bool,
     part: Part<'a>,
@@ -355,6 +225,7 @@ impl<'a> SnapshotDecoder<'a> {
             web_logins: WebLogins::default(),
             event_time,
             footing: StoredFooting::Common,
+            candidate: CandidateHead::default(),
             voting_site: None,
             is_read_only: false,
             part,
@@ -415,11 +286,14 @@ impl<'a> SnapshotDecoder<'a> {
         };
         let candidate =
             self.device.candidate.map(|it| self.footing.with(&it, self.schema, &running));
+        let CandidateHead { editors, lost_edits } = self.candidate;
+        let candidate = candidate.transpose().map_err(error)?;
         let (partial_locks, ages) = self.partial.unzip();
         Ok(State {
             partial_locks: partial_locks.unwrap_or_default().resolve(self.schema),
             ages: ages.map_or(Ages::since(head.revision), |it| it.resolve(self.schema)),
-            candidate: candidate.transpose().map_err(error)?.map(Arc::new),
+            candidate: candidate.map(|shared| Arc::new(SharedCandidate { editors, ..shared })),
+            lost_edits,
             host_keys: self.device.host_keys,
             web_logins: self.web_logins,
             level: head.level,
@@ -535,7 +409,10 @@ impl<'a> SnapshotDecoder<'a> {
             (self.footing, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         if !rest.is_empty() {
-            self.voting_site = postcard::from_bytes(rest).map_err(error)?;
+            (self.voting_site, rest) = postcard::take_from_bytes(rest).map_err(error)?;
+        }
+        if level >= level::ONE_CANDIDATE {
+            self.candidate = postcard::from_bytes(rest).map_err(error)?;
         }
         if let Some(former) = self.earlier.iter().find(|former| former.schema_id == head.schema_id)
         {

@@ -1,6 +1,7 @@
 //! The replicated state. It is the same on every member at the same log index.
 
 use super::candidate::SharedCandidate;
+use super::lost_edits::LostEdits;
 use super::names::Names;
 use super::outcomes::Outcomes;
 use super::revisions::{EarlierRevisions, Recall};
@@ -263,6 +264,8 @@ pub struct State {
     pub is_read_only: bool,
     pub voting_site: Option<Arc<VotingSite>>,
     pub candidate: Option<Arc<SharedCandidate>>,
+    /// The edits that this candidate has lost. From the feature level `ONE_CANDIDATE` on.
+    pub lost_edits: LostEdits,
     /// The SSH host keys of all members.
     pub host_keys: Option<Arc<HostKeys>>,
     pub web_logins: WebLogins,
@@ -381,6 +384,7 @@ impl State {
             is_read_only: false,
             voting_site: None,
             candidate: None,
+            lost_edits: LostEdits::None,
             host_keys: None,
             web_logins: WebLogins::default(),
         }

@@ -1,6 +1,6 @@
 //! The first state of a new lineage, after a takeover or a restore (PROTOCOL T5, T6).
 
-use super::candidate::follow_rollback;
+use super::apply_candidate::follow_rollback;
 use super::limits::{FOLLOWER_TOKEN_S, REVISION_JUMP};
 use super::state::{Committed, Member, State, Token};
 use super::web_logins::withdraw_cookie_key;

@@ -11,7 +11,7 @@ use crate::storage::simulated_disk::Unsynced;
 
 /// An outage of this length (in microseconds) is so long that the others must declare the node
 /// lost.
-const OUTAGE_US: u64 = (SESSION_LEASE_S + 2) * 1000 * MS;
+pub(super) const OUTAGE_US: u64 = (SESSION_LEASE_S + 2) * 1000 * MS;
 
 /// The faults that can happen in a run. Most runs exclude some of them, so that rare faults also
 /// occur without the frequent ones.

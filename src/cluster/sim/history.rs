@@ -483,8 +483,10 @@ impl History {
             }
         };
         match body {
-            Body::Lock { request, .. } => count(request, Effective::Lock),
-            Body::Unlock { request, .. } => count(request, Effective::Unlock),
+            Body::Lock { request, target: LockTarget::Running } => count(request, Effective::Lock),
+            Body::Unlock { request, target: LockTarget::Running } => {
+                count(request, Effective::Unlock)
+            }
             Body::Decision(decision) => match decision.confirmed {
                 Some(ConfirmedStep::Confirm { .. }) => count(&decision.request, Effective::Confirm),
                 Some(ConfirmedStep::Cancel { .. }) => count(&decision.request, Effective::Cancel),

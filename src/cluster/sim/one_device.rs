@@ -22,19 +22,25 @@ use std::collections::BTreeMap;
 
 const ROUNDS: usize = 8;
 
-/// The settings of these runs, and the question of their manager.
+/// The settings of these runs, and the questions of their managers.
 #[derive(Default)]
 pub(super) struct OneDevice {
     pub(super) has_begun: bool,
     pub(super) preferred: Option<usize>,
-    asked: Option<(ReplyTo, Option<Answer>)>,
+    /// The member whose budget a single long value can exhaust.
+    pub(super) small: Option<usize>,
+    asked: BTreeMap<ReplyTo, Option<Answer>>,
 }
 
 impl OneDevice {
     /// Keeps an answer. Returns false if it belongs to another request.
     pub(super) fn answered(&mut self, reply: ReplyTo, answer: &Answer) -> bool {
-        let asked = self.asked.as_mut().filter(|it| it.0 == reply);
-        asked.map(|it| it.1 = Some(answer.clone())).is_some()
+        self.asked.get_mut(&reply).map(|slot| *slot = Some(answer.clone())).is_some()
+    }
+
+    /// Returns the answer to a question, if it has come.
+    pub(super) fn take_answer(&mut self, reply: ReplyTo) -> Option<Answer> {
+        self.asked.get_mut(&reply)?.take()
     }
 }
 
@@ -57,6 +63,11 @@ impl World {
         let preferred = self.any_node();
         (self.device.has_begun, self.device.preferred) = (true, Some(preferred));
         self.members().into_iter().try_for_each(|n| self.crash_and_return(n))?;
+        if self.oracle.history.last_state().candidate.is_some() {
+            let (n, session) = self.connect_anywhere()?;
+            self.demand(n, session, Request::DiscardChanges)?;
+        }
+
         let mut staged = BTreeMap::new();
         for round in 0..ROUNDS {
             let is_locked = staged.is_empty() && self.chance.below(3) == 0;
@@ -221,13 +232,20 @@ impl World {
         )
     }
 
-    pub(super) fn question(&mut self, n: usize, event: SessionEvent) -> Result<Answer, Violation> {
+    /// Sends a question of a manager, but does not wait for the answer.
+    pub(super) fn send_question(&mut self, n: usize, event: SessionEvent) -> ReplyTo {
         self.next_reply += 1;
-        let (reply, end) = (ReplyTo(self.next_reply), self.time + PROBE_US);
-        self.device.asked = Some((reply, None));
+        let reply = ReplyTo(self.next_reply);
+        self.device.asked.insert(reply, None);
         self.give(n, NodeInput::Question(reply, event));
+        reply
+    }
+
+    pub(super) fn question(&mut self, n: usize, event: SessionEvent) -> Result<Answer, Violation> {
+        let reply = self.send_question(n, event);
+        let end = self.time + PROBE_US;
         loop {
-            if let Some(answer) = self.device.asked.as_mut().and_then(|it| it.1.take()) {
+            if let Some(answer) = self.device.take_answer(reply) {
                 return Ok(answer);
             }
             ensure("V2", self.time < end, || format!("{n} does not answer the manager"))?;

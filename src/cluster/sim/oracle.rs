@@ -556,6 +556,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("read-only", a.is_read_only == b.is_read_only),
         ("voting site", a.voting_site == b.voting_site),
         ("candidate", a.candidate == b.candidate),
+        ("lost edits", a.lost_edits == b.lost_edits),
         ("host keys", a.host_keys == b.host_keys),
         ("web logins", a.web_logins == b.web_logins),
         ("tokens", a.tokens == b.tokens),

@@ -57,6 +57,10 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::LeaderStatesFirst, nodes: 3, script: World::commit_without_leader },
     Scenario { rule: Rule::CommitAsksForAck, nodes: 3, script: World::lose_acknowledgements },
     Scenario { rule: Rule::OwnStoredProvesNothing, nodes: 3, script: World::flush_when_deposed },
+    Scenario { rule: Rule::OneCandidate, nodes: 3, script: World::manage_everywhere },
+    Scenario { rule: Rule::EditStaysLocal, nodes: 3, script: World::manage_everywhere },
+    Scenario { rule: Rule::LossIsReported, nodes: 3, script: World::outgrow_candidate },
+    Scenario { rule: Rule::OldBaseIsEvicted, nodes: 3, script: World::outgrow_candidate },
     Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
     Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
     Scenario { rule: Rule::HookReturnsFirst, nodes: 2, script: World::move_during_hook },
@@ -82,6 +86,10 @@ impl World {
         };
         if scenario.nodes == 2 {
             self.make_pair();
+        }
+        // Only a member with a candidate of its own sends its changes for a validation.
+        if scenario.rule == Rule::ValidatesOnBase {
+            self.rules = self.rules.without(Rule::OneCandidate);
         }
 
         for n in 0..self.nodes.len() {

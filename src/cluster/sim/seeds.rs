@@ -47,7 +47,9 @@ impl World {
 
     /// Returns settings in which all nodes differ.
     pub(super) fn common_settings(&self, n: usize) -> CommonSettings {
-        self.has_seeds().then(|| ("number".to_owned(), n.to_string())).into_iter().collect()
+        // A member states its memory together with its settings.
+        let has_settings = self.has_seeds() || self.device.small == Some(n);
+        has_settings.then(|| ("number".to_owned(), n.to_string())).into_iter().collect()
     }
 
     pub(super) fn scale(&mut self) -> Result<(), Violation> {

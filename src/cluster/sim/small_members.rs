@@ -14,6 +14,9 @@ impl World {
     }
 
     pub(super) fn memory_of(&self, n: usize) -> MemoryShares {
+        if self.device.small == Some(n) {
+            return MemoryShares::of_setting(1 << 20);
+        }
         if self.is_small(n) { SMALL_BUDGET } else { MemoryShares::default() }
     }
 

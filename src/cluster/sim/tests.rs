@@ -82,7 +82,7 @@ fn linked_participants_prepare_several_changes_at_once() {
 #[ignore = "slow"]
 fn members_keep_their_own_data() {
     let mut sum = Counts::default();
-    for seed in (111..200).step_by(11).chain([1541]) {
+    for seed in (111..200).step_by(11).chain([243]) {
         sum += check(3, seed..seed + 1);
     }
     assert!(sum.in_views > 100 && sum.other_views > 0 && sum.provisional > 0, "{sum}");
@@ -177,6 +177,10 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("leader-states-first", "S8"),
         ("commit-asks-for-ack", "V3"),
         ("own-stored-proves-nothing", "S17"),
+        ("one-candidate", "S34"),
+        ("edit-stays-local", "S34"),
+        ("loss-is-reported", "S34"),
+        ("old-base-is-evicted", "S56"),
         ("armed-by-paired", "S46"),
         ("split-keeps-logs", "S48"),
         ("hook-returns-first", "S54"),
@@ -195,6 +199,22 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         }
         assert!(violated.iter().any(|found| found.property == by), "{rule}: {violated:?}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn one_serial_candidate_explains_every_reply_of_every_member() {
+    let model = Model::new();
+    let options = Options::scenario("one-candidate").expect("the scenario exists");
+    let end = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 500 } else { 6 };
+
+    let mut sum = Counts::default();
+    for seed in 0..end {
+        let report = simulate(seed, options, &model, None);
+        assert!(report.violation.is_none(), "seed {seed}: {report:?}");
+        sum += report.counts;
+    }
+    assert!(sum.acknowledged > 1000 && sum.refused > 1000 && sum.crashes > 10, "{sum}");
 }
 
 fn attended() -> Options {

@@ -10,7 +10,7 @@ use super::world::{MS, World};
 use super::{QUIET_US, applications::Cast};
 use crate::agent::event::{Answer, SessionEvent};
 use crate::replication::entry::{Body, Decision, LayoutChange};
-use crate::replication::state::State;
+use crate::replication::state::{LockTarget, State};
 use crate::rules::Rule;
 use crate::rules::Rules;
 use quorate_model::base::ids::{LogIndex, Revision, SessionKey};
@@ -56,10 +56,10 @@ pub(super) struct Intent {
 
 /// The values of the nodes in `d`.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct DeviceValues(BTreeMap<String, BTreeSet<String>>);
+pub(super) struct DeviceValues(BTreeMap<String, BTreeSet<String>>);
 
 impl DeviceValues {
-    fn of(model: &Model, view: &Tree) -> Self {
+    pub(super) fn of(model: &Model, view: &Tree) -> Self {
         let children = view.root.container(model.device).into_iter().flat_map(|it| it.iter());
         let values = children.map(|(node, child)| {
             let values = match child {
@@ -70,6 +70,11 @@ impl DeviceValues {
             (model.schema.node(node).name.to_string(), values)
         });
         Self(values.collect())
+    }
+
+    /// Removes and returns the values of a node.
+    pub(super) fn take(&mut self, name: &str) -> BTreeSet<String> {
+        self.0.remove(name).unwrap_or_default()
     }
 
     fn is_valid(&self) -> bool {
@@ -144,7 +149,12 @@ impl History {
     ) -> Result<(), Violation> {
         let intent =
             decision.request.message_id.as_ref().and_then(|id| self.intents.get(id.as_str()));
-        let member = intent.map_or(&decision.origin, |it| &it.member);
+        let member = match intent {
+            // The candidate of the cluster may have the node-local edits of another member (Q5).
+            _ if decision.empties_candidate => decision.member(),
+            Some(intent) => &intent.member,
+            None => &decision.origin,
+        };
         let edited = intent.and_then(|it| it.edit.as_ref()).map(|edit| {
             apply_edit(&self.model.schema, &before.running.view(member), edit)
                 .expect("an edit that fits")
@@ -158,7 +168,8 @@ impl History {
         ensure("S25", is_expected && found.is_valid(), || {
             format!("{index} gives {member} the wrong view: {found:?}")
         })?;
-        let is_blocked = decision.request.author.is_provisional() && !before.locks.is_empty();
+        let is_blocked =
+            decision.request.author.is_provisional() && before.lock(LockTarget::Running).is_some();
         ensure("S10", !is_blocked, || format!("{index} is provisional, and passes a lock"))?;
         for name in
             before.running.view_names(&before.member_names()).iter().filter(|it| *it != member)

@@ -1,7 +1,7 @@
 //! The settings that all members of a cluster should have in common.
 
 use super::{CommonSettings, Settings, fingerprint};
-use quorate_cluster::agent::statements::{NOTED, noted, statements_of};
+use quorate_cluster::agent::statements::{DATASTORES, NOTED, noted, statements_of};
 use quorate_model::management::member_facts::MemberFacts;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -48,7 +48,7 @@ impl Settings {
         let password = self.logins.users.as_ref().map(|users| users.password_path());
         let paths = BTreeSet::from_iter(self.secret_paths.iter().chain(&password));
         let paths = Some(("secret-paths", format!("{:?}", Vec::from_iter(paths))));
-        let datastores = Some(("datastores", self.datastores.to_string()));
+        let datastores = Some((DATASTORES, self.datastores.to_string()));
         let pair = Some(("pair", self.cluster.is_pair().to_string()));
         let all = [datastores, call_home, seeds, secret, paths, pair];
         all.into_iter().flatten().map(|(name, value)| (name.to_owned(), value)).collect()

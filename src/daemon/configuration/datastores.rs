@@ -2,6 +2,7 @@
 
 use super::file;
 use super::value::RunningAccessChoice;
+use quorate_cluster::agent::statements::CLUSTER_SCOPE;
 use serde::Deserialize;
 
 /// The datastores that clients can use, and the access to running.
@@ -10,8 +11,8 @@ pub(crate) struct DatastoreSettings {
     // Invariant: `ThroughCandidate` requires a candidate.
     pub(crate) running_access: RunningAccessChoice,
     pub(crate) candidate: bool,
-    /// True for `candidate-scope = "cluster"`, which requires a candidate.
-    pub(crate) shares_candidate: bool,
+    /// True for `candidate-scope = "cluster"` with a candidate. It counts only below feature level 22.
+    pub(crate) has_cluster_scope: bool,
     pub(crate) startup: StartupChoice,
     /// The directory for `<url>`.
     pub(crate) url_dir: Option<std::path::PathBuf>,
@@ -55,7 +56,7 @@ impl std::fmt::Display for DatastoreSettings {
             (RunningAccessChoice::ReadWrite, true) => "read-write",
             (RunningAccessChoice::ReadWrite, false) => "no candidate",
         })?;
-        f.write_str(if self.shares_candidate { ", candidate-scope cluster" } else { "" })?;
+        f.write_str(if self.has_cluster_scope { CLUSTER_SCOPE } else { "" })?;
         f.write_str(match self.startup {
             StartupChoice::Off => "",
             StartupChoice::Mirror => ", startup mirror",
@@ -75,17 +76,12 @@ impl DatastoreSettings {
                     .to_owned(),
             );
         }
-        let shares_candidate = file.candidate_scope == Some(CandidateScope::Cluster);
-        if shares_candidate && !candidate {
-            return Err(
-                "datastores: candidate-scope \"cluster\" requires candidate = true".to_owned()
-            );
-        }
+        let has_cluster_scope = candidate && file.candidate_scope == Some(CandidateScope::Cluster);
         let startup = file.startup.unwrap_or(StartupChoice::Off);
         Ok(Self {
             running_access,
             candidate,
-            shares_candidate,
+            has_cluster_scope,
             startup,
             url_dir: file.url_dir.clone(),
         })

@@ -155,6 +155,7 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
         .map_err(anyhow::Error::msg)?;
     // Nobody expects these changes in the next commit any more.
     first.state.candidate = None;
+    first.state.lost_edits = Default::default();
     let counter = own.map_or(0, |own| own.boot.counter).max(former.boot.counter);
     let boot = Boot { counter, nonce: 0 };
     let identity =

@@ -62,10 +62,10 @@ impl<'a> Conversation<'a> {
         is_read: bool,
         extent: Extent,
     ) -> Result<Option<Tree>, RequestError> {
-        match self.private().filter(|_| is_read) {
-            Some(private) => Box::pin(private.content(extent)).await.map(Some),
-            None => Ok(None),
-        }
+        let Some(private) = self.private().filter(|_| is_read) else { return Ok(None) };
+        let content = Box::pin(private.content(extent)).await;
+        private.park();
+        content.map(Some)
     }
 
     /// Carries out a request.
@@ -91,7 +91,11 @@ impl<'a> Conversation<'a> {
         let touches_candidate = request.touches_candidate();
         let request = Incoming::new(request, self.machine.export_marks());
         let accepted = match self.private().filter(|_| touches_candidate) {
-            Some(private) => Box::pin(private.request(request, options)).await?,
+            Some(private) => {
+                let result = Box::pin(private.request(request, options)).await;
+                private.park();
+                result?
+            }
             None => session.request(request, options).await?,
         };
         match staging {
@@ -129,7 +133,11 @@ impl<'a> Conversation<'a> {
                 let message = "this session uses the shared candidate: a client asks for a private one with the capability \
                                :private-candidate in its hello";
                 let updated = match self.private() {
-                    Some(private) => private.resolve(resolution).await,
+                    Some(private) => {
+                        let result = private.resolve(resolution).await;
+                        private.park();
+                        result
+                    }
                     None => Err(RequestError::not_supported(message).into()),
                 };
                 return self.reply(updated.map(|()| Accepted::default())).await;

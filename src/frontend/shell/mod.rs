@@ -348,6 +348,7 @@ impl<'a> ShellSession<'a> {
                         | ShellCommand::Discard
                 );
                 let done = Box::pin(self.carry_out(command)).await;
+                self.candidate.park();
                 self.has_edits_of_driver |= is_edit && done.is_ok() && self.has_driver();
                 drop(self.session.take_copies());
                 if self.candidate.bytes() != held {

@@ -55,6 +55,8 @@ impl ShellSession<'_> {
             OutputSource::Candidate(path) => {
                 let extent = if path.0.is_empty() { Extent::Whole } else { Extent::Part };
                 let candidate = self.candidate()?.show(extent).await?;
+                // The user may stay in the pager.
+                self.candidate.park();
                 self.formatted(candidate.root, path, pipes).await?
             }
             OutputSource::State(path) => {
@@ -85,7 +87,9 @@ impl ShellSession<'_> {
                 report.lines(schema, self.state(report.path()).await?.as_ref()).into_iter(),
             ),
             OutputSource::Changes(revision) => {
-                change_lines(schema, self.candidate()?.compare(revision).await?, format)
+                let changes = self.candidate()?.compare(revision).await?;
+                self.candidate.park();
+                change_lines(schema, changes, format)
             }
             OutputSource::Revision(revision) => self.revision_lines(revision, format).await?,
             OutputSource::Request(path, input) => {
@@ -230,7 +234,11 @@ impl ShellSession<'_> {
     /// Returns what the user may read of the candidate, or of running outside the configuration mode.
     pub(super) async fn shown_configuration(&mut self) -> ShellResult<Tree> {
         match self.configuring {
-            Some(_) => Ok(self.candidate.read().await?),
+            Some(_) => {
+                let content = self.candidate.read().await;
+                self.candidate.park();
+                Ok(content?)
+            }
             // A warning would break the line that the user completes.
             None => {
                 let answered = self.session.read(whole_running(), ReadOptions::default()).await?;

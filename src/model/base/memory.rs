@@ -56,6 +56,11 @@ impl MemoryShares {
         self.part(12)
     }
 
+    /// Returns the bytes for old data that only private candidates and subscriptions still have.
+    pub fn old_revisions(self) -> usize {
+        self.part(12)
+    }
+
     /// Returns the bytes by which the log may grow between two snapshots. Raft keeps them in memory.
     pub fn log(self) -> u64 {
         (self.usable / 12).min(SNAPSHOT_LOG_BYTES_MAX)
@@ -77,7 +82,7 @@ impl MemoryShares {
         }
     }
 
-    /// Returns the bytes for the edits of one private candidate.
+    /// Returns the bytes for the edits of all private candidates.
     pub fn candidate(self) -> usize {
         if self.available.is_some() { self.received().saturating_mul(2) } else { self.part(3) }
     }

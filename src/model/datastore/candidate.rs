@@ -174,6 +174,18 @@ impl Candidate {
             earlier.memory_bound.saturating_add(bytes.saturating_mul(MEMORY_PER_EDITED_BYTE));
     }
 
+    /// Returns whether the changes take more than so many bytes of memory.
+    pub fn changes_exceed(&self, bytes_max: usize) -> bool {
+        self.memory_bound > bytes_max && self.tree.bytes_beside(&self.base, bytes_max) > bytes_max
+    }
+
+    /// Returns whether the stated data take more than so many bytes of memory.
+    pub fn stated_exceeds(&self, bytes_max: usize) -> bool {
+        let Stated::Nodes(stated) = &self.stated else { return false };
+        self.memory_bound > bytes_max
+            && stated.bytes_beside(&Tree::default(), bytes_max) > bytes_max
+    }
+
     /// Checks that the changes take no more memory than running may take, or takes already.
     ///
     /// # Errors
@@ -220,6 +232,13 @@ impl Candidate {
     /// written.
     pub fn is_idle(&self) -> bool {
         self.tree.root.same(&self.base.root)
+    }
+
+    /// Returns the same edits between other trees. `convert` must change only data outside the footprint.
+    pub fn converted(&self, convert: impl Fn(&Tree) -> Tree) -> Self {
+        let base = convert(&self.base);
+        let tree = if self.is_idle() { base.clone() } else { convert(&self.tree) };
+        Self { base, tree, ..self.clone() }
     }
 
     /// Counts a subtree as written, so that the commit conflicts with changes of others in it.

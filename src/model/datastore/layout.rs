@@ -2,6 +2,7 @@
 //! has for itself (PROTOCOL D1).
 
 use super::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue};
+use super::footprint::Footprint;
 use crate::base::limits::LOCAL_PATHS_MAX;
 use crate::yang::path_text::parse_schema_path;
 use crate::yang::schema::{NodeId, Schema};
@@ -182,7 +183,22 @@ impl Layout {
         if edit.default_operation == DefaultOperation::Replace {
             return Some("/".to_owned());
         }
-        self.root.first_shared(&edit.nodes).map(|node| schema.path_names(node))
+        let shared = self.root.first_outside(DataClass::Local, &edit.nodes);
+        shared.map(|node| schema.path_names(node))
+    }
+
+    /// Returns the path of the first node-local data that an edit would touch.
+    pub fn local_part_of(&self, schema: &Schema, edit: &Edit) -> Option<String> {
+        if edit.default_operation == DefaultOperation::Replace {
+            return Some("/".to_owned());
+        }
+        let local = self.root.first_outside(DataClass::Shared, &edit.nodes);
+        local.map(|node| schema.path_names(node))
+    }
+
+    /// Returns whether a change has touched node-local data. The cost depends only on the models.
+    pub fn has_local_data_in(&self, schema: &Schema, footprint: &Footprint) -> bool {
+        self.root.has_local_data_in(schema, footprint, &KeyPath::default())
     }
 
     /// Returns whether changes of shared data at these paths can be valid in one view, and not in another.
@@ -352,15 +368,33 @@ impl LayoutNode {
         view
     }
 
-    fn first_shared(&self, edits: &[EditNode]) -> Option<NodeId> {
+    /// Returns the first edited node that has data of another class than `class`.
+    fn first_outside(&self, class: DataClass, edits: &[EditNode]) -> Option<NodeId> {
         edits.iter().find_map(|edit| match (self.children.get(&edit.node), &edit.value) {
             (Some(node), EditValue::Container(inner))
                 if node.is_mixed()
                     && matches!(edit.operation, EditOperation::Merge | EditOperation::None) =>
             {
-                node.first_shared(inner)
+                node.first_outside(class, inner)
             }
-            _ => (self.class_of(&[edit.node]) != Some(DataClass::Local)).then_some(edit.node),
+            _ => (self.class_of(&[edit.node]) != Some(class)).then_some(edit.node),
+        })
+    }
+
+    /// Returns whether the footprint has node-local data in this node, which is at `path`.
+    fn has_local_data_in(&self, schema: &Schema, footprint: &Footprint, path: &KeyPath) -> bool {
+        if !footprint.overlaps(path) {
+            return false;
+        }
+        if !self.is_mixed() {
+            return self.class == DataClass::Local;
+        }
+
+        let unnamed = Self { class: self.class, children: BTreeMap::new() };
+        let parent = path.0.last().map(|(node, _)| *node);
+        schema.children(parent).iter().any(|id| {
+            let below = KeyPath([&path.0[..], &[(*id, None)]].concat());
+            self.children.get(id).unwrap_or(&unnamed).has_local_data_in(schema, footprint, &below)
         })
     }
 }

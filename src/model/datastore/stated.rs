@@ -20,7 +20,8 @@ use super::edit::{
 use super::operation::states_data;
 use crate::base::growth::{self, NoMemory};
 use crate::base::limits::MEMORY_OF_NODE;
-use crate::yang::schema::{NodeKind, OrderedBy, Schema};
+use crate::yang::build::order;
+use crate::yang::schema::{NodeKind, Schema};
 use crate::yang::tree::{
     Child, Container, KeyPath, LeafListEntries, ListEntries, Seed, Text, Tree,
 };
@@ -128,14 +129,16 @@ impl StatedCollector<'_> {
             EditValue::Entry(entry) => {
                 let list = match old {
                     Some(Child::List(list)) => list,
-                    Some(_) | None => ListEntries::new(OrderedBy::System, self.seed),
+                    Some(_) | None => ListEntries::new(order(self.schema, edit.node), self.seed),
                 };
                 self.entry(list, edit.operation, entry, has_when)
             }
             EditValue::Item(item) => {
                 let items = match old {
                     Some(Child::LeafList(items)) => items,
-                    Some(_) | None => LeafListEntries::new(OrderedBy::System, self.seed),
+                    Some(_) | None => {
+                        LeafListEntries::new(order(self.schema, edit.node), self.seed)
+                    }
                 };
                 put_item(items, edit.operation, item)
             }
@@ -163,10 +166,13 @@ impl StatedCollector<'_> {
         entry: &EditEntry,
         has_when: bool,
     ) -> Option<Child> {
-        let old = list.remove(entry.key()).filter(|_| keeps(operation));
+        // The entry keeps its place, so that the log needs no move for it.
+        let old = list.get(entry.key()).filter(|_| keeps(operation)).cloned();
         let mut content = old.unwrap_or_default();
         self.children(&mut content, entry.children(), has_when);
-        if !content.is_empty() {
+        if content.is_empty() {
+            list.remove(entry.key());
+        } else {
             list.insert(entry.key().clone(), content);
         }
         (!list.is_empty()).then_some(Child::List(list))

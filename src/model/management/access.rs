@@ -101,6 +101,27 @@ pub fn check_operation(
     Err(operation_denied(rpc, "the access rules do not permit this user to use this operation"))
 }
 
+/// Checks that a user who may change nothing may use an operation that hinders writers. A rule must name
+/// the operation, or the one that it implies. Each is a module and a name.
+pub fn check_reader(
+    schema: &Schema,
+    rights: &Rights,
+    operation: (&str, &str),
+    implied: Option<(&str, &str)>,
+) -> Result<(), RequestError> {
+    let node_of = |(module, name)| operation_node(schema, module, name);
+    let mut nodes = implied.into_iter().chain([operation]).filter_map(node_of);
+    if nodes.any(|rpc| rights.permits_by_name(rpc)) {
+        return Ok(());
+    }
+
+    let (_, name) = implied.unwrap_or(operation);
+    let message = format!(
+        "this user may change no data, so this operation needs a rule that permits the rpc-name {name}"
+    );
+    Err(operation_denied(node_of(operation), &message))
+}
+
 impl From<WriteDenied> for RequestError {
     /// The message does not say which right is missing, because that depends on hidden data.
     fn from(WriteDenied { path }: WriteDenied) -> Self {

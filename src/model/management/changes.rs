@@ -29,8 +29,22 @@ pub enum ChangeKind {
 
 /// Returns the changes that turn `old` into `new`, in an order in which they can be made.
 pub fn changes(schema: &Schema, old: &Tree, new: &Tree) -> Result<Vec<TreeChange>, NoMemory> {
+    selected_changes(schema, [old, new], |_| true)
+}
+
+/// Returns those of the `changes` that move an entry.
+pub(super) fn moves(schema: &Schema, old: &Tree, new: &Tree) -> Result<Vec<TreeChange>, NoMemory> {
+    selected_changes(schema, [old, new], |kind| matches!(kind, ChangeKind::Moved { .. }))
+}
+
+fn selected_changes(
+    schema: &Schema,
+    [old, new]: [&Tree; 2],
+    is_selected: fn(&ChangeKind) -> bool,
+) -> Result<Vec<TreeChange>, NoMemory> {
     let diff = diff_within(old, new, &growth::steps()).map_err(|Stopped| NoMemory)?;
-    let mut walk = ChangeWalk { schema, parent: InstancePath::default(), found: Vec::new() };
+    let parent = InstancePath::default();
+    let mut walk = ChangeWalk { schema, parent, is_selected, found: Vec::new() };
     walk.children(ChangedContent::of([old, new], &diff))?;
     Ok(walk.found)
 }
@@ -39,6 +53,7 @@ pub fn changes(schema: &Schema, old: &Tree, new: &Tree) -> Result<Vec<TreeChange
 struct ChangeWalk<'a> {
     schema: &'a Schema,
     parent: InstancePath,
+    is_selected: fn(&ChangeKind) -> bool,
     found: Vec<TreeChange>,
 }
 
@@ -98,7 +113,7 @@ impl ChangeWalk<'_> {
                     place.after.as_ref().and_then(|key| part_of(schema, parent, node, Some(key)));
                 let after = instance_steps(schema, node, before).next().map(|step| step.selector);
                 let kind = ChangeKind::Moved { entry: instance.step(schema).selector, after };
-                self.found.push(TreeChange { parent: self.parent.clone(), node, kind });
+                self.add(node, kind);
             }
         }
         Ok(())
@@ -106,8 +121,13 @@ impl ChangeWalk<'_> {
 
     fn data(&mut self, node: NodeId, content: ChangedContent<'_>, key: Option<&Key>) {
         let [old, new] = content.sides.map(|parent| part_of(self.schema, parent?, node, key));
-        let kind = ChangeKind::Data { old, new };
-        self.found.push(TreeChange { parent: self.parent.clone(), node, kind });
+        self.add(node, ChangeKind::Data { old, new });
+    }
+
+    fn add(&mut self, node: NodeId, kind: ChangeKind) {
+        if (self.is_selected)(&kind) {
+            self.found.push(TreeChange { parent: self.parent.clone(), node, kind });
+        }
     }
 }
 

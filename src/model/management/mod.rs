@@ -13,6 +13,7 @@ pub mod changes;
 pub mod compare;
 pub mod copies;
 pub mod editing;
+pub mod editors;
 pub mod error;
 pub mod etags;
 pub mod export_mark;

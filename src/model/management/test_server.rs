@@ -132,6 +132,7 @@ pub fn view() -> View {
         oldest_revision: Default::default(),
         copies: Arc::default(),
         changed_bytes: 0,
+        replaced_bytes: 0,
         misses_commits: false,
         leader_term: None,
         leads: true,

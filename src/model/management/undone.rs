@@ -1,6 +1,6 @@
 //! A candidate whose base contains a confirmed commit that has been undone (RFC 6241, 8.4.1).
 
-use super::changes::{ChangeKind, TreeChange, changes};
+use super::changes::{ChangeKind, TreeChange, changes, moves};
 use super::instances::{content_at, instance_steps, part_of};
 use super::path_edit::{combined, key_of};
 use crate::base::ids::Revision;
@@ -39,8 +39,12 @@ pub fn edits_alone(
     start.delete(schema, edited.deletions().chain(written));
 
     let attempt = || {
-        let undone = UndoneOrder::of(schema, running, edited.base())?;
         let later = changes(schema, start.tree(), edited.tree()).ok()?;
+
+        // The undone commit may be large, and only a move depends on its order.
+        let has_moves = later.iter().any(|change| matches!(change.kind, ChangeKind::Moved { .. }));
+        let tried = if has_moves { edited.base() } else { running };
+        let undone = UndoneOrder::of(schema, running, tried)?;
         let kept = later.into_iter().filter_map(|change| undone.independent(change));
         let edit = combined(schema, kept.flat_map(|it| it.edits(schema))).ok()?;
 
@@ -65,7 +69,7 @@ struct UndoneOrder<'a> {
 impl<'a> UndoneOrder<'a> {
     fn of(schema: &'a Schema, running: &'a Tree, tried: &'a Tree) -> Option<Self> {
         let mut order = Self { schema, running, tried, reordered: Vec::new() };
-        for TreeChange { parent, node, kind } in changes(schema, running, tried).ok()? {
+        for TreeChange { parent, node, kind } in moves(schema, running, tried).ok()? {
             let ChangeKind::Moved { entry, .. } = kind else { continue };
             let list = (parent, node);
             if order.has(running, &list, &entry) && order.reordered.last() != Some(&list) {

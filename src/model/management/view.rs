@@ -3,6 +3,7 @@
 use super::access::Enforcement;
 pub use super::application_state::{ApplicationPresence, ApplicationState, Repairs};
 use super::copies::{CopySummary, StateCopies};
+use super::editors::CandidateChanges;
 use super::failures::FailedChanges;
 use super::member_facts::MemberFacts;
 use super::pair::PairState;
@@ -34,6 +35,8 @@ pub struct View {
     pub running: Tree,
     /// The bytes of memory that the last commit has replaced.
     pub changed_bytes: u64,
+    /// The sum of these bytes since the start.
+    pub replaced_bytes: u64,
     /// The oldest revision whose content the history has.
     pub oldest_revision: Revision,
     /// Running with the provisional change of this member, if it has one.
@@ -226,6 +229,8 @@ pub struct ClusterState {
     /// The locks that other sessions of this node respect.
     pub locks: Vec<LockState>,
     pub confirmed: Option<PendingCommit>,
+    /// `None` if the candidate has no changes.
+    pub candidate_changes: Option<CandidateChanges>,
     pub leadership_changes: u64,
     pub last_leadership_change: Option<WallTime>,
     pub last_commit: Option<WallTime>,

@@ -34,7 +34,9 @@ pub struct Rights {
     pub(super) entry_rules: BTreeMap<NodeId, EntryRules>,
     /// The rules for protocol operations, by module and name.
     operations: BTreeMap<(Option<ModuleId>, Text), Ruling>,
-    /// The same for notifications.
+    /// The operations that a rule permits by name, even if a more general rule comes before it.
+    named_operations: BTreeSet<(Option<ModuleId>, Text)>,
+    /// The rules for notifications, by module and name.
     pub(super) notifications: BTreeMap<(Option<ModuleId>, Text), Ruling>,
     pub(super) actions: ActionRules,
     pub(super) exec_default: bool,
@@ -119,6 +121,7 @@ impl Rights {
             nodes: Default::default(),
             entry_rules: BTreeMap::new(),
             operations: BTreeMap::new(),
+            named_operations: BTreeSet::new(),
             notifications: BTreeMap::new(),
             actions: ActionRules::new(schema),
             exec_default: nacm.leaf("exec-default") != Some("deny"),
@@ -165,6 +168,9 @@ impl Rights {
             self.bytes += BYTES_PER_RULE;
         }
         if let Some(name) = rule.operation.take() {
+            if rule.ruling.permits() {
+                self.named_operations.insert((rule.module, name.clone()));
+            }
             self.operations.entry((rule.module, name)).or_insert(rule.ruling);
         }
         if let Some(name) = rule.notification.take() {
@@ -296,6 +302,13 @@ impl Rights {
         let needs_rule =
             node.nacm == NacmExtension::DefaultDenyAll || is("kill-session") || is("delete-config");
         self.always.or(first.map(|rule| rule.permits())).unwrap_or(self.exec_default && !needs_rule)
+    }
+
+    /// Returns whether a rule with the name of this protocol operation in `rpc-name` permits it.
+    pub fn permits_by_name(&self, rpc: NodeId) -> bool {
+        let node = self.schema.node(rpc);
+        let is_named = |module| self.named_operations.contains(&(module, Text::new(&node.name)));
+        is_named(None) || is_named(Some(node.module))
     }
 }
 

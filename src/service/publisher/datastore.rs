@@ -3,6 +3,7 @@
 use super::outbox::{Outbox, StateChange};
 use super::watch::{DataWatch, Pace, SharedUpdate};
 use crate::service::ClientSession;
+use crate::service::retention::Retained;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::error::RequestError;
 use quorate_model::yang::schema::Schema;
@@ -31,6 +32,8 @@ pub(super) struct DatastoreSubscription {
     /// The time of the last `push-change-update`. A dampening period begins with it.
     sent_at: Option<Instant>,
     held: Option<HeldChanges>,
+    /// True if held changes were dropped, so that the period must end with a `push-update`.
+    needs_contents: bool,
 }
 
 /// The changes that wait for the end of a dampening period.
@@ -39,6 +42,8 @@ struct HeldChanges {
     before: Tree,
     last: Arc<SharedUpdate>,
     churn: Churn,
+    /// Counts the old data. Its release asks to free them.
+    retained: Retained<()>,
 }
 
 impl DatastoreSubscription {
@@ -82,6 +87,7 @@ impl DatastoreSubscription {
             patch_id: 0,
             sent_at: None,
             held: None,
+            needs_contents: false,
         })
     }
 
@@ -100,8 +106,9 @@ impl DatastoreSubscription {
         // Without a `push-update`, the receiver still needs the changes under the old terms.
         if matches!(self.trigger, Trigger::OnChange { .. }) && first.records == 0 {
             self.sent_at = None;
+            let since = self.watch.sent_since;
             if let Ok(update) = self.watch.renew() {
-                self.process(update, out).await;
+                self.process(update, since, out).await;
             }
             self.send_held(out).await;
             new.patch_id = self.patch_id;
@@ -122,19 +129,31 @@ impl DatastoreSubscription {
 
     /// Waits until there is something to take. Nothing is lost if this is cancelled.
     pub(super) async fn ready(&mut self) {
-        if self.held.is_none() {
+        if self.held.is_none() && !self.needs_contents {
             self.watch.ready().await;
         } else if let Some(end) = self.dampened_until() {
+            let released = async {
+                match &self.held {
+                    Some(held) => held.retained.released().await,
+                    None => std::future::pending().await,
+                }
+            };
             tokio::select! {
                 () = self.watch.ready() => {}
                 () = sleep_until(end) => {}
+                () = released => {}
             }
         }
     }
 
     /// Adds the notifications that are due to `out`.
     pub(super) async fn take(&mut self, out: &mut Outbox<'_>) {
+        if self.held.as_ref().is_some_and(|held| held.retained.is_released()) {
+            self.free_held(out).await;
+        }
+
         if self.watch.is_ready() {
+            let since = self.watch.sent_since;
             let Ok((update, skipped)) = self.watch.take() else {
                 self.suspend(Reason::InsufficientResources, out);
                 return;
@@ -144,7 +163,7 @@ impl DatastoreSubscription {
             if skipped > 0 {
                 self.suspend(Reason::UnsupportableVolume, out);
             }
-            self.process(update, out).await;
+            self.process(update, since, out).await;
         }
 
         if self.dampened_until().is_none() {
@@ -152,24 +171,32 @@ impl DatastoreSubscription {
         }
     }
 
-    async fn process(&mut self, update: Arc<SharedUpdate>, out: &mut Outbox<'_>) {
+    /// Sends or holds an update. `since` is `DataWatch::sent_since` for the data before it.
+    async fn process(&mut self, update: Arc<SharedUpdate>, since: u64, out: &mut Outbox<'_>) {
         if let Trigger::Periodic { .. } = self.trigger {
             self.send_contents(&update, out).await;
+        } else if self.needs_contents {
+            // The contents at the end of the period will have this change.
         } else if self.held.is_none() && self.dampened_until().is_none() {
             self.send_changes(&update, out).await;
         } else {
             self.resume(out);
-            self.hold(update, out.session).await;
+            self.hold(update, since, out.session).await;
         }
     }
 
     /// Keeps an update back until the dampening period ends.
-    async fn hold(&mut self, update: Arc<SharedUpdate>, session: &ClientSession) {
+    async fn hold(&mut self, update: Arc<SharedUpdate>, since: u64, session: &ClientSession) {
         let last = Arc::clone(&update);
         let mut held = match self.held.take() {
-            Some(earlier) => HeldChanges { last, ..earlier },
+            Some(earlier) => {
+                earlier.retained.set_trees(vec![last.data.before.clone(), earlier.before.clone()]);
+                HeldChanges { last, ..earlier }
+            }
             None => {
-                HeldChanges { before: update.data.before.clone(), last, churn: Churn::default() }
+                let before = update.data.before.clone();
+                let retained = self.watch.retain(vec![before.clone()], since);
+                HeldChanges { before, last, churn: Churn::default(), retained }
             }
         };
 
@@ -179,9 +206,37 @@ impl DatastoreSubscription {
         self.held = Some(held);
     }
 
+    /// Frees the held changes, because the node needs their memory.
+    async fn free_held(&mut self, out: &mut Outbox<'_>) {
+        // This receiver must never get a `push-update` (RFC 8641, 3.3), so its period ends early.
+        if let Trigger::OnChange { sync_on_start: false, .. } = self.trigger {
+            return self.send_held(out).await;
+        }
+
+        drop(out.session.service.computations.with_deferred_drop(self.held.take()));
+        self.needs_contents = true;
+        self.suspend(Reason::InsufficientResources, out);
+    }
+
     async fn send_held(&mut self, out: &mut Outbox<'_>) {
-        if let Some(HeldChanges { before, last, churn }) = self.held.take() {
+        if let Some(HeldChanges { before, last, churn, .. }) = self.held.take() {
             self.send_changes(&last.since(&before, &churn), out).await;
+        }
+        if self.needs_contents {
+            self.resynchronize(out).await;
+        }
+    }
+
+    /// Sends the present data instead of the changes that were dropped. If that fails, the subscription
+    /// stays suspended, and tries again after another dampening period.
+    async fn resynchronize(&mut self, out: &mut Outbox<'_>) {
+        self.sent_at = Some(Instant::now());
+        let Ok(update) = self.watch.renew() else { return };
+
+        self.send_contents(&update, out).await;
+        if !self.is_suspended {
+            self.needs_contents = false;
+            self.patch_id = 0;
         }
     }
 

@@ -12,7 +12,7 @@ use quorate_protocols::push::index::{ScopeKey, scope_of};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::{Notify, OnceCell, watch};
 use tokio::task::AbortHandle;
 
 /// A group of equal subscriptions. It ends with the last of them.
@@ -21,10 +21,12 @@ pub(super) struct Group {
     pub(super) published: watch::Receiver<Published>,
     /// Its part of `Publisher::selected_bytes`.
     pub(super) selected_bytes: OnceCell<usize>,
+    /// Asks a periodic group for a sample at once, so that the last one can be freed.
+    pub(super) resample: Arc<Notify>,
     key: GroupKey,
     scope: ScopeKey,
     task: AbortHandle,
-    service: SessionService,
+    pub(super) service: SessionService,
 }
 
 /// All groups of a node.
@@ -78,6 +80,7 @@ impl Group {
 
         let inbox = Arc::new(Inbox::new(Arc::clone(selection)));
         let (sender, published) = watch::channel(Published::default());
+        let resample = Arc::new(Notify::new());
         let mut task = GroupTask {
             // The group may outlive the session that starts it.
             session: ClientSession::new(service, session.client.clone()),
@@ -88,7 +91,7 @@ impl Group {
         let task = match pace {
             Pace::Periodic { period_ms, anchor: requested } => {
                 task.anchor = requested.unwrap_or(anchor);
-                tokio::spawn(boxed(task.run_periodic(period_ms, polled)))
+                tokio::spawn(boxed(task.run_periodic(period_ms, polled, Arc::clone(&resample))))
             }
             Pace::OnChange { asks_every_ms } => {
                 service.publisher.dispatch.register(scope.clone(), &inbox);
@@ -100,6 +103,7 @@ impl Group {
             inbox,
             published,
             selected_bytes: OnceCell::new(),
+            resample,
             key: key.clone(),
             scope,
             task: task.abort_handle(),

@@ -13,8 +13,10 @@ use quorate_model::management::error::RequestError;
 use quorate_model::yang::tree::{KeyPath, diff_within};
 use quorate_protocols::push::selection::{DataUpdate, EarlierResult};
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -58,15 +60,24 @@ struct OnChangeState {
 }
 
 impl GroupTask {
-    /// Publishes a sample in each period.
-    pub(super) async fn run_periodic(self, requested_ms: u64, mut polled: PolledState) {
+    /// Publishes a sample in each period, and when `resample` asks for one.
+    pub(super) async fn run_periodic(
+        self,
+        requested_ms: u64,
+        mut polled: PolledState,
+        resample: Arc<Notify>,
+    ) {
         let mut is_due = false;
         loop {
             // A provider that attaches later can make the requested period too short.
             let shortest_ms = self.session.shortest_period_ms(&self.permitted.selection);
             let period_ms = shortest_ms.next_multiple_of(requested_ms);
             if !is_due {
-                self.next_period(period_ms).await;
+                tokio::select! {
+                    () = self.next_period(period_ms) => {}
+                    () = resample.notified() => {}
+                    never = self.free_updates_later() => match never {},
+                }
             }
 
             // A provider that hangs must not stop the samples of the other data.
@@ -229,6 +240,13 @@ impl GroupTask {
             published.add(Ok(update), sources.bytes);
         });
         Ok(())
+    }
+
+    /// Frees the last update during a long period, because it also has the sample before it.
+    async fn free_updates_later(&self) -> Infallible {
+        sleep(Duration::from_millis(PUSH_QUEUE_MS)).await;
+        self.free_old_updates();
+        std::future::pending().await
     }
 
     /// Frees the updates that the subscribers have had enough time to take.

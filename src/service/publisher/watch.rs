@@ -4,12 +4,15 @@ use super::group::Group;
 use super::group_task::Published;
 use super::memory::try_keep;
 use super::sample::{PermittedSelection, PolledState};
+use crate::limits::PUSH_QUEUE_MS;
 use crate::runtime::memory;
 use crate::runtime::{clock, lock};
 use crate::service::ClientSession;
+use crate::service::retention::{Holder, Holding, Retained};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::EventTime;
 use quorate_model::management::error::{RequestError, not_ready};
+use quorate_model::management::request::ViewScope;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
 use quorate_protocols::limits::PUSH_UPDATE_BYTES_MAX;
@@ -18,20 +21,25 @@ use quorate_protocols::push::pieces::{Pieces, UpdatePrinter};
 use quorate_protocols::push::refusal::{Reason, refusal};
 use quorate_protocols::push::selection::DataUpdate;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{OnceCell, watch};
 
 /// The updates for one subscriber. If it is slow, it holds only the data that it got last.
 pub(crate) struct DataWatch {
-    /// Keeps the group alive.
-    _group: Arc<Group>,
+    group: Arc<Group>,
     published: watch::Receiver<Published>,
     /// The number of the last result that the subscriber has taken.
     number: u64,
     /// The data after its last update.
     sent: Tree,
-    is_periodic: bool,
+    /// `View::replaced_bytes` when it took them.
+    pub(super) sent_since: u64,
+    /// `None` for an on-change subscriber.
+    period_ms: Option<u64>,
+    /// Counts `sent` as old data during a long period.
+    retained: Option<Retained<()>>,
 }
 
 /// Says when a selection is repeated.
@@ -81,15 +89,17 @@ impl ClientSession {
         let group = Group::join(self, permitted, pace, start, polled);
         let number = group.published.borrow().number;
         let mut watch = DataWatch {
-            _group: Arc::clone(&group),
+            group: Arc::clone(&group),
             published: group.published.clone(),
             number,
             sent: Tree::default(),
-            is_periodic: sample.is_some(),
+            sent_since: 0,
+            period_ms: sample.as_ref().and(pace.period_ms()),
+            retained: None,
         };
 
         let first = if let Some(sample) = sample {
-            watch.sent = sample.data.after.clone();
+            watch.set_sent(&sample.data.after);
             sample
         } else {
             // The first update must contain every change before the request.
@@ -146,10 +156,40 @@ impl Pace {
 impl DataWatch {
     /// Waits until there is something to take. Nothing is lost if this is cancelled.
     pub(crate) async fn ready(&mut self) {
-        if self.published.wait_for(|published| published.number > self.number).await.is_err() {
+        let next = self.published.wait_for(|published| published.number > self.number);
+        let resample = async {
+            if let Some(retained) = &self.retained {
+                retained.released().await;
+                self.group.resample.notify_waiters();
+            }
+            std::future::pending::<Infallible>().await
+        };
+
+        let has_ended = tokio::select! {
+            biased;
+            next = next => next.is_err(),
+            never = resample => match never {},
+        };
+        if has_ended {
             // The task of the group has ended with the runtime.
             std::future::pending::<()>().await;
         }
+    }
+
+    /// Counts selected data as those of an old revision. `since` is an earlier `sent_since`.
+    pub(super) fn retain(&self, trees: Vec<Tree>, since: u64) -> Retained<()> {
+        let scope = ViewScope::default();
+        let holding = Holding { holder: Holder::Subscription, trees, since, scope };
+        self.group.service.retention.retain((), holding)
+    }
+
+    /// Records the data that the subscriber has after its next update, and returns the previous ones.
+    fn set_sent(&mut self, data: &Tree) -> Tree {
+        self.sent_since = self.group.service.agent.view().replaced_bytes;
+        if self.period_ms.is_some_and(|period_ms| period_ms > PUSH_QUEUE_MS) {
+            self.retained = Some(self.retain(vec![data.clone()], self.sent_since));
+        }
+        std::mem::replace(&mut self.sent, data.clone())
     }
 
     /// Returns whether the last update has left the subscriber with any data.
@@ -175,7 +215,7 @@ impl DataWatch {
             return Ok((combined, self.number.saturating_sub(next)));
         };
 
-        let before = std::mem::replace(&mut self.sent, update.data.after.clone());
+        let before = self.set_sent(&update.data.after);
         self.number = next;
 
         // A subscriber that began with its own sample cannot share the update that follows it.
@@ -187,16 +227,16 @@ impl DataWatch {
 
     /// Returns one update to the newest data of the group, even if nothing has changed.
     pub(crate) fn renew(&mut self) -> Result<Arc<SharedUpdate>, RequestError> {
-        let Published { number, newest, failure, .. } = &*self.published.borrow();
-        self.number = *number;
-        if let Some(error) = failure {
-            return Err(error.clone());
-        }
+        let newest = {
+            let Published { number, newest, failure, .. } = &*self.published.borrow();
+            self.number = *number;
+            failure.clone().map_or_else(|| Ok(newest.clone()), Err)?
+        };
 
         // A sample is true for its own time. Data that follow all changes are still true now.
-        let before = std::mem::replace(&mut self.sent, newest.after.clone());
-        let time = if self.is_periodic { newest.time } else { clock::event_time() };
-        Ok(SharedUpdate::new(DataUpdate { before, time, ..newest.clone() }))
+        let before = self.set_sent(&newest.after);
+        let time = if self.period_ms.is_some() { newest.time } else { clock::event_time() };
+        Ok(SharedUpdate::new(DataUpdate { before, time, ..newest }))
     }
 }
 

@@ -4,6 +4,7 @@ mod copying;
 mod following;
 mod incoming;
 mod loading;
+mod parking;
 mod removals;
 mod requests;
 mod unconfirmed;
@@ -11,6 +12,7 @@ mod unconfirmed;
 pub(crate) use self::following::Extent;
 use self::following::{Lifetime, Overwritten};
 pub(crate) use self::loading::{LoadError, LoadedText};
+use self::parking::{BaseAge, Parking};
 pub(crate) use self::removals::Removal;
 use self::unconfirmed::UnconfirmedChanges;
 use crate::limits::MEMORY_OF_CHANGE;
@@ -29,6 +31,7 @@ use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::management::access::{BASE_MODULE, conceal};
+use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::changes::{TreeChange, changes};
 use quorate_model::management::editing::{
     clears_list, edit_back, edit_between, edit_of, edited, updated,
@@ -57,7 +60,10 @@ const TRACED_NAME: &str = "private-candidate";
 /// A private candidate. After an error, it is as it was.
 pub(crate) struct PrivateCandidate<'a> {
     session: &'a ClientSession,
+    /// Empty unless `parking` says that it is in use.
     candidate: Candidate,
+    parking: Parking,
+    age: BaseAge,
     bytes: usize,
     /// The limit of `bytes`.
     pub(crate) bytes_max: usize,
@@ -85,6 +91,8 @@ impl ClientSession {
         PrivateCandidate {
             session: self,
             candidate: Candidate::default(),
+            parking: Parking::InUse,
+            age: BaseAge::default(),
             bytes: 0,
             bytes_max,
             rollback_bytes: 0,
@@ -135,7 +143,7 @@ impl PrivateCandidate<'_> {
 
     /// Returns whether it differs from its base.
     pub(crate) fn has_changes(&self) -> bool {
-        self.candidate.is_modified()
+        self.with_content(Candidate::is_modified)
     }
 
     /// Returns the size of its edits. It is above 0 after any edit, even an empty one.
@@ -145,7 +153,7 @@ impl PrivateCandidate<'_> {
 
     /// Returns the revision on which its changes are based.
     pub(crate) fn base(&self) -> Revision {
-        self.candidate.base_revision()
+        self.with_content(Candidate::base_revision)
     }
 
     /// Returns whether it deletes all access rules of its base.
@@ -157,6 +165,7 @@ impl PrivateCandidate<'_> {
     /// Removes all edits. Those of a pending commit will not return.
     pub(crate) fn discard(&mut self) {
         self.candidate = Candidate::default();
+        self.parking = Parking::InUse;
         self.bytes = 0;
         self.risky_edits = 0;
         self.unconfirmed = None;
@@ -384,7 +393,13 @@ impl PrivateCandidate<'_> {
         &mut self,
         transaction: Transaction,
     ) -> Result<Request, RequestError> {
-        self.begin(transaction.kind.operation()).await?;
+        match self.begin(transaction.kind.operation()).await {
+            // The end of a pending commit needs no edits.
+            Err(error)
+                if error.is(AppTag::CandidateDiscarded)
+                    && transaction.kind == TransactionKind::Cancel => {}
+            result => drop(result?),
+        }
 
         let transaction = Transaction {
             candidate: self.candidate.clone(),
@@ -419,6 +434,7 @@ impl PrivateCandidate<'_> {
         operation: &'static str,
     ) -> Result<(Arc<View>, Authorized), RequestError> {
         let (view, access) = self.session.authorize_newest(operation).await?;
+        self.resume()?;
         self.follow(&view, Overwritten::Keep).await?;
         Ok((view, access))
     }
@@ -475,6 +491,7 @@ impl PrivateCandidate<'_> {
             record.end(ErrorTag::TooBig.as_str());
             return Err(too_big(bytes_max));
         }
+        let result = result.and_then(|after| self.check_share(after.bytes).map(|()| after));
         record.finish(&result);
 
         self.set_content(result?);

@@ -3,6 +3,7 @@
 use crate::device::delivery::receipts::AwaitedRequest;
 use crate::peer::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
+use crate::policy::operations::CandidateKind;
 use crate::policy::startup::Save;
 use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
@@ -25,7 +26,7 @@ use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError, not_ready};
 use quorate_model::management::etags::check_etags;
 use quorate_model::management::request::{
-    ClientName, ClusterRequest, Datastore, Request, ViewScope,
+    ClientName, ClusterRequest, ConfigSource, Datastore, Request, ViewScope,
 };
 use quorate_model::yang::path_text::parse_schema_path;
 use std::io;
@@ -165,7 +166,7 @@ impl ClientSession {
     ) -> Result<Accepted, NotAccepted> {
         let request = &admitted.content;
         self.open().await?;
-        let access = self.authorize_request(request).await?;
+        let access = self.authorize_request(request, CandidateKind::Shared).await?;
         if request.touches_candidate() || request.names(Datastore::Startup) {
             self.check_own_view(&options.scope)?;
         }
@@ -191,11 +192,21 @@ impl ClientSession {
         self.check_subscriptions(&access, &request).await?;
         let may_delete_hidden = puts_hidden_at_risk(self, &access, &mut request).await;
 
+        let reads_candidate = matches!(request, Request::Commit(_))
+            || request.source() == Some(&ConfigSource::Datastore(Datastore::Candidate));
+
         let RequestOptions { save, message_id, transaction, scope, conditions, memory } = options;
         let event =
             SessionEvent::Request { session, message_id, request, transaction, scope, conditions };
-        let accepted = self.submit(access, event, save, memory).await?;
-        Ok(Accepted { may_delete_hidden, ..accepted })
+        let mut result = self.submit(access, event, save, memory).await;
+
+        if let Err(NotAccepted::Errors(errors)) = &mut result
+            && let Some(error) = errors.first_mut().filter(|_| reads_candidate)
+            && let Some(changes) = &self.service.cluster().candidate_changes
+        {
+            changes.add_to(error, session.id);
+        }
+        Ok(Accepted { may_delete_hidden, ..result? })
     }
 
     /// Returns the etags of running, as far as this node knows it.

@@ -1,4 +1,4 @@
-//! Evaluates an edit of the shared candidate.
+//! Evaluates an edit of the candidate of a node or of the cluster.
 
 use super::{CandidateEdit, Evaluation};
 use crate::agent::fault;
@@ -21,7 +21,7 @@ impl Evaluation {
         limits: Option<&Rights>,
         steps: &Steps<'_>,
     ) -> Result<Result<Candidate, Vec<RequestError>>, Stopped> {
-        let CandidateEdit { candidate: unedited, edit, is_tested, bytes_max } = request;
+        let CandidateEdit { candidate: unedited, edit, is_tested, bytes_max, .. } = request;
         edit.count(steps)?;
 
         let earlier = DiffBase::new(unedited.tree());
@@ -41,6 +41,12 @@ impl Evaluation {
                 rights.check_change(&earlier, candidate.tree(), Some(edit), steps)?
         {
             return Ok(Err(vec![denied.into()]));
+        }
+
+        if let Some(bytes_max) = request.unconfirmed_bytes_max
+            && candidate.changes_exceed(bytes_max)
+        {
+            return Ok(Err(vec![fault::too_many_unconfirmed_edits(bytes_max)]));
         }
 
         // A `when` can be false only because of a node that the commit will remove. So a candidate

@@ -106,6 +106,8 @@ pub(super) struct CandidateEdit {
     pub(super) is_tested: bool,
     /// The memory that the changes in the candidate may take.
     pub(super) bytes_max: usize,
+    /// A lower limit, if the base of the candidate has a pending confirmed commit.
+    pub(super) unconfirmed_bytes_max: Option<usize>,
 }
 
 /// The result of an evaluation.

@@ -1,34 +1,48 @@
-//! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1, Q2, Q4).
+//! Decides the requests on the candidate of the cluster, one after the other (PROTOCOL Q1 to Q8).
 
 use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange, ValidatedContent};
-use crate::agent::capacity::{check_replicated, smallest_capacity};
-use crate::agent::evaluation::purpose::LeaderPurpose;
-use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::candidate_memory::{OldBaseWatch, WatchedCandidate};
 use crate::agent::fault;
+use crate::agent::head::NotProposed;
 use crate::agent::leader::LeaderRole;
+use crate::agent::leader::candidate_edits::EditStart;
 use crate::agent::leader::conditions::holds_its_locks;
+use crate::agent::leader::proposals::propose;
+use crate::agent::leader::subjects::undone;
+use crate::agent::leader::transactions::{Decided, decide};
 use crate::agent::status::lock_holder;
 use crate::agent::surroundings::Surroundings;
-use crate::agent::views::Views;
+use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::limits::TX_QUEUE_MAX;
-use crate::replication::candidate::{CandidateStep, SharedCandidate, SharedRequest};
-use crate::replication::entry::Body;
-use crate::replication::footing::Trial;
+use crate::logging;
+use crate::replication::candidate::{
+    CandidateAtRaise, CandidateUpdate, SharedCandidate, SharedRequest,
+};
+use crate::replication::entry::{Author, Body, Task};
+use crate::replication::lost_edits::{LossCause, LostEdits};
 use crate::replication::state::{LockTarget, State};
+use crate::rules::Rule;
 use quorate_model::base::ids::TxId;
-use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::stated::Stated;
 use quorate_model::management::error::RequestError;
-use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::{Tree, encode_difference};
+use quorate_model::yang::validate::Index;
+use smol_str::SmolStr;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-/// The requests that wait for the candidate. Nothing changes it while a commit or a costly edit is undecided.
+/// The requests that wait for the candidate. No request changes it while a commit or a costly edit is
+/// undecided.
 #[derive(Default)]
 pub(super) struct CandidateTurns {
     current: Option<TxId>,
     waiting: VecDeque<LeaderRequest>,
-    /// The confirmed commit that was pending when the last edit began.
-    trial: Option<Trial>,
+    /// The facts on which the evaluation of the last edit depends.
+    pub(super) edit_start: EditStart,
+    /// The validation index after the last edit, while the candidate has edits.
+    pub(super) index: Option<Index>,
+    old_base: OldBaseWatch,
 }
 
 impl CandidateTurns {
@@ -51,19 +65,28 @@ impl CandidateTurns {
     }
 }
 
-/// Returns the candidate on the head. Without edits, it is the view of the origin.
-fn candidate_for(head: &State, asked: &LeaderRequest) -> SharedCandidate {
-    head.candidate.as_deref().cloned().unwrap_or_else(|| {
-        let member = asked.member(head);
-        SharedCandidate::new(
-            member.into(),
-            Candidate::new(head.revision, &head.running.view(member)),
-        )
-    })
+/// Returns the candidate on the head in the view of the origin, unless it has node-local changes of
+/// another member (Q5).
+pub(super) fn candidate_for(
+    around: &Surroundings,
+    head: &State,
+    request: &LeaderRequest,
+) -> SharedCandidate {
+    let member = request.member(head);
+    let Some(shared) = head.candidate.as_deref() else {
+        let unedited = Candidate::new(head.revision, &head.running.view(member));
+        return SharedCandidate::new(member.into(), unedited);
+    };
+
+    let stays = shared.member == member
+        || head.running.layout().is_none()
+        || shared.has_local_changes(&around.schema, head, request.session())
+        || !around.rules.hold(Rule::EditStaysLocal);
+    if stays { shared.clone() } else { shared.moved_to(&head.running, member) }
 }
 
 /// Checks that the session may change the candidate (RFC 6241, 7.5 and 8.3.4.2).
-fn may_change(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
+pub(super) fn may_change(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
     if !asked.session().is_some_and(|it| head.is_alive(it)) {
         return Err(fault::operation_failed("the session is over"));
     }
@@ -74,188 +97,191 @@ fn may_change(head: &State, asked: &LeaderRequest) -> Result<(), RequestError> {
     foreign.map_or(Ok(()), |lock| Err(fault::locked_by("candidate", &lock_holder(head, lock))))
 }
 
-/// Returns the request with a change of running that is made from the candidate.
-fn as_change(
-    schema: &Schema,
-    head: &State,
-    asked: LeaderRequest,
-    change: impl FnOnce(Candidate) -> RequestedChange,
-) -> LeaderRequest {
-    let SharedCandidate { member, candidate, footing } = candidate_for(head, &asked);
-    let candidate = footing.to_commit(schema, &candidate, asked.session());
-    LeaderRequest {
-        empties_candidate: !asked.test_only && may_change(head, &asked).is_ok(),
-        view: head.running.layout().map(|_| member),
-        content: RequestContent::of(change(candidate)),
-        ..asked
+/// Returns whether the request is for a logged candidate that has gone out of use since it was sent.
+pub(super) fn is_out_of_use(head: &State) -> bool {
+    head.level >= ONE_CANDIDATE && head.cluster_identity.is_none()
+}
+
+/// Decides on the logged candidate, for the entry that raises the feature level to `level` (Q8).
+pub(super) fn candidate_at_raise(around: &Surroundings, level: FeatureLevel) -> CandidateAtRaise {
+    let head = around.head.deciding();
+    if head.level >= ONE_CANDIDATE || level < ONE_CANDIDATE {
+        return CandidateAtRaise::default();
+    }
+
+    let raised = State { level, ..head.clone() };
+    CandidateAtRaise {
+        stays: around.shares_candidate_in(head) && around.shares_candidate_in(&raised),
+        lost_edits: around.losses.logged_in(head),
+    }
+}
+
+/// Empties the logged candidate at the start of a single node. Returns whether that is proposed.
+pub(in crate::agent) fn discard_unsaved(around: &mut Surroundings) -> bool {
+    let Some(mut unchanged) = undone(around) else { return false };
+    let nothing = Tree::default();
+    Arc::make_mut(&mut unchanged).difference.bytes =
+        encode_difference(&nothing, &nothing, &*around.schema);
+
+    // Only a decision can empty the candidate without a session at every feature level.
+    let change = RequestedChange::Replace(unchanged.after.clone(), Stated::Everything);
+    let comment = "discarded the changes in the candidate at the start";
+    let request = LeaderRequest::of_leader(around, Task::InitialConfiguration, comment, change);
+    let request = LeaderRequest { empties_candidate: true, ..request };
+    matches!(decide(around, &request, unchanged, None, None), Decided::Proposed)
+}
+
+/// Proposes an update that no client has requested.
+fn propose_update(around: &mut Surroundings, update: CandidateUpdate) -> Result<(), NotProposed> {
+    let (author, at) = (Author::Agent(Task::Candidate), around.now.wall);
+    let request = around.request_head(author, SmolStr::default(), at);
+    propose(around, Body::CandidateUpdate { request, update }).map(drop)
+}
+
+/// Lets the next edit begin a whole change, because a client is about to learn of the loss (Q6).
+fn report_loss(around: &mut Surroundings) {
+    around.losses.logged_edits.notice();
+
+    let is_unnoticed = matches!(around.head.deciding().lost_edits, LostEdits::Unnoticed(_));
+    if is_unnoticed && let Err(error) = propose_update(around, CandidateUpdate::LossReported) {
+        // The next commit then gets the same error.
+        logging::debug!(%error, "could not record that a client knows of discarded edits");
     }
 }
 
 impl LeaderRole {
     /// Begins the requests on the candidate of the cluster whose turn it is.
     pub(in crate::agent) fn go_on_with_shared(&mut self, around: &mut Surroundings) {
-        while let Some(asked) = self.next_on_candidate(&around.head) {
-            let (Some(head), RequestContent::Shared(request)) =
-                (around.context.head.state(), asked.content.clone())
-            else {
-                continue;
-            };
-            if matches!(
-                request,
-                SharedRequest::Commit { confirms: false, .. } | SharedRequest::CopyToRunning
-            ) && let Err(error) = around.context.switchover.shared_edits.check_commit()
-            {
-                self.abort(around, asked.txid(), vec![error]);
-                continue;
-            }
-            match (request, may_change(head, &asked)) {
-                (SharedRequest::Lock, _) => {
-                    self.evaluate_lock(around, &asked, LockTarget::Candidate)
-                }
-                (SharedRequest::Unlock, _) => {
-                    self.evaluate_unlock(around, &asked, LockTarget::Candidate)
-                }
-                (SharedRequest::Validate, _) => {
-                    let content = |it: Candidate| {
-                        ValidatedContent::Tree(it.tree().clone(), it.stated().clone())
-                    };
-                    self.submit(
-                        around,
-                        as_change(&around.schema, head, asked, |it| {
-                            RequestedChange::Validate(content(it))
-                        }),
-                    );
-                }
-                (SharedRequest::CopyToRunning, _) => {
-                    let change = |it: Candidate| {
-                        RequestedChange::Replace(it.tree().clone(), it.stated().clone())
-                    };
-                    self.submit(around, as_change(&around.schema, head, asked, change));
-                }
-                (_, Err(error)) => self.abort(around, asked.txid(), vec![error]),
-                (SharedRequest::Commit { parameters, confirms }, Ok(())) => {
-                    let change = |it| RequestedChange::Candidate {
-                        candidate: Box::new(it),
-                        parameters,
-                        confirms,
-                    };
-                    self.submit(around, as_change(&around.schema, head, asked, change));
-                }
-                (SharedRequest::Discard, Ok(())) => self.propose_step(around, &asked, None),
-                (SharedRequest::Edit { .. }, Ok(())) => self.edit_shared(around, asked),
+        self.limit_old_base(around);
+        while let Some(request) = self.next_on_candidate(&around.head) {
+            let txid = request.txid();
+            if let Err(error) = self.begin_on_candidate(around, request) {
+                self.abort(around, txid, vec![error]);
             }
         }
     }
 
-    /// Evaluates an edit of the candidate on the head.
-    fn edit_shared(&mut self, around: &mut Surroundings, asked: LeaderRequest) {
-        let Some(head) = around.context.head.state() else { return };
-        let RequestContent::Shared(SharedRequest::Edit { edit, is_tested }) = asked.content.clone()
+    fn begin_on_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        request: LeaderRequest,
+    ) -> Result<(), RequestError> {
+        let (Some(head), RequestContent::Shared(content)) =
+            (around.head.state(), request.content.clone())
         else {
+            return Ok(());
+        };
+        let permission = may_change(head, &request);
+
+        let commits =
+            matches!(content, SharedRequest::Commit { .. } | SharedRequest::CopyToRunning);
+        if let Some(cause) = around.losses.logged_in(head).cause().filter(|_| commits) {
+            permission?;
+            report_loss(around);
+            return Err(fault::candidate_discarded(cause));
+        }
+
+        match content {
+            // Only the raise of the feature level ends the lock of an open session (Q8).
+            SharedRequest::Unlock if has_lost_candidate_lock(head, &request) => {
+                self.unchanged(around, request.txid());
+            }
+            SharedRequest::Unlock => self.evaluate_unlock(around, &request, LockTarget::Candidate),
+            SharedRequest::Discard => {
+                permission?;
+                self.propose_discard(around, &request);
+            }
+            _ if is_out_of_use(head) => {
+                return Err(fault::candidate_discarded(LossCause::Replaced));
+            }
+            SharedRequest::Lock => self.evaluate_lock(around, &request, LockTarget::Candidate),
+            SharedRequest::Edit { .. } => {
+                permission?;
+                self.edit_shared(around, request);
+            }
+            SharedRequest::Validate => self.submit_candidate(around, request, |candidate| {
+                let (tree, stated) = (candidate.tree().clone(), candidate.stated().clone());
+                RequestedChange::Validate(ValidatedContent::Tree(tree, stated))
+            }),
+            SharedRequest::CopyToRunning => self.submit_candidate(around, request, |candidate| {
+                RequestedChange::Replace(candidate.tree().clone(), candidate.stated().clone())
+            }),
+            SharedRequest::Commit { parameters, confirms } => {
+                permission?;
+                self.submit_candidate(around, request, |candidate| RequestedChange::Candidate {
+                    candidate: Box::new(candidate),
+                    parameters,
+                    confirms,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Submits a change of running that is made from the candidate.
+    fn submit_candidate(
+        &mut self,
+        around: &mut Surroundings,
+        request: LeaderRequest,
+        change: impl FnOnce(Candidate) -> RequestedChange,
+    ) {
+        let head = around.head.deciding();
+        let SharedCandidate { member, candidate, footing, .. } =
+            candidate_for(around, head, &request);
+        let candidate = footing.to_commit(&around.schema, &candidate, request.session());
+
+        let request = LeaderRequest {
+            empties_candidate: !request.test_only && may_change(head, &request).is_ok(),
+            view: head.running.layout().map(|_| member),
+            content: RequestContent::of(change(candidate)),
+            ..request
+        };
+        self.submit(around, request);
+    }
+
+    /// Proposes the end of the changes, if there are any.
+    pub(super) fn propose_discard(&mut self, around: &mut Surroundings, request: &LeaderRequest) {
+        let is_empty = |head: &State| {
+            head.candidate.is_none() && around.losses.logged_in(head) == LostEdits::None
+        };
+        if around.head.state().is_some_and(is_empty) {
+            return self.unchanged(around, request.txid());
+        }
+
+        let body = Body::Candidate { request: request.head.clone(), step: None };
+        self.propose_asked(around, request, body);
+    }
+
+    /// Empties the candidate if it keeps too much of an old revision in memory (Q7).
+    fn limit_old_base(&mut self, around: &mut Surroundings) {
+        let Some(head) = around.head.state() else { return };
+        let turns = self.candidate_turns();
+        let Some(SharedCandidate { member, candidate, footing, .. }) = head.candidate.as_deref()
+        else {
+            turns.index = None;
             return;
         };
-        self.candidate_turns().trial = head.confirmed.as_ref().map(Trial::of);
 
-        let shared = candidate_for(head, &asked);
-        let subject = Subject::Candidate(CandidateEdit {
-            candidate: Box::new(shared.shown(asked.session()).clone()),
-            edit,
-            is_tested,
-            bytes_max: smallest_capacity(around, head).0,
-        });
-        let views = Views::of(head, &shared.member);
-        let mut evaluation = around.evaluation_on(head.revision, views, subject);
-        evaluation.requester = around.rights.requester(head, &asked.identity);
+        let watched = WatchedCandidate { member, candidate, footing };
+        let may_evict = head.level >= ONE_CANDIDATE && around.rules.hold(Rule::OldBaseIsEvicted);
+        if !may_evict || !turns.old_base.is_exceeded(around, head, watched) {
+            return;
+        }
 
-        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
-            Ok(outcome) => self.shared_was_edited(around, &asked, outcome),
-            Err(Stopped) => {
-                let purpose = LeaderPurpose::Shared(Box::new(asked));
-                self.evaluate_request_beside(around, purpose, evaluation);
-            }
+        match propose_update(around, CandidateUpdate::Evict) {
+            Ok(()) => logging::warn!(
+                "discarded the changes in the candidate to free memory: running has changed too \
+                 much since their first edit"
+            ),
+            // The leader tries again after its next step.
+            Err(error) => logging::debug!(%error, "could not empty the candidate"),
         }
     }
+}
 
-    /// Proposes the result of an edit.
-    pub(super) fn shared_was_edited(
-        &mut self,
-        around: &mut Surroundings,
-        asked: &LeaderRequest,
-        outcome: Outcome,
-    ) {
-        // A leader that was quarantined during the evaluation has no head.
-        let Some(head) = around.context.head.state() else { return };
-
-        // If that commit has been undone during a long evaluation, the candidate is another one.
-        let pending = head.confirmed.as_ref().map(|it| it.base_revision);
-        if self.candidate_turns().trial.is_some_and(|it| Some(it.base_revision) != pending) {
-            return self.edit_shared(around, asked.clone());
-        }
-
-        // The session may have lost its lock during a long evaluation, and the earlier edits with it.
-        let candidate = match (outcome, may_change(head, asked)) {
-            (_, Err(error)) => return self.abort(around, asked.txid(), vec![error]),
-            (Outcome::Errors(errors), _) => return self.abort(around, asked.txid(), errors),
-            (Outcome::Candidate(..), _) if asked.test_only => {
-                return self.unchanged(around, asked.txid());
-            }
-            (Outcome::Candidate(candidate, rights), _) => {
-                around.context.rights.keep(
-                    &asked.identity,
-                    rights.as_ref(),
-                    around.context.parameters.memory.rights(),
-                );
-                *candidate
-            }
-            (
-                Outcome::Change(_)
-                | Outcome::ForLeader(_)
-                | Outcome::Content(_)
-                | Outcome::Arrived(_),
-                _,
-            ) => unreachable!("an edit of a candidate leads to a candidate or to errors"),
-        };
-
-        // Without the lock, nothing shows that a candidate without changes is still in use.
-        let earlier = head.candidate.as_deref().filter(|it| it.is_continued_by(asked.session()));
-        let has_undone_commit = earlier.is_some_and(|it| it.footing.author().is_some());
-        let is_abandoned =
-            candidate.is_idle() && head.lock(LockTarget::Candidate).is_none() && !has_undone_commit;
-        let has_edits = !candidate.footprint().is_empty() && !is_abandoned;
-
-        let edited = SharedCandidate::new(candidate_for(head, asked).member, candidate);
-        let step = has_edits
-            .then(|| CandidateStep::between(&around.schema, &head.running, earlier, &edited));
-        let weight = step.as_ref().map_or(0, |it| it.weight(earlier, &edited));
-        if let Err(error) = check_replicated(around, head, weight) {
-            return self.abort(around, asked.txid(), vec![fault::not_proposed(&error)]);
-        }
-
-        let bytes = step.as_ref().map(|it| u64::try_from(it.bytes()).unwrap_or(u64::MAX));
-        if bytes.is_some_and(|bytes| {
-            !around.peers.disks_have(around, |room| bytes < room.change.max(room.removal))
-        }) {
-            return self.abort(around, asked.txid(), vec![fault::storage_full()]);
-        }
-        self.propose_step(around, asked, step);
-    }
-
-    /// Proposes an edit, or the end of the changes if there are any.
-    pub(super) fn propose_step(
-        &mut self,
-        around: &mut Surroundings,
-        asked: &LeaderRequest,
-        step: Option<CandidateStep>,
-    ) {
-        let is_empty = around.head.state().is_some_and(|head| head.candidate.is_none());
-        if step.is_none() && is_empty && !around.switchover.has_lost_shared_edits() {
-            return self.unchanged(around, asked.txid());
-        }
-        around.room = around.room.without(step.as_ref().map_or(0, CandidateStep::bytes));
-        self.propose_asked(
-            around,
-            asked,
-            Body::Candidate { request: asked.head.clone(), step: step.map(Box::new) },
-        );
-    }
+/// Returns whether the origin states a lock on the candidate that the session no longer holds.
+fn has_lost_candidate_lock(head: &State, request: &LeaderRequest) -> bool {
+    let holder = head.lock(LockTarget::Candidate).map(|lock| lock.session);
+    let is_stated = request.held.iter().any(|(target, _)| *target == LockTarget::Candidate);
+    is_stated && holder != request.session()
 }

@@ -1,6 +1,6 @@
 //! The duties of the leader, which nobody requests (PROTOCOL L8).
 
-use crate::agent::asked::{LeaderRequest, RequestContent, RequestedChange};
+use crate::agent::asked::{LeaderRequest, RequestedChange};
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::proposals::propose;
 use crate::agent::leader::subjects::undone;
@@ -9,13 +9,10 @@ use crate::agent::surroundings::Surroundings;
 use crate::limits::START_WAIT_MS;
 use crate::logging;
 use crate::replication::confirmed::{ConfirmedStep, RollbackCause};
-use crate::replication::entry::{Author, Body, Task};
-use crate::replication::message::Age;
+use crate::replication::entry::{Body, Task};
 use crate::rules::Rule;
-use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::{Now, Timestamp};
-use smol_str::SmolStr;
 
 impl LeaderRole {
     /// Carries out the duties that are due (PROTOCOL L8).
@@ -124,22 +121,8 @@ pub(in crate::agent) fn roll_back_when_due(around: &mut Surroundings) {
         RollbackCause::Restart => "rollback: the node restarted before the confirming commit",
         RollbackCause::SessionEnd => "rollback: the session of the confirmed commit ended",
     };
-    let asked = LeaderRequest {
-        head: around.context.request_head(
-            Author::Agent(Task::Rollback),
-            SmolStr::default(),
-            around.context.now.wall,
-        ),
-        identity: Identity::default(),
-        held: Vec::new(),
-        age: Age::default(),
-        test_only: false,
-        view: None,
-        conditions: Default::default(),
-        empties_candidate: false,
-        comment: Some(comment.to_owned()),
-        content: RequestContent::of(RequestedChange::Rollback(step.clone())),
-    };
+    let change = RequestedChange::Rollback(step.clone());
+    let asked = LeaderRequest::of_leader(around, Task::Rollback, comment, change);
     if let Some(undone) = undone(around) {
         // If the entry cannot be proposed now, the leader tries again later.
         decide(around, &asked, undone, Some(step), None);

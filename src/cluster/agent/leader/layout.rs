@@ -108,6 +108,14 @@ fn changed_layout(
     if paths == head.running.layout_paths() {
         return Ok(None);
     }
+    // Edits must reach the members for which they were accepted.
+    if let Some(shared) = head.candidate.as_ref().filter(|_| around.shares_candidate()) {
+        let footprint = shared.candidate.footprint();
+        let mut layouts = head.running.layout().into_iter().chain([&layout]);
+        if layouts.any(|one| one.has_local_data_in(&around.schema, footprint)) {
+            return Err(fault::in_use(shared.editors.changes_at(around.now.wall).lock_refusal()));
+        }
+    }
     // A member that is away may be using provisional data.
     if let Some(member) = absent_member(around, head) {
         let why = if around.peers.has_diverged(member.incarnation) {

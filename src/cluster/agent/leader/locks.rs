@@ -113,8 +113,8 @@ fn may_lock(
         return Err(fault::lock_denied(lock.session.id.0, message));
     }
     let shared = head.candidate.as_ref().filter(|_| is_candidate);
-    if shared.is_some_and(|it| it.footing.is_modified(&it.candidate, Some(session))) {
-        return Err(fault::candidate_has_changes());
+    if let Some(shared) = shared.filter(|it| it.footing.is_modified(&it.candidate, Some(session))) {
+        return Err(fault::candidate_has_changes(&shared.editors.changes_at(around.now.wall)));
     }
     if target != LockTarget::Running {
         return Ok(());

@@ -5,6 +5,7 @@ use crate::agent::asked::{LeaderRequest, RequestContent};
 use crate::agent::fault;
 use crate::agent::head::{Head, NotProposed};
 use crate::agent::leader::LeaderRole;
+use crate::agent::leader::candidate::candidate_at_raise;
 use crate::agent::leader::layout::{adopt_initial_layout, layout_change};
 use crate::agent::leader::learners::remove_silent;
 use crate::agent::leader::pair::check_free_slot;
@@ -101,7 +102,9 @@ impl LeaderRole {
                 Body::Policy { request, policy }
             }
             Control::FinishUpgrade => match next_level(around) {
-                Ok(Some(level)) => Body::Level { request, level },
+                Ok(Some(level)) => {
+                    Body::Level { request, level, candidate: candidate_at_raise(around, level) }
+                }
                 Ok(None) => return self.force_switch(around, request.txid, OnLoss::Refuse),
                 Err(error) => return self.abort(around, request.txid, vec![error]),
             },

@@ -1,7 +1,7 @@
 //! The decisions of the leader. Every member keeps this state, and uses it when it is elected.
 
-mod candidate;
-
+pub(super) mod candidate;
+mod candidate_edits;
 mod conditions;
 mod decisions;
 pub(super) mod duties;

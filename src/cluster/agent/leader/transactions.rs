@@ -197,9 +197,7 @@ impl LeaderRole {
                 around.notices.push(Notice::Proposed(txid));
                 return true;
             }
-            Decided::Unchanged if asked.empties_candidate => {
-                self.propose_step(around, &asked, None)
-            }
+            Decided::Unchanged if asked.empties_candidate => self.propose_discard(around, &asked),
             Decided::Unchanged => self.unchanged(around, txid),
             Decided::Refused(error) => self.abort(around, txid, vec![error]),
             Decided::HeadMoved => self.begin(around, asked),
@@ -242,7 +240,9 @@ pub(super) fn decide(
     }
     // A named change is logged even if it changes nothing, because its name must be known when
     // it is sent again. The data may have changed by then.
-    if is_unchanged && step.is_none() && (is_reader || asked.head.transaction.is_none()) {
+    let is_named = asked.head.transaction.is_some() && !is_reader;
+    let discards_unsaved = asked.empties_candidate && asked.session().is_none();
+    if is_unchanged && step.is_none() && !is_named && !discards_unsaved {
         return Decided::Unchanged;
     }
 

@@ -30,6 +30,7 @@ impl MemberRole {
     ) -> Option<Revision> {
         let received = self.incoming.take_if(|received| received.meta == *meta)?;
         let previous = std::mem::replace(&mut around.state, received.state);
+        around.follow_raise(&previous);
         around.previews.clear();
         feed(around, meta.position.index, None);
         self.end_divergence(around);
@@ -41,6 +42,9 @@ impl MemberRole {
         around.facts.snapshot_index = meta.position.index;
         around.facts.join_progress = None;
         around.facts.headroom = Default::default();
+        // The new state shares nothing with the previous one.
+        let replaced = previous.measure_memory();
+        around.facts.replaced_bytes += u64::try_from(replaced).unwrap_or_default();
         for member in &previous.members {
             if around.state.member(member.incarnation).is_none() {
                 around.peers.forget_peer(around.now, member.incarnation);
@@ -92,7 +96,7 @@ impl MemberRole {
         feed(around, position.index, Some((&before, &entry.body, bytes.len())));
         match applied {
             Applied::Done(effect) => {
-                around.switchover.follow_candidate(&before, &entry.body);
+                around.follow_candidate(&before, &entry.body);
                 return Some(AppliedEntry { entry, effect: Some(effect) });
             }
             Applied::Void | Applied::Known => return Some(AppliedEntry { entry, effect: None }),
@@ -147,6 +151,7 @@ impl MemberRole {
     ) {
         around.facts.committed = around.facts.committed.saturating_add(1);
         around.context.facts.headroom.follow(&around.context.state);
+        around.facts.replaced_bytes += around.state.kept.newest().map_or(0, |kept| kept.weight());
         let (user, session) = author(body);
         let change = Proposed {
             before: before.view(around.own_name()),
@@ -204,6 +209,7 @@ fn author(body: &Body) -> (String, Option<quorate_model::base::ids::SessionId>) 
         | Body::Token { .. }
         | Body::LearnerToken { .. }
         | Body::Candidate { .. }
+        | Body::CandidateUpdate { .. }
         | Body::HostKeys { .. }
         | Body::Logins { .. }
         | Body::Site { .. }

@@ -114,6 +114,7 @@ fn may_apply_late(body: &Body) -> bool {
     match body {
         Body::Decision(_)
         | Body::Candidate { .. }
+        | Body::CandidateUpdate { .. }
         | Body::Lock { .. }
         | Body::Unlock { .. }
         | Body::Partial { .. }

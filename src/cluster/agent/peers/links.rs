@@ -198,8 +198,12 @@ impl Peers {
             let mut common = self.own_statements(context, condition);
             self.settings.note_facts(context, own, &common);
             common.extend(self.capacities(context, &members));
-            context.view_is_stale |=
-                self.settings.update(common, &self.connected, &mut context.effects.sends);
+            context.view_is_stale |= self.settings.update(
+                common,
+                context.state.level,
+                &self.connected,
+                &mut context.effects.sends,
+            );
         }
         let preference = context.parameters.preference;
         let wants_to_lead =

@@ -2,7 +2,10 @@
 
 use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::statements::{FACT, NOTED, facts_in, password_of_earlier_version};
+use crate::agent::statements::{
+    DATASTORES, FACT, NOTED, compared_datastores, facts_in, password_of_earlier_version,
+};
+use crate::level::FeatureLevel;
 use crate::replication::message::{CommonSettings, PeerMessage};
 use quorate_model::base::ids::Incarnation;
 use quorate_model::management::member_facts::MemberFacts;
@@ -144,6 +147,7 @@ impl SettingsExchange {
     pub(super) fn update(
         &mut self,
         own: CommonSettings,
+        level: FeatureLevel,
         connected: &BTreeSet<Incarnation>,
         sends: &mut Vec<ToPeer>,
     ) -> bool {
@@ -155,8 +159,10 @@ impl SettingsExchange {
             |to: &Incarnation| ToPeer { to: *to, message: PeerMessage::Settings(self.own.clone()) };
         sends.extend(connected.difference(&self.told).map(tell));
         self.told.extend(connected);
-        let differences =
-            self.others.iter().filter_map(|(it, other)| Some((*it, difference(&self.own, other)?)));
+        let differences = self
+            .others
+            .iter()
+            .filter_map(|(it, other)| Some((*it, difference(&self.own, other, level)?)));
         std::mem::replace(&mut self.differences, Arc::new(differences.collect()))
             != self.differences
     }
@@ -168,11 +174,23 @@ fn parse_absent(text: &str) -> Option<(Incarnation, usize)> {
 }
 
 /// Compares the settings that both have. A member leaves out those that mean nothing in its role.
-fn difference(own: &CommonSettings, other: &CommonSettings) -> Option<SettingDifferences> {
+fn difference(
+    own: &CommonSettings,
+    other: &CommonSettings,
+    level: FeatureLevel,
+) -> Option<SettingDifferences> {
     let mut alarming = Vec::new();
     let mut noted = Vec::new();
     for (name, here) in own.iter().filter(|(name, _)| !name.starts_with(FACT)) {
         let Some(there) = other.get(name).filter(|there| *there != here) else { continue };
+        let [here, there] = [here, there].map(|value| match name == DATASTORES {
+            true => compared_datastores(value, level),
+            false => value.clone(),
+        });
+        if here == there {
+            continue;
+        }
+
         let text = format!("{name} ({there} there, {here} here)");
         match text.strip_prefix(NOTED) {
             Some(text) => noted.push(text.to_owned()),
@@ -200,7 +218,12 @@ mod tests {
         for (value, sent, expected) in
             [("1", 1, None), ("1", 1, None), ("2", 2, Some("a (1 there, 2 here)"))]
         {
-            exchange.update(of(&[("a", value), ("c", "1")]), &[other].into(), &mut sends);
+            exchange.update(
+                of(&[("a", value), ("c", "1")]),
+                crate::level::NEWEST,
+                &[other].into(),
+                &mut sends,
+            );
             assert_eq!(
                 (
                     sends.len(),

@@ -38,9 +38,7 @@ impl SessionRole {
             RequestContent::Shared(_) => !pending.asked.test_only,
             // The end of its lock discards the candidate.
             RequestContent::Unlock(target) => target == LockTarget::Candidate,
-            RequestContent::SessionEnd(_) => {
-                pending.reply.is_some() && around.parameters.shares_candidate_in(&around.state)
-            }
+            RequestContent::SessionEnd(_) => pending.reply.is_some() && around.shares_candidate(),
             _ => false,
         };
         let about_logins =

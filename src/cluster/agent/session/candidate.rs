@@ -1,6 +1,7 @@
-//! The candidate of this node (RFC 6241, 8.3). All sessions of the node share it. After a restart
-//! it is unmodified.
+//! The candidate of a node that belongs to no cluster (RFC 6241, 8.3). All sessions of the node share
+//! it. After a restart it is unmodified.
 
+use crate::agent::candidate_memory::{OldBaseWatch, WatchedCandidate, limit_on_unconfirmed_base};
 use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
 use crate::agent::event::{Answer, Sender};
@@ -8,7 +9,10 @@ use crate::agent::fault;
 use crate::agent::session::SessionRole;
 use crate::agent::status::blocker;
 use crate::agent::surroundings::Surroundings;
+use crate::logging;
+use crate::replication::editors::{Editor, Editors};
 use crate::replication::footing::{Footing, Trial, Undoing};
+use crate::replication::lost_edits::{LossCause, LostEdits};
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::WallTime;
@@ -37,6 +41,8 @@ pub(in crate::agent) struct NodeCandidate {
     lock: Option<(SessionKey, Blocker)>,
     /// The session that has made the last edit.
     editor: Option<SessionKey>,
+    editors: Editors,
+    old_base: OldBaseWatch,
     busy: bool,
     waiting: VecDeque<(Sender, Request)>,
 }
@@ -59,14 +65,16 @@ impl NodeCandidate {
             undoing: None,
             lock: None,
             editor: None,
+            editors: Editors::default(),
+            old_base: OldBaseWatch::default(),
             busy: false,
             waiting: VecDeque::new(),
         }
     }
 
-    /// Returns the content, and its relation to a confirmed commit.
-    pub(in crate::agent) fn content(&self) -> (&Candidate, &Footing) {
-        (&self.candidate, &self.footing)
+    /// Returns the content, its relation to a confirmed commit, and its editors.
+    pub(in crate::agent) fn content(&self) -> (&Candidate, &Footing, &Editors) {
+        (&self.candidate, &self.footing, &self.editors)
     }
 
     pub(in crate::agent) fn is_modified(&self) -> bool {
@@ -76,6 +84,7 @@ impl NodeCandidate {
     fn reset(&mut self, around: &Surroundings) {
         self.candidate.discard(around.state.revision, &around.own_view());
         self.footing = Footing::Common;
+        self.editors = Editors::default();
     }
 
     /// Takes the result of an edit.
@@ -84,7 +93,11 @@ impl NodeCandidate {
         let shown = self.footing.shown(&self.candidate, Some(session));
         if shown.base_revision() != edited.base_revision() && self.undoing.is_none() {
             self.footing = Footing::Common;
+            self.editors = Editors::default();
         }
+
+        let (user, member) = (around.origin.user(session.id), around.own_name().into());
+        self.editors.add(Editor { session, user, member, at: around.now.wall });
 
         let trial = self.undoing.as_ref().map(|it| it.trial);
         let trial = trial.or(around.state.confirmed.as_ref().map(Trial::of));
@@ -123,6 +136,33 @@ impl SessionRole {
         };
         self.begin_request(around, from, request);
         true
+    }
+
+    /// Empties the candidate if it has gone out of use (PROTOCOL Q8), or keeps too much of an old
+    /// revision in memory (Q7). A commit that is under way ends first.
+    pub(in crate::agent) fn look_after_candidate(&mut self, around: &mut Surroundings) {
+        let is_in_use = |own: &NodeCandidate| {
+            !own.busy && (own.lock.is_some() || !own.candidate.footprint().is_empty())
+        };
+        let Some(own) = self.candidate.as_mut().filter(|own| is_in_use(own)) else { return };
+
+        let (candidate, footing) = (&own.candidate, &own.footing);
+        let watched = WatchedCandidate { member: around.own_name(), candidate, footing };
+        let cause = if around.shares_candidate() {
+            around.losses.ended_locks.extend(own.lock.take().map(|(session, _)| session));
+            LossCause::Replaced
+        } else if own.old_base.is_exceeded(around, &around.state, watched) {
+            LossCause::Memory
+        } else {
+            return;
+        };
+
+        if own.is_modified() || own.footing.is_modified(&own.candidate, own.footing.author()) {
+            logging::warn!(?cause, "discarded the changes in the candidate of this node");
+            around.losses.own_edits = LostEdits::Unnoticed(cause);
+        }
+        own.reset(around);
+        around.view_is_stale = true;
     }
 
     /// Updates the candidate to the new revision of running, if it is unmodified or if its changes
@@ -209,6 +249,7 @@ impl SessionRole {
         let is_tested = test_option == TestOption::TestOnly;
         let is_kept = test_option != TestOption::TestOnly;
         let subject = Subject::Candidate(CandidateEdit {
+            unconfirmed_bytes_max: limit_on_unconfirmed_base(around, &around.state, &candidate),
             candidate,
             edit: Arc::new(edit),
             is_tested,
@@ -258,9 +299,10 @@ impl SessionRole {
                         around.context.parameters.memory.rights(),
                     );
                 }
-                if let Some(own) = self.candidate.as_mut().filter(|_| is_kept) {
+                let is_reader = rights.is_some_and(|rights| rights.are_read_only());
+                if let Some(own) = self.candidate.as_mut().filter(|_| is_kept && !is_reader) {
                     own.take_edit(around, session, *edited);
-                    around.switchover.own_edits.edited();
+                    around.losses.own_edits.edited();
                     // Running may have changed during a long evaluation.
                     self.candidate_follows(around, false);
                     around.view_is_stale = true;
@@ -289,7 +331,7 @@ impl SessionRole {
     }
 
     fn discard(&mut self, around: &mut Surroundings) {
-        around.switchover.own_edits.forget();
+        around.losses.own_edits.forget();
         let Some(own) = &mut self.candidate else { return };
         own.reset(around);
         around.view_is_stale = true;
@@ -315,12 +357,12 @@ impl SessionRole {
             return Err(vec![fault::lock_denied(holder.session.0, message)]);
         }
         if own.footing.is_modified(&own.candidate, Some(from.session)) {
-            return Err(vec![fault::candidate_has_changes()]);
+            return Err(vec![fault::candidate_has_changes(&own.editors.changes_at(at))]);
         }
         // The new owner must not inherit edits that have changed nothing.
         own.reset(around);
         own.lock = Some((from.session, holder));
-        around.switchover.own_edits.locked();
+        around.losses.own_edits.notice();
         around.view_is_stale = true;
         around.answer(from.reply, Answer::Ok);
         Ok(())
@@ -351,9 +393,12 @@ impl SessionRole {
     ) {
         let error = fault::operation_failed("the session is over");
         self.refuse_waiting(around, &error, |waiting| waiting == session);
+        let has_lost_lock = around.losses.ended_locks.remove(&session);
         let Some(own) = &mut self.candidate else { return };
         if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {
             self.discard(around);
+        } else if has_lost_lock {
+            around.losses.own_edits.forget();
         }
     }
 

@@ -14,6 +14,7 @@ mod reads;
 pub(in crate::agent) mod requests;
 mod sending;
 pub(in crate::agent) mod sessions;
+mod shared_candidate;
 mod undone;
 
 use self::abandoned::AbandonedRequest;

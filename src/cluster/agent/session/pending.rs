@@ -12,6 +12,7 @@ use crate::agent::session::private::transaction_answer;
 use crate::agent::surroundings::Surroundings;
 use crate::limits::RESEND_MS;
 use crate::logging;
+use crate::replication::candidate::SharedRequest;
 use crate::replication::entry::Author;
 use crate::replication::message::{Age, Control};
 use crate::replication::state::LockTarget;
@@ -223,6 +224,11 @@ impl SessionRole {
         let Some(pending) = self.take_pending(around, txid) else { return };
         if pending.asked.head.author.is_provisional() {
             around.notices.push(Notice::ProvisionalDecided(Ok(())));
+        }
+        if let (RequestContent::Shared(SharedRequest::Unlock), Some(session)) =
+            (&pending.asked.content, pending.asked.session())
+        {
+            around.losses.ended_locks.remove(&session);
         }
         if self.changes_own_data(around, &pending.asked) {
             around.notices.push(Notice::OwnDataChanged);

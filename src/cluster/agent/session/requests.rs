@@ -5,11 +5,10 @@ use crate::agent::context::Phase;
 use crate::agent::event::{Answer, Sender};
 use crate::agent::fault;
 use crate::agent::notice::Notice;
-use crate::agent::origin::Order;
 use crate::agent::session::SessionRole;
+use crate::agent::session::shared_candidate::check_own_edits;
 use crate::agent::surroundings::Surroundings;
 use crate::level::{LOCAL_DATA, PARTIAL_LOCKS};
-use crate::replication::candidate::SharedRequest;
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::message::Control;
 use crate::replication::state::LockTarget;
@@ -23,7 +22,6 @@ use quorate_model::management::error::RequestError;
 use quorate_model::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
 use quorate_model::nacm::configuration::{changed_rules, names_nacm};
 use quorate_model::yang::tree::{KeyPath, Tree};
-use std::sync::Arc;
 
 impl SessionRole {
     pub(in crate::agent) fn request(
@@ -76,9 +74,11 @@ impl SessionRole {
         if around.state.level < PARTIAL_LOCKS && is_conditional {
             return Err(vec![fault::not_upgraded("conditional edit")]);
         }
-        if around.parameters.shares_candidate_in(&around.state) && request.touches_candidate() {
-            let Some(other) = self.order_shared(around, from, request)? else { return Ok(()) };
-            request = other;
+        if request.touches_candidate() {
+            let Some(rest) = self.route_candidate_request(around, from, request)? else {
+                return Ok(());
+            };
+            request = rest;
         }
         match request {
             Request::EditConfig { target: Datastore::Candidate, test_option, edit } => {
@@ -143,60 +143,6 @@ impl SessionRole {
         let content = RequestContent::Control(Box::new(Control::Partial(step)));
         self.order(around, self.order_of(around, from, content));
         Ok(())
-    }
-
-    /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
-    fn order_shared(
-        &mut self,
-        around: &mut Surroundings,
-        from: Sender,
-        request: Request,
-    ) -> Result<Option<Request>, Vec<RequestError>> {
-        let (shared, test_only) = match request {
-            Request::EditConfig { test_option, edit, .. } => {
-                let is_tested = test_option == TestOption::TestOnly;
-                (SharedRequest::Edit { edit: Arc::new(edit), is_tested }, is_tested)
-            }
-            Request::DiscardChanges
-            | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
-                (SharedRequest::Discard, false)
-            }
-            Request::CopyConfig {
-                source: ConfigSource::Datastore(_),
-                target: Datastore::Running,
-            } => {
-                running_is_writable(around)?;
-                (SharedRequest::CopyToRunning, false)
-            }
-            Request::Lock { .. } => (SharedRequest::Lock, false),
-            Request::Unlock { .. } => (SharedRequest::Unlock, false),
-            Request::Validate { .. } => (SharedRequest::Validate, true),
-            Request::Commit(commit) if !self.knows_name(around, from.session) => {
-                let parameters = parameters_of(commit);
-                (
-                    SharedRequest::Commit {
-                        confirms: may_confirm(around, from.session, &parameters),
-                        parameters,
-                    },
-                    false,
-                )
-            }
-            Request::Commit(_)
-            | Request::CopyConfig { .. }
-            | Request::EditData { .. }
-            | Request::DeleteConfig { .. }
-            | Request::CloseSession
-            | Request::KillSession { .. }
-            | Request::Transact(_)
-            | Request::Partial(_)
-            | Request::Url(_)
-            | Request::CancelCommit { .. } => return Ok(Some(request)),
-        };
-        self.order(
-            around,
-            Order { test_only, ..self.order_of(around, from, RequestContent::Shared(shared)) },
-        );
-        Ok(None)
     }
 
     /// Checks that the leader can be told which view a request is for.
@@ -291,9 +237,7 @@ impl SessionRole {
         self.candidate_free_for(from.session)?;
         let candidate = Box::new(self.candidate_of(around, from.session)?);
         let confirms = may_confirm(around, from.session, &parameters);
-        if !confirms {
-            around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
-        }
+        check_own_edits(around)?;
         self.order_commit(
             around,
             from,
@@ -322,7 +266,7 @@ impl SessionRole {
                     source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
                 let (tree, stated) = self.source_tree(around, from, source)?;
                 if takes_candidate {
-                    around.switchover.own_edits.check_commit().map_err(|error| vec![error])?;
+                    check_own_edits(around)?;
                     // Running then contains what the candidate contains, as after a commit.
                     self.order_commit(around, from, RequestedChange::Replace(tree, stated));
                 } else {
@@ -418,7 +362,7 @@ pub(super) fn not_ready(around: &Surroundings) -> RequestError {
     if around.phase == Phase::Unfounded { fault::unfounded() } else { fault::not_ready() }
 }
 
-fn running_is_writable(around: &Surroundings) -> Result<(), Vec<RequestError>> {
+pub(super) fn running_is_writable(around: &Surroundings) -> Result<(), Vec<RequestError>> {
     if around.parameters.datastores.writable_running() {
         return Ok(());
     }

@@ -3,8 +3,9 @@
 use super::attended;
 use crate::sim::{Model, Options, simulate};
 
-/// The seeds below are for runs without `Stored`, whose rules have scenarios.
-const AS_AT_LEVEL_20: &str = "stored-is-sent";
+/// The seeds below are for runs without `Stored`, and with a candidate on each member unless they set
+/// the scope. These rules have scenarios.
+const AS_AT_LEVEL_20: &str = "stored-is-sent+one-candidate";
 
 /// Disables rules, and checks that the run with `nodes` nodes then violates one of the properties
 /// in `by`.

@@ -148,6 +148,14 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
             entry.leaf_if("remaining-time", remaining_s.map(|seconds| seconds.to_string()));
         });
     }
+    if let Some(changes) = &cluster.candidate_changes {
+        top.container("candidate-changes", |entry| {
+            if let Some(first) = changes.editors.first() {
+                blocker(entry, first);
+                entry.leaf_if("age", changes.age_ms(first).map(|ms| (ms / 1000).to_string()));
+            }
+        });
+    }
     top.leaf_list("outgoing-voter", cluster.outgoing_voters.iter().map(String::as_str));
     top.list("replicated-state", &cluster.copies, |entry, copy| {
         entry.leaf("member", &copy.member).leaf("application", &copy.application);

@@ -44,6 +44,7 @@ impl PrivateCandidate<'_> {
     /// Returns the readable content for a user who has asked to see it.
     pub(crate) async fn show(&mut self, extent: Extent) -> Result<Tree, RequestError> {
         let (view, access) = self.session.authorize_newest("get-config").await?;
+        self.resume()?;
         let content = self.content_to_show(&view, extent).await?;
         self.recorded_read(&access, &content).await
     }

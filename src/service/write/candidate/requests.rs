@@ -4,7 +4,7 @@ use super::following::Extent;
 use super::{PrivateCandidate, SizedCandidate, unedited};
 use crate::limits::SHELL_PREVIEW_STEPS_MAX;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
-use crate::policy::operations::names_file;
+use crate::policy::operations::{CandidateKind, names_file};
 use crate::service::access::Authorized;
 use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
@@ -29,6 +29,7 @@ impl PrivateCandidate<'_> {
     /// Returns the whole content, for a read that checks the rights of the user.
     pub(crate) async fn content(&mut self, extent: Extent) -> Result<Tree, RequestError> {
         self.take_back_undone().await;
+        self.resume()?;
 
         if !self.has_changes() {
             let service = &self.session.service;
@@ -75,7 +76,12 @@ impl PrivateCandidate<'_> {
     ) -> Result<Accepted, NotAccepted> {
         let session = self.session;
         let request = &admitted.content;
-        let access = session.authorize_request(request).await?;
+        let access = session.authorize_request(request, CandidateKind::Private).await?;
+        match request {
+            Request::DiscardChanges => return Ok(self.discarded()),
+            Request::Unlock { .. } => return Ok(self.unlock()?),
+            _ => {}
+        }
         let content = self.content(Extent::Part).await?;
 
         if *request == (Request::Validate { source: ConfigSource::Datastore(CANDIDATE) }) {
@@ -107,11 +113,10 @@ impl PrivateCandidate<'_> {
             Request::CopyConfig { source: ConfigSource::Inline(edit), target: CANDIDATE } => {
                 self.add_admitted(access, Admitted { content: edit, partial }, 0).await?
             }
-            Request::CopyConfig { target: CANDIDATE, .. }
-            | Request::DeleteConfig { .. }
-            | Request::DiscardChanges => self.discard(),
+            Request::CopyConfig { target: CANDIDATE, .. } | Request::DeleteConfig { .. } => {
+                self.discard()
+            }
             Request::Lock { .. } => self.lock()?,
-            Request::Unlock { .. } => self.unlock()?,
             Request::Commit(commit) => {
                 let transaction = Transaction { commit: Some(commit), ..Transaction::default() };
                 return self.transact_with(transaction, options).await.map_err(advising_update);
@@ -157,7 +162,7 @@ impl PrivateCandidate<'_> {
         Ok(())
     }
 
-    fn unlock(&mut self) -> Result<(), RequestError> {
+    fn unlock(&mut self) -> Result<Accepted, RequestError> {
         if !self.is_locked {
             let message = "this session does not hold the lock";
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::OperationFailed, message));
@@ -165,8 +170,12 @@ impl PrivateCandidate<'_> {
 
         // The changes end with the lock, as in the shared candidate (RFC 6241, 8.3.5.2).
         self.is_locked = false;
+        Ok(self.discarded())
+    }
+
+    fn discarded(&mut self) -> Accepted {
         self.discard();
-        Ok(())
+        Accepted::default()
     }
 
     async fn validate(&mut self) -> Result<Accepted, NotAccepted> {
@@ -202,6 +211,7 @@ impl PrivateCandidate<'_> {
         let access = session.authorize(&view, PRIVATE_CANDIDATE_MODULE, "update").await?;
 
         self.take_back_undone().await;
+        self.resume()?;
         if resolution == Resolution::PreferCandidate {
             return Ok(self.update().await?);
         }

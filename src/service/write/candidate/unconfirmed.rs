@@ -1,6 +1,7 @@
 //! The changes of a confirmed commit. They return to the private candidate if the commit is undone.
 
 use super::PrivateCandidate;
+use crate::service::retention::Retained;
 use crate::service::write::requests::Accepted;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::candidate::Candidate;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 
 /// The changes that a session has committed since its confirmed commit began.
 pub(super) struct UnconfirmedChanges {
-    changes: Candidate,
+    changes: Retained<Candidate>,
     bytes: usize,
     /// The revision that the first of these commits has made.
     revision: Revision,
@@ -37,17 +38,22 @@ impl PrivateCandidate<'_> {
         }
 
         if let Some(mut earlier) = self.unconfirmed.take() {
-            let before = RevisionName::Number(earlier.revision.0.saturating_sub(1));
-            let (revision, base) = match self.view_at(before).await {
-                Ok(found) => found,
-                // The history may no longer have that revision.
-                Err(_) => (earlier.changes.base_revision(), earlier.changes.base().clone()),
-            };
+            // If the earlier changes are released, a rollback must not bring back only the later ones.
+            if let Some(first) = earlier.changes.with(Candidate::clone) {
+                let before = RevisionName::Number(earlier.revision.0.saturating_sub(1));
+                let (revision, base) = match self.view_at(before).await {
+                    Ok(found) => found,
+                    // The history may no longer have that revision.
+                    Err(_) => (first.base_revision(), first.base().clone()),
+                };
 
-            earlier.changes = self.joined(revision, base, earlier.changes, changes).await;
-            earlier.bytes = earlier.bytes.saturating_add(bytes);
+                let both = self.joined(revision, base, first, changes).await;
+                earlier.changes = self.retain(both, 0);
+                earlier.bytes = earlier.bytes.saturating_add(bytes);
+            }
             self.unconfirmed = Some(earlier);
         } else if let Some(revision) = accepted.revision {
+            let changes = self.retain(changes, 0);
             let first = UnconfirmedChanges { changes, bytes, revision, checked: revision };
             self.unconfirmed = Some(Box::new(first));
         }
@@ -72,8 +78,12 @@ impl PrivateCandidate<'_> {
             return false;
         };
         let Some(undone) = self.unconfirmed.take() else { return false };
+        let Some(changes) = undone.changes.into_inner().filter(|_| self.resume().is_ok()) else {
+            self.lose_edits();
+            return false;
+        };
 
-        self.candidate = self.joined(revision, base, undone.changes, self.candidate.clone()).await;
+        self.candidate = self.joined(revision, base, changes, self.candidate.clone()).await;
         self.bytes = self.bytes.saturating_add(undone.bytes);
         self.has_changes()
     }

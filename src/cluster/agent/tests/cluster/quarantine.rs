@@ -8,7 +8,7 @@ use quorate_model::management::view::NodePhase;
 
 impl Cluster {
     /// Creates a cluster of three members that others can join.
-    fn founded() -> Self {
+    pub(super) fn founded() -> Self {
         let mut cluster = Self::new(1);
         let at = cluster.open(1);
         cluster.nodes.get_mut(&1).unwrap().agent.around.parameters.listens = true;
@@ -173,7 +173,7 @@ fn a_member_answers_its_open_requests_when_it_is_quarantined() {
         other => panic!("{other:?}"),
     });
     let [unknown, refused] = ["quorate:outcome-unknown", "quorate:not-ready"];
-    assert_eq!(tags, [unknown, refused, refused, "this member is quarantined"]);
+    assert_eq!(tags, [unknown, unknown, refused, "this member is quarantined"]);
 }
 
 /// The other member was away while a majority accepted this boot. So its log is the one that must

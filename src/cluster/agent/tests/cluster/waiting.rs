@@ -77,10 +77,7 @@ fn the_end_of_a_session_waits_for_its_open_request() {
 #[test]
 fn the_end_of_a_lock_on_the_candidate_of_the_cluster_waits_for_the_other_members() {
     for ends_session in [false, true] {
-        let mut cluster = Cluster::new(3);
-        for node in cluster.nodes.values_mut() {
-            node.agent.around.parameters.shares_candidate = true;
-        }
+        let mut cluster = Cluster::founded();
         let (leader, behind) = (cluster.leader(), cluster.follower());
         let (at, _reader) = (cluster.open(leader), cluster.open(behind));
         cluster.ok(at, Request::Lock { target: Datastore::Candidate });

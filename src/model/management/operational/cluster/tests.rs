@@ -105,6 +105,7 @@ fn leader() -> ClusterState {
         voting_site: None,
         left_addresses: None,
         before_unconfirmed: None,
+        candidate_changes: None,
         first_index: 11,
         last_index: 20,
         last_term: 3,

@@ -1,0 +1,74 @@
+//! The edits and locks that candidates have lost, as far as the replicated state does not have them
+//! (PROTOCOL Q6, Q8).
+
+use crate::agent::context::Context;
+use crate::level::ONE_CANDIDATE;
+use crate::replication::entry::Body;
+use crate::replication::lost_edits::{LossCause, LostEdits};
+use crate::replication::state::{LockTarget, State};
+use quorate_model::base::ids::SessionKey;
+use std::collections::BTreeSet;
+
+/// The losses that this member knows by itself.
+#[derive(Debug, Default)]
+pub(super) struct CandidateLosses {
+    /// The edits that the candidate of this node has lost. They also count after it has gone out of use.
+    pub(super) own_edits: LostEdits,
+    /// The same for the logged candidate, below the feature level `ONE_CANDIDATE`.
+    pub(super) logged_edits: LostEdits,
+    /// The open sessions whose lock has ended with its candidate, until their `<unlock>`.
+    pub(super) ended_locks: BTreeSet<SessionKey>,
+}
+
+impl CandidateLosses {
+    /// Returns the losses after a start. `had_edits` is true if a switch of models has discarded edits.
+    pub(super) fn new(had_edits: bool) -> Self {
+        let own_edits =
+            if had_edits { LostEdits::Unnoticed(LossCause::Models) } else { LostEdits::None };
+        Self { own_edits, ..Self::default() }
+    }
+
+    /// Returns the edits that the logged candidate of this state has lost.
+    pub(super) fn logged_in(&self, state: &State) -> LostEdits {
+        if state.level >= ONE_CANDIDATE { state.lost_edits } else { self.logged_edits }
+    }
+}
+
+impl Context {
+    /// Handles an entry that has changed the state from `before`.
+    pub(super) fn follow_candidate(&mut self, before: &State, body: &Body) {
+        self.follow_raise(before);
+        self.losses.logged_edits.follow(before, body);
+
+        // A client that knows of the loss may send its edits again through any member.
+        let own = self.parameters.incarnation;
+        let is_from_here = body.request().is_some_and(|request| request.txid.incarnation == own);
+        let is_noticed = matches!(self.losses.own_edits, LostEdits::Noticed(_));
+        if self.shares_candidate() && (is_from_here || is_noticed) {
+            self.losses.own_edits.follow(before, body);
+        }
+    }
+
+    /// Records what the logged candidate has lost, if the level `ONE_CANDIDATE` has come since `before`.
+    pub(super) fn follow_raise(&mut self, before: &State) {
+        // A replay of the log must not report the same loss again.
+        if before.level >= ONE_CANDIDATE || self.state.level < ONE_CANDIDATE || !self.is_open {
+            return;
+        }
+
+        let (own, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
+        if let Some(lock) = before.lock(LockTarget::Candidate)
+            && self.state.lock(LockTarget::Candidate) != Some(lock)
+            && lock.session.is_of(own, boot)
+            && self.origin.is_open(lock.session.id)
+        {
+            self.losses.ended_locks.insert(lock.session);
+        }
+
+        let had_edits = before.candidate.as_ref().is_some_and(|it| it.shown(None).is_modified());
+        let cause = had_edits.then_some(LossCause::Replaced).or(self.losses.logged_edits.cause());
+        if let Some(cause) = cause.filter(|_| !self.shares_candidate()) {
+            self.losses.own_edits = LostEdits::Unnoticed(cause);
+        }
+    }
+}

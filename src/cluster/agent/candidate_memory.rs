@@ -1,0 +1,80 @@
+//! Limits the memory that a candidate needs beside its edits (PROTOCOL Q7).
+
+use crate::agent::capacity::smallest_capacity;
+use crate::agent::surroundings::Surroundings;
+use crate::replication::footing::{Footing, Trial};
+use crate::replication::state::State;
+use quorate_model::base::ids::Revision;
+use quorate_model::datastore::candidate::Candidate;
+
+/// The old data in the base of a candidate may take this part of the memory for running.
+const OLD_BASE_DIVISOR: usize = 4;
+/// The same for edits on top of a pending confirmed commit. Its rollback cannot be refused, and lists
+/// their changes to make them again, which takes several times their memory.
+const UNCONFIRMED_BASE_DIVISOR: usize = 8;
+
+/// Watches the data that only the base of a candidate still has. It measures them only when the changes
+/// of running since the last measurement could have reached the limit.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct OldBaseWatch {
+    /// The revision of the watched base, and that of running at the last look.
+    revisions: Option<(Revision, Revision)>,
+    /// At least the bytes at that time.
+    bytes: usize,
+}
+
+/// A candidate, with the member in whose view it is.
+#[derive(Clone, Copy)]
+pub(super) struct WatchedCandidate<'a> {
+    pub(super) member: &'a str,
+    pub(super) candidate: &'a Candidate,
+    pub(super) footing: &'a Footing,
+}
+
+impl OldBaseWatch {
+    /// Returns whether the candidate keeps too much that running in `state` no longer has.
+    pub(super) fn is_exceeded(
+        &mut self,
+        around: &Surroundings,
+        state: &State,
+        WatchedCandidate { member, candidate, footing }: WatchedCandidate<'_>,
+    ) -> bool {
+        let base = candidate.base_revision();
+        if base == state.revision {
+            return false;
+        }
+
+        let growth = match self.revisions.replace((base, state.revision)) {
+            Some(revisions) if revisions == (base, state.revision) => 0,
+            Some((watched, seen)) if watched == base => state.kept.bytes_replaced_since(seen),
+            Some(_) | None => usize::MAX,
+        };
+        self.bytes = self.bytes.saturating_add(growth);
+
+        let bytes_max = budget(around, state) / OLD_BASE_DIVISOR;
+        if self.bytes > bytes_max {
+            let running = state.running.view(member);
+            let remaining = footing.author().map(|_| footing.shown(candidate, None));
+            let all = remaining.into_iter().chain([candidate]);
+            self.bytes = all.map(|one| one.base().bytes_beside(&running, bytes_max)).sum();
+        }
+        self.bytes > bytes_max
+    }
+}
+
+/// Returns the memory that the edits of a candidate may take, if its base has a pending confirmed commit.
+pub(super) fn limit_on_unconfirmed_base(
+    around: &Surroundings,
+    state: &State,
+    candidate: &Candidate,
+) -> Option<usize> {
+    let pending = state.confirmed.as_ref().map(Trial::of)?;
+    pending.underlies(candidate).then(|| budget(around, state) / UNCONFIRMED_BASE_DIVISOR)
+}
+
+/// Returns the memory for running of the smallest member. Without `memory-mib`, running may take so much
+/// that only a part of it is safe.
+fn budget(around: &Surroundings, state: &State) -> usize {
+    let (smallest, _) = smallest_capacity(around, state);
+    smallest.min(around.parameters.memory.safe_configuration().unwrap_or(usize::MAX))
+}

@@ -1,0 +1,252 @@
+//! Evaluates an edit of the candidate of the cluster, and proposes its result (PROTOCOL Q1, Q4, Q5).
+
+use crate::agent::asked::{LeaderRequest, RequestContent};
+use crate::agent::candidate_memory::limit_on_unconfirmed_base;
+use crate::agent::capacity::{check_replicated, smallest_capacity};
+use crate::agent::evaluation::purpose::LeaderPurpose;
+use crate::agent::evaluation::{CandidateEdit, Outcome, Subject};
+use crate::agent::fault;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::candidate::{candidate_for, is_out_of_use, may_change};
+use crate::agent::surroundings::Surroundings;
+use crate::agent::views::Views;
+use crate::level::ONE_CANDIDATE;
+use crate::replication::candidate::{CandidateUpdate, SharedCandidate, SharedRequest};
+use crate::replication::candidate_step::{CandidateStep, StatedForm, StepBase};
+use crate::replication::entry::Body;
+use crate::replication::footing::Trial;
+use crate::replication::lost_edits::LossCause;
+use crate::replication::message::Room;
+use crate::replication::state::{LockTarget, State};
+use crate::rules::Rule;
+use quorate_model::base::growth::NoMemory;
+use quorate_model::base::steps::{Steps, Stopped};
+use quorate_model::datastore::candidate::Candidate;
+use quorate_model::datastore::edit::Edit;
+use quorate_model::datastore::layout::LayoutPaths;
+use quorate_model::management::error::RequestError;
+use quorate_model::yang::validate::Index;
+use smol_str::SmolStr;
+use std::sync::{Arc, Weak};
+
+/// The head at the beginning of an edit. Entries without a request on the candidate can change it
+/// during a long evaluation.
+#[derive(Default)]
+pub(super) struct EditStart {
+    /// The member in whose view the edit is evaluated.
+    member: SmolStr,
+    candidate: Option<Weak<SharedCandidate>>,
+    /// The confirmed commit that was pending.
+    trial: Option<Trial>,
+    layout: LayoutPaths,
+}
+
+impl EditStart {
+    /// Returns whether the result of the edit would bring back what the head no longer has.
+    fn is_outdated(&self, head: &State) -> bool {
+        let pending = head.confirmed.as_ref().map(|pending| pending.base_revision);
+        self.trial.is_some_and(|trial| Some(trial.base_revision) != pending)
+            || self.candidate.as_ref().map(Weak::as_ptr) != head.candidate.as_ref().map(Arc::as_ptr)
+            || self.layout != head.running.layout_paths()
+    }
+}
+
+/// Returns the candidate that an edit changes.
+///
+/// # Errors
+/// The edit would change the node-local data of another member than its origin (Q5).
+fn candidate_to_edit(
+    around: &Surroundings,
+    request: &LeaderRequest,
+    edit: &Edit,
+) -> Result<SharedCandidate, RequestError> {
+    let head = around.head.deciding();
+    let local = head.running.layout().and_then(|layout| layout.local_part_of(&around.schema, edit));
+
+    // Below this level, a move to another view logs all edits again.
+    let may_stay = head.level < ONE_CANDIDATE && local.is_none() && !request.test_only;
+    if let Some(shared) = head.candidate.as_deref().filter(|_| may_stay) {
+        return Ok(shared.clone());
+    }
+
+    let shared = candidate_for(around, head, request);
+    let is_foreign = shared.member != request.member(head);
+    match local.filter(|_| is_foreign && around.rules.hold(Rule::EditStaysLocal)) {
+        Some(path) => Err(fault::other_local_changes(&shared.member, &path)),
+        None => Ok(shared),
+    }
+}
+
+/// Returns the candidate from which the log can state `edited` as one step, if there is one.
+fn earlier_candidate(
+    head: &State,
+    request: &LeaderRequest,
+    edited: &SharedCandidate,
+) -> Option<SharedCandidate> {
+    let shared = head.candidate.as_deref().filter(|it| it.is_continued_by(request.session()))?;
+    if shared.member == edited.member {
+        return Some(shared.clone());
+    }
+
+    // The node-local data of the new view may have changed during a long evaluation.
+    let moved = shared.moved_to(&head.running, &edited.member);
+    let fits = head.level >= ONE_CANDIDATE && moved.candidate.base() == edited.candidate.base();
+    fits.then_some(moved)
+}
+
+/// Returns the entry for an edit, or `None` if the candidate has no edits afterwards.
+///
+/// # Errors
+/// A member lacks the memory or the disk space for it.
+fn entry_for(
+    around: &mut Surroundings,
+    request: &LeaderRequest,
+    edited: SharedCandidate,
+) -> Result<Option<Body>, RequestError> {
+    let head = around.head.deciding();
+    let earlier = earlier_candidate(head, request, &edited);
+
+    // Without the lock, nothing shows that a candidate without changes is still in use.
+    let has_undone_commit = earlier.as_ref().is_some_and(|it| it.footing.author().is_some());
+    let is_locked = head.lock(LockTarget::Candidate).is_some();
+    let is_abandoned = edited.candidate.is_idle() && !is_locked && !has_undone_commit;
+    if edited.candidate.footprint().is_empty() || is_abandoned {
+        return Ok(None);
+    }
+
+    let form = if head.level >= ONE_CANDIDATE { StatedForm::Difference } else { StatedForm::Tree };
+    let (schema, running) = (&*around.schema, &head.running);
+    let base = StepBase { schema, running, earlier: earlier.as_ref(), form };
+    let step = Box::new(CandidateStep::between(base, &edited));
+
+    check_replicated(around, head, step.weight(base, &edited))
+        .map_err(|error| fault::not_proposed(&error))?;
+    if edited.candidate.stated_exceeds(smallest_capacity(around, head).0) {
+        return Err(NoMemory.into());
+    }
+    let bytes = u64::try_from(step.bytes()).unwrap_or(u64::MAX);
+    if !around.peers.disks_have(around, |room: Room| bytes < room.change.max(room.removal)) {
+        return Err(fault::storage_full());
+    }
+
+    around.room = around.room.without(step.bytes());
+    let request = request.head.clone();
+    Ok(Some(match form {
+        StatedForm::Tree => Body::Candidate { request, step: Some(step) },
+        StatedForm::Difference => {
+            let update = CandidateUpdate::Edit { member: edited.member, step };
+            Body::CandidateUpdate { request, update }
+        }
+    }))
+}
+
+impl LeaderRole {
+    /// Evaluates an edit of the candidate on the head.
+    pub(super) fn edit_shared(&mut self, around: &mut Surroundings, request: LeaderRequest) {
+        let RequestContent::Shared(SharedRequest::Edit { edit, is_tested }) =
+            request.content.clone()
+        else {
+            unreachable!("the caller has matched the content")
+        };
+        let shared = match candidate_to_edit(around, &request, &edit) {
+            Ok(shared) => shared,
+            Err(error) => return self.abort(around, request.txid(), vec![error]),
+        };
+
+        let head = around.context.head.deciding();
+        let turns = self.candidate_turns();
+        turns.edit_start = EditStart {
+            member: shared.member.clone(),
+            candidate: head.candidate.as_ref().map(Arc::downgrade),
+            trial: head.confirmed.as_ref().map(Trial::of),
+            layout: head.running.layout_paths(),
+        };
+
+        let mut candidate = Box::new(shared.shown(request.session()).clone());
+        candidate.index.clone_from(&turns.index);
+        let subject = Subject::Candidate(CandidateEdit {
+            bytes_max: smallest_capacity(around, head).0,
+            unconfirmed_bytes_max: limit_on_unconfirmed_base(around, head, &candidate),
+            candidate,
+            edit,
+            is_tested,
+        });
+        let views = Views::of(head, &shared.member);
+        let mut evaluation = around.evaluation_on(head.revision, views, subject);
+        evaluation.requester = around.rights.requester(head, &request.identity);
+
+        match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
+            Ok(outcome) => self.shared_was_edited(around, &request, outcome),
+            Err(Stopped) => {
+                let purpose = LeaderPurpose::Shared(Box::new(request));
+                self.evaluate_request_beside(around, purpose, evaluation);
+            }
+        }
+    }
+
+    /// Proposes the result of an edit.
+    pub(super) fn shared_was_edited(
+        &mut self,
+        around: &mut Surroundings,
+        request: &LeaderRequest,
+        outcome: Outcome,
+    ) {
+        // A leader that was quarantined during the evaluation has no head.
+        let Some(head) = around.context.head.state() else { return };
+        let txid = request.txid();
+
+        // The session may have lost its lock during a long evaluation, and the earlier edits with it.
+        if let Err(error) = may_change(head, request) {
+            return self.abort(around, txid, vec![error]);
+        }
+        if is_out_of_use(head) {
+            return self.abort(around, txid, vec![fault::candidate_discarded(LossCause::Replaced)]);
+        }
+        if self.candidate_turns().edit_start.is_outdated(head) {
+            return self.edit_shared(around, request.clone());
+        }
+
+        match outcome {
+            Outcome::Errors(errors) => self.abort(around, txid, errors),
+            Outcome::Candidate(candidate, rights) => {
+                let bytes_max = around.parameters.memory.rights();
+                around.context.rights.keep(&request.identity, rights.as_ref(), bytes_max);
+
+                if request.test_only || rights.is_some_and(|rights| rights.are_read_only()) {
+                    self.unchanged(around, txid);
+                } else {
+                    self.propose_edit(around, request, *candidate);
+                }
+            }
+            Outcome::Change(_)
+            | Outcome::ForLeader(_)
+            | Outcome::Content(_)
+            | Outcome::Arrived(_) => {
+                unreachable!("an edit of a candidate leads to a candidate or to errors")
+            }
+        }
+    }
+
+    fn propose_edit(
+        &mut self,
+        around: &mut Surroundings,
+        request: &LeaderRequest,
+        mut candidate: Candidate,
+    ) {
+        let index = candidate.index.take();
+        let edited =
+            SharedCandidate::new(self.candidate_turns().edit_start.member.clone(), candidate);
+        match entry_for(around, request, edited) {
+            Ok(Some(body)) => self.propose_asked(around, request, body),
+            Ok(None) => self.propose_discard(around, request),
+            Err(error) => return self.abort(around, request.txid(), vec![error]),
+        }
+
+        // The head has built the edit again from its entry, and the index must not keep the first copy.
+        let logged = around.head.state().and_then(|head| head.candidate.as_deref());
+        let update = |(index, shared): (Index, &SharedCandidate)| {
+            index.at(&around.schema, shared.candidate.tree())
+        };
+        self.candidate_turns().index = index.zip(logged).map(update);
+    }
+}

@@ -1,0 +1,127 @@
+//! Sends the requests on the candidate of the cluster to the leader (PROTOCOL Q1, Q8).
+
+use crate::agent::asked::RequestContent;
+use crate::agent::event::{Answer, Sender};
+use crate::agent::fault;
+use crate::agent::origin::Order;
+use crate::agent::session::SessionRole;
+use crate::agent::session::requests::{may_confirm, parameters_of, running_is_writable};
+use crate::agent::surroundings::Surroundings;
+use crate::replication::candidate::SharedRequest;
+use quorate_model::datastore::store::Datastore;
+use quorate_model::management::error::RequestError;
+use quorate_model::management::request::{ConfigSource, Request, TestOption};
+use std::sync::Arc;
+
+impl SessionRole {
+    /// Handles a request on the candidate, unless it is for the candidate of this node. Then it returns
+    /// the request.
+    pub(super) fn route_candidate_request(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) -> Result<Option<Request>, Vec<RequestError>> {
+        self.look_after_candidate(around);
+
+        // A commit that has taken place is recognized by its name.
+        let has_lost_lock = around.losses.ended_locks.contains(&from.session);
+        if has_lost_lock && !self.knows_name(around, from.session) {
+            answer_without_lock(around, from, &request)?;
+            return Ok(None);
+        }
+
+        if around.shares_candidate() {
+            return self.order_shared(around, from, request);
+        }
+        Ok(Some(request))
+    }
+
+    /// Sends a request on the candidate of the cluster to the leader. Returns the request if it takes the usual way.
+    fn order_shared(
+        &mut self,
+        around: &mut Surroundings,
+        from: Sender,
+        request: Request,
+    ) -> Result<Option<Request>, Vec<RequestError>> {
+        let (shared, test_only) = match request {
+            Request::EditConfig { test_option, edit, .. } => {
+                let is_tested = test_option == TestOption::TestOnly;
+                (SharedRequest::Edit { edit: Arc::new(edit), is_tested }, is_tested)
+            }
+            Request::DiscardChanges
+            | Request::CopyConfig { source: ConfigSource::Datastore(Datastore::Running), .. } => {
+                around.losses.own_edits.forget();
+                (SharedRequest::Discard, false)
+            }
+            Request::CopyConfig {
+                source: ConfigSource::Datastore(_),
+                target: Datastore::Running,
+            } => {
+                running_is_writable(around)?;
+                check_own_edits(around)?;
+                (SharedRequest::CopyToRunning, false)
+            }
+            Request::Lock { .. } => (SharedRequest::Lock, false),
+            Request::Unlock { .. } => (SharedRequest::Unlock, false),
+            Request::Validate { .. } => (SharedRequest::Validate, true),
+            Request::Commit(commit) if !self.knows_name(around, from.session) => {
+                check_own_edits(around)?;
+                let parameters = parameters_of(commit);
+                (
+                    SharedRequest::Commit {
+                        confirms: may_confirm(around, from.session, &parameters),
+                        parameters,
+                    },
+                    false,
+                )
+            }
+            Request::Commit(_)
+            | Request::CopyConfig { .. }
+            | Request::EditData { .. }
+            | Request::DeleteConfig { .. }
+            | Request::CloseSession
+            | Request::KillSession { .. }
+            | Request::Transact(_)
+            | Request::Partial(_)
+            | Request::Url(_)
+            | Request::CancelCommit { .. } => return Ok(Some(request)),
+        };
+        self.order(
+            around,
+            Order { test_only, ..self.order_of(around, from, RequestContent::Shared(shared)) },
+        );
+        Ok(None)
+    }
+}
+
+/// Answers a session whose lock has ended with its candidate. It must not touch the edits of others.
+fn answer_without_lock(
+    around: &mut Surroundings,
+    from: Sender,
+    request: &Request,
+) -> Result<(), Vec<RequestError>> {
+    if request.changes_running() {
+        let logged = around.losses.logged_in(&around.state).cause();
+        let cause = around.losses.own_edits.cause().or(logged);
+        return Err(vec![
+            cause.map_or_else(fault::candidate_lock_ended, fault::candidate_discarded),
+        ]);
+    }
+
+    match request {
+        Request::Unlock { .. } => drop(around.losses.ended_locks.remove(&from.session)),
+        Request::DiscardChanges => {}
+        _ => return Err(vec![fault::candidate_lock_ended()]),
+    }
+    around.losses.own_edits.forget();
+    around.answer(from.reply, Answer::Ok);
+    Ok(())
+}
+
+/// Checks that the candidate of this node has not lost edits that were answered with ok (Q6).
+pub(super) fn check_own_edits(around: &mut Surroundings) -> Result<(), Vec<RequestError>> {
+    let Some(cause) = around.losses.own_edits.cause() else { return Ok(()) };
+    around.losses.own_edits.notice();
+    Err(vec![fault::candidate_discarded(cause)])
+}

@@ -1,0 +1,382 @@
+//! The state of the cluster for operators. It is computed only when somebody reads it.
+
+use super::{Facts, pending_commit};
+use crate::agent::Agent;
+use crate::agent::access::enforcement;
+use crate::agent::context::Phase;
+use crate::agent::member::overload::Slowness;
+use crate::agent::peers::Peers;
+use crate::agent::peers::settings::SettingDifferences;
+use crate::agent::sharing::{KnownDevices, KnownReports};
+use crate::agent::surroundings::Surroundings;
+use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS};
+use crate::raft::{PeerState, RaftStatus, Role};
+use crate::replication::editors::Editors;
+use crate::replication::history_marks;
+use crate::replication::state::{Committed, Member, State};
+use quorate_model::attend::AttendTrouble;
+use quorate_model::base::ids::{Incarnation, LogIndex, Revision, Term};
+use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
+use quorate_model::base::models::{ModelOffer, ServedModels};
+use quorate_model::base::time::{Timestamp, WallTime};
+use quorate_model::management::copies::{CopySummary, StateCopies};
+use quorate_model::management::member_facts::MemberFacts;
+use quorate_model::management::pair::PairState;
+use quorate_model::management::split::AddressClaim;
+use quorate_model::management::view::{
+    ClusterState, ClusterView, HistoryLine, LockState, MemberProgress, MemberState, NodePhase,
+    OwnDataState, PendingCommit,
+};
+use quorate_model::yang::schema::Schema;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The maximum time since the last keepalive of a member that counts as active, in milliseconds.
+const ACTIVE_MS: u64 = KEEPALIVE_MS * 10;
+
+impl Agent {
+    /// Returns the state of the cluster. It is computed only when somebody reads it.
+    pub(super) fn cluster_view(&self) -> ClusterView {
+        let parameters = &self.around.parameters;
+        let reports = self.sharing.reports();
+        let snapshot = Snapshot {
+            cluster_id: parameters.cluster.0,
+            lineage: parameters.lineage.0,
+            node_name: parameters.name.clone(),
+            boot: parameters.boot.counter,
+            schema: Arc::clone(&self.around.schema),
+            phase: node_phase(&self.around),
+            status: self.around.node.status(),
+            last_term: self.around.node.last_position().term,
+            applied: self.around.applied,
+            state: self.around.state.clone(),
+            queue: self.leader.queue_length(),
+            facts: self.around.facts.clone(),
+            now: self.around.now.monotonic,
+            wall: self.around.now.wall,
+            heard: self.around.peers.heard_all(&self.around.context),
+            connected: self.around.peers.connected().clone(),
+            broken_links: self.around.peers.links.broken().to_vec(),
+            disks_full: self.around.peers.disks_full(&self.around.context),
+            differences: self.around.peers.settings.differences(),
+            member_facts: Arc::clone(self.around.peers.settings.facts()),
+            confirm_within_s: self.around.confirm_within_s(),
+            served_models: self.around.switchover.served(&self.around.state, self.around.applied),
+            learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
+            excused_applications: self.member.excused_applications(&self.around, &reports),
+            awaited_applications: self.member.applications_elsewhere(&self.around, &reports),
+            seed_count: self.around.parameters.seeds.count,
+            offers: self.around.switchover.offers(&self.around.state),
+            reports,
+            copies: self.sharing.copies(),
+            own_data: self.member.own_data_state(&self.around),
+            before_unconfirmed: self.member.before_unconfirmed(&self.around),
+            slowness: self.member.slowness(),
+            running_bytes_max: self.around.memory_for_running(),
+            devices: self.around.peers.devices.clone(),
+            attend_trouble: self.around.peers.attend_trouble(&self.around.context),
+            held_addresses: self.around.peers.held_addresses(),
+            address_claim: self.member.claim(&self.around),
+            keeps_data: parameters.keeps_data,
+            pair: self.around.pair.pair_state(),
+            locks: self.lock_states(),
+            editors: self
+                .candidate_content()
+                .filter(|(edited, footing, _)| !footing.shown(edited, None).is_idle())
+                .map(|(_, _, editors)| editors.clone()),
+        };
+        let pair = snapshot.pair.clone();
+        ClusterView::new(snapshot.state.revision.0, move || snapshot.cluster_state())
+            .with_pair(pair)
+    }
+}
+
+fn node_phase(around: &Surroundings) -> NodePhase {
+    let has_others = matches!(around.phase, Phase::Recovering | Phase::Ready);
+    let has_others = has_others && !around.state.members.is_empty();
+    if has_others && around.leaderless_since.is_some() && around.peers.are_all_strangers() {
+        return NodePhase::Outdated;
+    }
+    match around.phase {
+        Phase::Recovering if around.state.members.is_empty() && !around.peers.alone => {
+            NodePhase::Joining
+        }
+        Phase::Recovering if around.state.former.is_some() => NodePhase::Converting,
+        Phase::Recovering if around.node.leader().is_some() => NodePhase::Syncing,
+        Phase::Recovering | Phase::Starting if around.is_open => NodePhase::Stale,
+        Phase::Recovering => NodePhase::Recovering,
+        Phase::Starting if around.awaits_configuration() => NodePhase::Unconfigured,
+        Phase::Starting => NodePhase::Subscribers,
+        Phase::Unfounded => NodePhase::Unfounded,
+        Phase::Ready if around.is_diverged => NodePhase::Diverged,
+        Phase::Ready if Peers::falls_behind(around) => NodePhase::Syncing,
+        Phase::Ready
+            if !around.is_open
+                && around
+                    .parameters
+                    .seeds
+                    .are_awaited(&around.state, &around.node.conf_state()) =>
+        {
+            NodePhase::Recovering
+        }
+        Phase::Ready if !around.is_open => NodePhase::Subscribers,
+        Phase::Ready if around.leaderless_since.is_some() => NodePhase::Stale,
+        Phase::Ready => NodePhase::Ready,
+        Phase::Quarantined => NodePhase::Quarantined,
+        Phase::Stopped => NodePhase::Stopped,
+    }
+}
+
+/// The facts at one moment, from which the state of the cluster is computed. They are cheap to
+/// copy, because trees and maps are shared.
+struct Snapshot {
+    cluster_id: u128,
+    lineage: u128,
+    node_name: String,
+    boot: u64,
+    schema: Arc<Schema>,
+    phase: NodePhase,
+    status: RaftStatus,
+    last_term: Term,
+    applied: LogIndex,
+    state: State,
+    queue: usize,
+    facts: Facts,
+    now: Timestamp,
+    wall: WallTime,
+    /// Milliseconds since the last keepalive of each member. A follower knows only of a busy leader.
+    heard: BTreeMap<Incarnation, u64>,
+    connected: BTreeSet<Incarnation>,
+    broken_links: Vec<[Incarnation; 2]>,
+    disks_full: BTreeSet<Incarnation>,
+    differences: Arc<BTreeMap<Incarnation, SettingDifferences>>,
+    member_facts: Arc<BTreeMap<Incarnation, MemberFacts>>,
+    confirm_within_s: Option<u64>,
+    served_models: ServedModels,
+    learner_timeout_ms: Option<u64>,
+    excused_applications: Vec<String>,
+    awaited_applications: Vec<String>,
+    seed_count: u64,
+    offers: BTreeMap<Incarnation, ModelOffer>,
+    reports: KnownReports,
+    copies: Arc<StateCopies>,
+    own_data: OwnDataState,
+    before_unconfirmed: Option<Revision>,
+    slowness: Slowness,
+    running_bytes_max: usize,
+    devices: KnownDevices,
+    attend_trouble: Option<AttendTrouble>,
+    held_addresses: Option<String>,
+    address_claim: AddressClaim,
+    keeps_data: bool,
+    pair: Option<PairState>,
+    locks: Vec<LockState>,
+    /// `None` if the candidate has no changes.
+    editors: Option<Editors>,
+}
+
+impl Snapshot {
+    fn name_of(&self, incarnation: Incarnation) -> String {
+        let member = self.state.member(incarnation);
+        member.map_or_else(|| incarnation.to_string(), |member| member.name.to_string())
+    }
+
+    fn role(&self) -> &'static str {
+        match self.status.role {
+            Role::Leader => "leader",
+            Role::Candidate => "candidate",
+            Role::PreCandidate => "pre-candidate",
+            Role::Follower if self.status.conf_state.learners.contains(&self.status.id) => {
+                "learner"
+            }
+            Role::Follower => "follower",
+        }
+    }
+
+    #[expect(clippy::too_many_lines, reason = "one line for each field")]
+    fn cluster_state(&self) -> ClusterState {
+        let Self { state, status, facts, .. } = self;
+        let cluster_identity = state.cluster_identity.as_ref();
+        ClusterState {
+            cluster_name: cluster_identity.map(|it| it.name.clone()).unwrap_or_default(),
+            cluster_id: self.cluster_id,
+            lineage: self.lineage,
+            node_name: self.node_name.clone(),
+            incarnation: status.id.0,
+            boot: self.boot,
+            phase: self.phase,
+            role: self.role(),
+            term: status.term.0,
+            // A quarantined member does not learn of a new leader.
+            leader: status
+                .leader
+                .filter(|_| self.phase != NodePhase::Quarantined)
+                .map(|leader| self.name_of(leader)),
+            voted_for: status.vote.map(|vote| self.name_of(vote)),
+            policy: state.policy,
+            is_read_only: state.is_read_only,
+            voting_site: state.voting_site.as_ref().map(|site| site.name.to_string()),
+            left_addresses: state.voting_site.as_ref().and_then(|site| site.left_addresses.clone()),
+            first_index: status.first_index.0,
+            last_index: status.last_index.0,
+            last_term: self.last_term.0,
+            commit_index: status.committed.0,
+            applied_index: self.applied.0,
+            snapshot_index: facts.snapshot_index.0,
+            revision: state.revision.0,
+            digest: state.running.digest(state.models(&self.schema)).to_string(),
+            schema_id: state.schema_id.to_string(),
+            served_models: self.served_models,
+            learner_timeout_ms: self.learner_timeout_ms,
+            excused_applications: self.excused_applications.clone(),
+            awaited_applications: self.awaited_applications.clone(),
+            seed_count: self.seed_count,
+            foreign_members: facts.foreign.addresses(self.now),
+            host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),
+            feature_level: state.level.0,
+            access_control: enforcement(state, &self.schema),
+            outgoing_voters: self.outgoing_voters(),
+            members: state.members.iter().map(|member| self.member_state(member)).collect(),
+            committed: facts.committed,
+            failed: facts.failed,
+            ack_degraded: facts.ack_degraded.clone(),
+            locks: self.locks.clone(),
+            confirmed: self.confirmed(),
+            candidate_changes: self.editors.as_ref().map(|editors| editors.changes_at(self.wall)),
+            queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
+            leadership_changes: facts.leadership_changes,
+            last_leadership_change: facts.last_leadership_change,
+            last_commit: last_commit(state),
+            join_progress: facts.join_progress,
+            set_aside: facts.set_aside.clone(),
+            layout: state.running.layout_paths(),
+            former_members: former_members(state),
+            member_alarms: self.reports.alarms(state),
+            removed_members: history_marks::removed_members(state),
+            member_applications: self.devices.of_others(state),
+            waits: self.reports.waits(),
+            copies: self.copy_summaries(),
+            own_data: self.own_data.clone(),
+            before_unconfirmed: self.before_unconfirmed.map(|revision| revision.0),
+            events_ahead: self.events_ahead(),
+            attend_trouble: self.attend_trouble,
+            held_addresses: self.held_addresses.clone(),
+            address_claim: self.address_claim.clone(),
+            keeps_data: self.keeps_data,
+            pair: self.pair.clone(),
+            is_disk_slow: self.slowness.of_disk,
+            is_thread_slow: self.slowness.of_thread,
+            exceeded_memory: Some(self.running_bytes_max).filter(|max| state.memory_bound > *max),
+            exceeded_safe_memory: self.facts.headroom.exceeded,
+            tokens: state.tokens.iter().map(|token| token.digest).collect(),
+            history: history(state),
+        }
+    }
+
+    fn confirmed(&self) -> Option<PendingCommit> {
+        Some(PendingCommit { remaining_s: self.confirm_within_s, ..pending_commit(&self.state)? })
+    }
+
+    fn outgoing_voters(&self) -> Vec<String> {
+        self.status.conf_state.voters_outgoing.iter().map(|voter| self.name_of(*voter)).collect()
+    }
+
+    fn events_ahead(&self) -> Option<WallTime> {
+        let time = WallTime(self.state.event_time.0 / 1000);
+        (time.0.saturating_sub(self.wall.0) > CLOCK_DIFFERENCE_MS_MAX).then_some(time)
+    }
+
+    fn copy_summaries(&self) -> Vec<CopySummary> {
+        let kept = self.copies.iter().filter(|(_, copy)| !copy.is_adopted());
+        let all = kept.map(|((member, application), copy)| CopySummary {
+            member: self.name_of(*member),
+            application: application.clone(),
+            age_ms: copy.age_ms(self.now),
+            bytes: copy.bytes.len(),
+        });
+        all.collect()
+    }
+
+    fn member_state(&self, member: &Member) -> MemberState {
+        let status = &self.status;
+        let progress = status.peers.iter().find(|peer| peer.member == member.incarnation);
+        let heard = self.heard.get(&member.incarnation).copied();
+        let own = member.incarnation == status.id;
+        let connected = self.connected.contains(&member.incarnation);
+        let broken = self.broken_links.iter().filter(|link| link.contains(&member.incarnation));
+        let others = broken.flatten().filter(|other| self.state.member(**other).is_some());
+        let others = others.filter(|other| **other != member.incarnation);
+        let empty_at =
+            self.facts.empty.get(&member.incarnation).filter(|_| status.leader.is_none());
+        let version = if own {
+            Some(env!("CARGO_PKG_VERSION").to_owned())
+        } else {
+            self.facts.versions.get(&member.incarnation).cloned()
+        };
+        let differences = self.differences.get(&member.incarnation).cloned().unwrap_or_default();
+
+        MemberState {
+            version,
+            name: member.name.to_string(),
+            incarnation: member.incarnation.0,
+            address: member.address.to_string(),
+            voter: status.conf_state.voters.contains(&member.incarnation),
+            connected: own || connected,
+            stays_learner: member.role.stays_learner,
+            is_witness: member.role.is_witness,
+            is_down: !member.up,
+            broken_links: others.map(|other| self.name_of(*other)).collect(),
+            newest_feature_level: member.newest_level.0,
+            active: own || connected && heard.is_none_or(|ms| ms <= ACTIVE_MS),
+            last_contact_ms: heard,
+            other_settings: differences.alarming,
+            noted_settings: differences.noted,
+            facts: self.member_facts.get(&member.incarnation).cloned(),
+            offer: self.offers.get(&member.incarnation).cloned(),
+            disk_full: self.disks_full.contains(&member.incarnation),
+            is_empty: !connected
+                && empty_at.is_some_and(|at| self.now.ms_since(*at) <= EMPTY_MEMBER_MS),
+            refused: self.facts.refusal_of(member.incarnation, self.now).unwrap_or_default(),
+            progress: progress.map(|peer| MemberProgress {
+                matched: peer.matched.0,
+                lag: status.last_index.0.saturating_sub(peer.matched.0),
+                state: match peer.state {
+                    PeerState::Probe => "probe",
+                    PeerState::Replicate => "replicate",
+                    PeerState::Snapshot => "snapshot",
+                },
+            }),
+        }
+    }
+}
+
+/// Returns the time of the last commit. The log has it, so it is the same after a restart. Later lines
+/// with the same revision are changes of the cluster.
+fn last_commit(state: &State) -> Option<WallTime> {
+    let lines = state.history.iter().rev().take_while(|line| line.revision == state.revision);
+    lines.last().filter(|line| line.revision.0 > 0).map(|line| line.at)
+}
+
+fn former_members(state: &State) -> Vec<String> {
+    let owners = state.running.owners();
+    owners.filter(|it| state.member_named(it).is_none()).map(ToString::to_string).collect()
+}
+
+fn history(state: &State) -> Vec<HistoryLine> {
+    state.history.iter().rev().take(HISTORY_SHOWN_MAX).map(|line| history_line(line)).collect()
+}
+
+fn history_line(line: &Committed) -> HistoryLine {
+    let (comment, confirmed) = history_marks::split(line.comment.as_deref());
+    HistoryLine {
+        number: line.number,
+        revision: line.revision.0,
+        transaction: line.txid.map_or_else(String::new, |txid| txid.to_string()),
+        user: line.user.to_string(),
+        session: line.session,
+        at: line.at,
+        origin: line.origin.to_string(),
+        comment: comment.map(str::to_owned),
+        confirmed,
+    }
+}

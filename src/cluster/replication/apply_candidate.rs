@@ -1,0 +1,121 @@
+//! Applies the log entries that change the candidate of the cluster (PROTOCOL Q1 to Q8).
+
+use super::apply::{Applied, Effect, is_closed, origin_of};
+use super::candidate::{CandidateAtRaise, CandidateUpdate};
+use super::candidate_step::{CandidateStep, StatedForm, StepBase};
+use super::confirmed::ConfirmedCommit;
+use super::editors::Editor;
+use super::entry::RequestHead;
+use super::footing::{Trial, Undoing};
+use super::lost_edits::{LossCause, LostEdits};
+use super::state::{LockTarget, State};
+use crate::level::{CONVERGENCE, ONE_CANDIDATE};
+use quorate_model::yang::schema::Schema;
+use std::sync::Arc;
+
+/// Applies `Body::Candidate`. Without a step, the changes are discarded.
+pub(super) fn edit_candidate(
+    state: &mut State,
+    request: &RequestHead,
+    step: Option<&CandidateStep>,
+    own: &Schema,
+) -> Applied {
+    apply_step(state, request, step, StatedForm::Tree, own)
+}
+
+/// Applies `Body::CandidateUpdate`. `LostEdits::follow` does the rest.
+pub(super) fn update_candidate(
+    state: &mut State,
+    request: &RequestHead,
+    update: &CandidateUpdate,
+    own: &Schema,
+) -> Applied {
+    if let CandidateUpdate::Edit { member, step } = update {
+        let moved = state.candidate.as_ref().map(|shared| shared.moved_to(&state.running, member));
+        state.candidate = moved.map(Arc::new);
+        return apply_step(state, request, Some(step), StatedForm::Difference, own);
+    }
+
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    if *update == CandidateUpdate::Evict {
+        state.candidate = None;
+    }
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+fn apply_step(
+    state: &mut State,
+    request: &RequestHead,
+    step: Option<&CandidateStep>,
+    form: StatedForm,
+    own: &Schema,
+) -> Applied {
+    if is_closed(state, request) {
+        return Applied::Known;
+    }
+    let Some(session) = request.session().filter(|session| state.is_alive(*session)) else {
+        return Applied::Void;
+    };
+
+    let schema = state.models(own);
+    let earlier = state.candidate.as_deref();
+    let base = StepBase { schema, running: &state.running, earlier, form };
+    let mut edited = match step.map(|step| step.applied(base)).transpose() {
+        Ok(edited) => edited,
+        Err(reason) => return Applied::Unreadable(reason),
+    };
+
+    if let Some(shared) = edited.as_mut().filter(|_| state.level >= CONVERGENCE) {
+        let pending = state.confirmed.as_ref().map(Trial::of);
+        shared.footing.note_edit(schema, &shared.candidate, session, pending);
+    }
+    if let Some(shared) = edited.as_mut().filter(|_| state.level >= ONE_CANDIDATE) {
+        let member = origin_of(state, request);
+        shared.editors = earlier.map(|shared| shared.editors.clone()).unwrap_or_default();
+        shared.editors.add(Editor { session, user: request.user.clone(), member, at: request.at });
+    }
+
+    state.candidate = edited.map(Arc::new);
+    state.applied_requests.insert(request.txid);
+    Applied::Done(Effect::default())
+}
+
+/// Keeps or empties the candidate, when the cluster reaches the feature level `ONE_CANDIDATE` (Q8).
+pub(super) fn follow_raise(state: &mut State, decided: CandidateAtRaise) {
+    state.lost_edits = decided.lost_edits;
+    if decided.stays {
+        return;
+    }
+
+    if state.candidate.take().is_some_and(|shared| shared.shown(None).is_modified()) {
+        state.lost_edits = LostEdits::Unnoticed(LossCause::Replaced);
+    }
+    state.release_locks(|lock| lock.target == LockTarget::Candidate);
+
+    // A single node remembers the loss with its own candidate.
+    if state.cluster_identity.is_none() {
+        state.lost_edits.forget();
+    }
+}
+
+/// Takes a commit that has just been undone out of the candidate (Q4).
+pub(super) fn follow_rollback(state: &mut State, undone: &ConfirmedCommit, own: &Schema) {
+    let Some(shared) = state.candidate.as_deref().filter(|_| state.level >= CONVERGENCE) else {
+        return;
+    };
+
+    let mut shared = shared.clone();
+    let running = state.running.view(&shared.member);
+    let undoing = Undoing { trial: Trial::of(undone), revision: state.revision, running };
+    shared.footing.undo(state.models(own), &mut shared.candidate, &undoing);
+
+    // Without the lock, nothing shows that a candidate without changes is still in use.
+    let is_abandoned = shared.candidate.is_idle()
+        && shared.footing.author().is_none()
+        && state.lock(LockTarget::Candidate).is_none();
+    let has_edits = !shared.candidate.footprint().is_empty() && !is_abandoned;
+    state.candidate = has_edits.then(|| Arc::new(shared));
+}

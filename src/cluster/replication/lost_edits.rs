@@ -1,0 +1,82 @@
+//! Keeps a commit from answering ok for edits that the agent has discarded (PROTOCOL Q6).
+
+use super::candidate::CandidateUpdate;
+use super::entry::Body;
+use super::state::{LockTarget, State};
+use serde::{Deserialize, Serialize};
+
+/// The edits that one candidate has lost.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LostEdits {
+    #[default]
+    None,
+    /// No client knows of the loss. Further edits may be only the rest of a change.
+    Unnoticed(LossCause),
+    /// A client knows that the candidate was emptied, so its next edit begins a whole change.
+    Noticed(LossCause),
+}
+
+/// The reason why the agent has emptied a candidate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LossCause {
+    /// The cluster has switched to new YANG modules.
+    Models,
+    /// The candidate has kept too much of an old revision in memory.
+    Memory,
+    /// Another candidate has taken its place, after `finish-upgrade` or `cluster init`.
+    Replaced,
+}
+
+impl LostEdits {
+    /// Returns why the candidate must not be committed, if it lacks edits that were answered with ok.
+    pub(crate) fn cause(self) -> Option<LossCause> {
+        match self {
+            Self::None => None,
+            Self::Unnoticed(cause) | Self::Noticed(cause) => Some(cause),
+        }
+    }
+
+    /// Handles a refused commit, or a lock, which proves that there are no changes (RFC 6241, 7.5).
+    pub(crate) fn notice(&mut self) {
+        if let Self::Unnoticed(cause) = *self {
+            *self = Self::Noticed(cause);
+        }
+    }
+
+    /// Handles an accepted edit.
+    pub(crate) fn edited(&mut self) {
+        if let Self::Noticed(_) = self {
+            *self = Self::None;
+        }
+    }
+
+    /// Handles a request that ends all edits anyway.
+    pub(crate) fn forget(&mut self) {
+        *self = Self::None;
+    }
+
+    /// Follows the candidate of the cluster through an entry that has taken effect on `before`.
+    pub(crate) fn follow(&mut self, before: &State, body: &Body) {
+        let had_edits =
+            || before.candidate.as_ref().is_some_and(|shared| shared.shown(None).is_modified());
+
+        if let Body::CandidateUpdate { update, .. } = body {
+            match update {
+                CandidateUpdate::Edit { .. } => self.edited(),
+                CandidateUpdate::Evict => *self = Self::Unnoticed(LossCause::Memory),
+                CandidateUpdate::LossReported => self.notice(),
+            }
+        } else if matches!(body, Body::Schema { .. }) && had_edits() {
+            *self = Self::Unnoticed(LossCause::Models);
+        } else if matches!(body, Body::Lock { target: LockTarget::Candidate, .. }) {
+            self.notice();
+        } else if matches!(body, Body::Candidate { step: Some(_), .. }) {
+            self.edited();
+        } else if matches!(body, Body::Candidate { step: None, .. })
+            || matches!(body, Body::Unlock { target: LockTarget::Candidate, .. })
+            || matches!(body, Body::Decision(decision) if decision.empties_candidate)
+        {
+            self.forget();
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The head of a snapshot, which has everything except the trees. Feature levels append parts to it.
+
+use super::{SnapshotError, error};
+use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
+use crate::replication::candidate_step::{CandidateStep, StepBase, StoredFooting};
+use crate::replication::editors::Editors;
+use crate::replication::lost_edits::LostEdits;
+use crate::replication::names::Named;
+use crate::replication::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
+use quorate_model::base::host_keys::HostKeys;
+use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
+use quorate_model::base::policy::Policy;
+use quorate_model::base::time::{LogTime, WallTime};
+use quorate_model::datastore::running::LocalDifference;
+use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Seed;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateHeader {
+    /// The feature level in whose formats the snapshot is written.
+    pub(super) level: FeatureLevel,
+    pub(super) schema_id: Digest,
+    pub(super) seed: Seed,
+    pub(super) revision: Revision,
+    pub(super) members: Vec<Member>,
+    pub(super) locks: Vec<Lock>,
+    pub(super) confirmed: Option<ConfirmedHead>,
+    pub(super) outcomes: Vec<(TxId, Revision)>,
+    pub(super) applied_requests: Vec<TxId>,
+    /// The numbers and costs of the earlier revisions, oldest first.
+    pub(super) kept: Vec<(Revision, u64)>,
+    pub(super) history: Vec<Arc<Committed>>,
+    pub(super) names: (Vec<Named>, Option<LogTime>),
+    pub(super) time: LogTime,
+    pub(super) next_session_id: u32,
+    pub(super) next_incarnation: u64,
+    pub(super) cluster_identity: Option<Arc<ClusterIdentity>>,
+    pub(super) tokens: Vec<Token>,
+    pub(super) policy: Policy,
+}
+
+/// The part of the head that the feature level `HOLDERS` has added.
+#[derive(Serialize, Deserialize, Default)]
+pub(super) struct HoldersHead {
+    /// The users who hold `StateHeader::locks`.
+    pub(super) locks: Vec<SmolStr>,
+    pub(super) confirmed: Option<(SmolStr, WallTime)>,
+}
+
+/// The part of the head that the feature level `LOCAL_DATA` has added.
+#[derive(Serialize, Deserialize, Default)]
+pub(super) struct LocalHead {
+    pub(super) running: LocalDifference,
+    /// The difference from running.
+    pub(super) confirmed: LocalDifference,
+    /// For each earlier revision, the difference from the next newer one. Those without one are left out.
+    pub(super) kept: BTreeMap<Revision, Arc<LocalDifference>>,
+}
+
+/// The part of the head that the feature level `ROLES` has added.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RolesHead {
+    /// The roles of `StateHeader::members`.
+    pub(super) members: Vec<SeatRole>,
+    pub(super) is_read_only: bool,
+}
+
+/// The part of the head that the feature level `ONE_DEVICE` has added.
+#[derive(Serialize, Deserialize, Default)]
+pub(super) struct DeviceHead {
+    pub(super) host_keys: Option<Arc<HostKeys>>,
+    pub(super) candidate: Option<CandidateStep>,
+}
+
+/// The part of the head that the feature level `ONE_CANDIDATE` has added.
+#[derive(Serialize, Deserialize, Default)]
+pub(super) struct CandidateHead {
+    pub(super) editors: Editors,
+    pub(super) lost_edits: LostEdits,
+}
+
+impl DeviceHead {
+    fn of(state: &State, schema: &Schema) -> Self {
+        let step = |it| CandidateStep::between(StepBase::for_snapshot(schema, &state.running), it);
+        Self { host_keys: state.host_keys.clone(), candidate: state.candidate.as_deref().map(step) }
+    }
+}
+
+impl LocalHead {
+    fn of(state: &State, schema: &Schema) -> Self {
+        let confirmed =
+            state.confirmed.as_ref().map(|it| state.running.local_difference(&it.base, schema));
+        let kept = state.kept.local_ways_back(&state.running, schema);
+        Self {
+            running: LocalDifference::of(&state.running, schema),
+            confirmed: confirmed.unwrap_or_default(),
+            kept: kept.filter(|(_, difference)| !difference.is_empty()).collect(),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct ConfirmedHead {
+    pub(super) generation: LogIndex,
+    pub(super) persist_id: Option<String>,
+    pub(super) owner: SessionKey,
+    pub(super) base_revision: Revision,
+    pub(super) timeout_s: u32,
+    pub(super) alive: Vec<(Incarnation, u64)>,
+}
+
+/// Appends the parts that the feature levels have added to the head.
+pub(super) fn with_later_parts(
+    mut head: Vec<u8>,
+    state: &State,
+    schema: &Schema,
+) -> Result<Vec<u8>, SnapshotError> {
+    if state.level >= HOLDERS {
+        let holders = HoldersHead {
+            locks: state.locks.iter().map(|lock| lock.user.clone()).collect(),
+            confirmed: state.confirmed.as_ref().and_then(|pending| pending.holder.clone()),
+        };
+        postcard::to_extend(&holders, &mut head).map_err(error)?;
+    }
+    if state.level >= LOCAL_DATA {
+        postcard::to_extend(&LocalHead::of(state, schema), &mut head).map_err(error)?;
+    }
+    if state.level >= ROLES {
+        let members = state.members.iter().map(|member| member.role).collect();
+        let roles = RolesHead { members, is_read_only: state.is_read_only };
+        postcard::to_extend(&roles, &mut head).map_err(error)?;
+    }
+    if state.level >= level::SEEDS {
+        let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
+        postcard::to_extend(&Vec::from_iter(of_learners), &mut head).map_err(error)?;
+    }
+    if state.level >= level::ONE_DEVICE {
+        postcard::to_extend(&DeviceHead::of(state, schema), &mut head).map_err(error)?;
+    }
+    if state.level >= level::PARTIAL_LOCKS {
+        let parts = (state.partial_locks.named(schema), state.ages.named(schema));
+        postcard::to_extend(&parts, &mut head).map_err(error)?;
+    }
+    if state.level >= level::WEB_LOGINS {
+        postcard::to_extend(&state.web_logins, &mut head).map_err(error)?;
+    }
+    // Earlier programs ignore the end of the head, so this needs no feature level.
+    postcard::to_extend(&state.event_time, &mut head).map_err(error)?;
+    if state.level >= level::CONVERGENCE {
+        postcard::to_extend(&StoredFooting::of(state, schema), &mut head).map_err(error)?;
+        postcard::to_extend(&state.voting_site, &mut head).map_err(error)?;
+    }
+    if state.level >= level::ONE_CANDIDATE {
+        let editors = state.candidate.as_ref().map(|shared| shared.editors.clone());
+        let part =
+            CandidateHead { editors: editors.unwrap_or_default(), lost_edits: state.lost_edits };
+        postcard::to_extend(&part, &mut head).map_err(error)?;
+    }
+    Ok(head)
+}

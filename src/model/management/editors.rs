@@ -1,0 +1,88 @@
+//! Describes the sessions whose changes are in the candidate, for those whom the changes hinder.
+
+use super::alarms::duration;
+use super::app_tag::ErrorClass;
+use super::error::{ErrorTag, RequestError};
+use super::view::Blocker;
+use crate::base::ids::SessionId;
+use crate::base::time::WallTime;
+
+/// The changes in the candidate that nobody has committed yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CandidateChanges {
+    /// The sessions that have made them, the earliest first. They may have ended.
+    pub editors: Vec<Blocker>,
+    /// The time at which this was true.
+    pub now: WallTime,
+}
+
+impl CandidateChanges {
+    /// Returns the milliseconds since the first edit of a session.
+    pub(crate) fn age_ms(&self, editor: &Blocker) -> Option<u64> {
+        editor.since.map(|since| self.now.0.saturating_sub(since.0))
+    }
+
+    /// Returns the text for a lock that the changes prevent (RFC 6241, 7.5).
+    pub fn lock_refusal(&self) -> String {
+        let origin = self.editors.first().map(|editor| format!(" {}", self.origin(editor)));
+        format!(
+            "candidate has changes{}: <commit> them, or remove them with <discard-changes>",
+            origin.unwrap_or_default()
+        )
+    }
+
+    /// Says in the error of a commit or a validation that the changes of others may have caused it.
+    pub fn add_to(&self, error: &mut RequestError, session: SessionId) {
+        let is_about_data = error.class() == ErrorClass::Refused
+            && !matches!(error.tag, ErrorTag::InUse | ErrorTag::LockDenied);
+        let other = self.editors.iter().find(|editor| editor.session != session);
+
+        if let Some(editor) = other.filter(|_| is_about_data) {
+            error.message = format!(
+                "{}. The candidate has changes {}: <discard-changes> removes all its changes",
+                error.message.trim_end_matches('.'),
+                self.origin(editor)
+            );
+        }
+    }
+
+    fn origin(&self, editor: &Blocker) -> String {
+        let age = self.age_ms(editor).map(|ms| format!(", {} ago", duration(ms)));
+        let without_time = Blocker { since: None, ..editor.clone() };
+        format!("from {without_time}{}", age.unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::management::error::ErrorType;
+
+    #[track_caller]
+    fn check(tag: ErrorTag, session: u32, expected: &str) {
+        let editor = Blocker {
+            session: SessionId(7),
+            user: "ann".to_owned(),
+            member: "n1".to_owned(),
+            since: Some(WallTime(1000)),
+        };
+        let changes = CandidateChanges { editors: vec![editor], now: WallTime(601_000) };
+
+        let mut error = RequestError::new(ErrorType::Application, tag, "no");
+        changes.add_to(&mut error, SessionId(session));
+        assert_eq!(error.message, expected);
+    }
+
+    #[test]
+    fn an_error_about_data_names_the_changes_of_another_session() {
+        let expected = "no. The candidate has changes from session 7 of user ann on member n1, \
+                        10 min ago: <discard-changes> removes all its changes";
+        check(ErrorTag::OperationFailed, 8, expected);
+    }
+
+    #[test]
+    fn own_changes_and_errors_about_locks_get_no_addition() {
+        check(ErrorTag::OperationFailed, 7, "no");
+        check(ErrorTag::InUse, 8, "no");
+    }
+}

@@ -7,6 +7,7 @@ mod applications;
 mod attack;
 mod away;
 mod bulk;
+mod candidate;
 mod emptied;
 mod events;
 mod joining;
@@ -73,20 +74,6 @@ fn every_member_takes_writes_and_all_show_them_after_ok() {
         }
     }
     cluster.await_same_data();
-}
-
-#[test]
-#[ignore = "slow"]
-fn each_member_has_its_own_candidate() {
-    let cluster = Cluster::start(3);
-    let (mut one, mut other) = (cluster.session(1), cluster.session(2));
-    one.edit("candidate", &routes([1])).ok();
-    other.edit("candidate", &routes([2])).ok();
-    one.ok("<commit/>");
-    assert_eq!(read_ids(&mut other), BTreeSet::from([1]));
-    // Its changes are merged with those that were committed in the meantime.
-    other.ok("<commit/>");
-    assert_eq!(read_ids(&mut one), BTreeSet::from([1, 2]));
 }
 
 /// RFC 7950, 8.3.1: the leader knows which nodes the request of another member contains.

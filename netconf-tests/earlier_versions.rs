@@ -117,7 +117,6 @@ fn begin_as_card(agent: &mut Agent) {
 #[ignore = "writes into the source tree"]
 fn write_data() {
     let mut agent = agent();
-    agent.settings().file += "[datastores]\ncandidate-scope = 'cluster'\n";
     begin_as_card(&mut agent);
     agent.settings().file += &http::settings().file;
     agent.run();

@@ -1,6 +1,7 @@
 //! The setting `memory-mib` (PROTOCOL M10).
 
 mod growth;
+mod old_revisions;
 
 use crate::shell::{quorate, script};
 use crate::support::access::nacm;

@@ -34,6 +34,18 @@ fn check([first, second]: [&Agent; 2], script: &str) {
 }
 
 #[test]
+fn a_reader_may_lock_and_discard_its_own_candidate_but_not_running() {
+    let agent = Agent::start_with(settings());
+    check(
+        [&agent, &agent],
+        "ann lock{target{candidate}} => ok
+         ann discard-changes => ok
+         ann copy-config{target{candidate} source{running}} => ok
+         ann lock{target{running}} => forbidden",
+    );
+}
+
+#[test]
 fn a_copy_to_running_ends_the_changes_unless_it_fails() {
     let agent = Agent::start_with(settings());
     check(

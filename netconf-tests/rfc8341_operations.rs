@@ -33,9 +33,37 @@ fn every_operation_is_authorized() {
          with permit exec rpc-name=commit; for *; deny exec rpc-name=*
          ann commit => ok
          ann discard-changes => forbidden
-         guest discard-changes => ok
+         guest commit => ok
          ann close-session => ok",
     );
+}
+
+/// This deviates from 3.4.4, step 12.
+#[test]
+fn a_reader_locks_and_discards_only_by_a_rule_with_that_name() {
+    let copy = "copy-config{target{candidate} source{running}}";
+    check(&format!(
+        "with exec-default=permit; permit exec module-name=ietf-netconf; permit exec rpc-name=*
+         root stage box{{name=n}} => ok
+         ann discard-changes => forbidden /nc:rpc/nc:discard-changes
+         ann {copy} => forbidden
+         ann lock{{target{{running}}}} => forbidden /nc:rpc/nc:lock
+         ann lock{{target{{candidate}}}} => forbidden /nc:rpc/nc:lock
+         ann pl:partial-lock{{select=/*}} => forbidden
+         ann stage box{{name@remove}} => denied
+         root commit => ok
+         root read /a:box => box{{name=n}}
+         with permit exec rpc-name=lock
+         ann lock{{target{{running}}}} => ok
+         ann unlock{{target{{running}}}} => ok
+         ann discard-changes => forbidden
+         with permit exec rpc-name=discard-changes
+         ann discard-changes => ok
+         ann {copy} => ok
+         with permit update /a:box/a:name
+         ann lock{{target{{candidate}}}} => ok
+         ann discard-changes => ok"
+    ));
 }
 
 /// 3.4.4, step 11.

@@ -127,7 +127,7 @@ fn a_revoked_right_is_gone_for_the_next_write_on_every_member() {
         members[writer].check("ann edit box{name=n} => ok\n ann stage box{mode=on} => ok");
         members[revoker].ask("root", revoke).ok();
         members[writer].ask("ann", "edit box{name=m}").fails_with("access-denied");
-        members[writer].check("ann commit => denied\n ann discard-changes => ok");
+        members[writer].check("ann commit => denied\n root discard-changes => ok");
     }
     // Each member counts the requests of its own clients.
     members.iter_mut().for_each(|member| check_counters(member, 0, 4));

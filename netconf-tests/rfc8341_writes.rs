@@ -107,7 +107,7 @@ fn a_commit_is_checked_for_exactly_what_it_changes() {
          ann stage box{name=o} => ok
          root edit n:nacm{rule-list@delete{name=first}} => ok
          ann commit => denied
-         guest discard-changes => ok
+         root discard-changes => ok
          root staged /a:box => box{name=m mode=off vault{x=1}}",
     );
 }
@@ -120,7 +120,7 @@ fn a_copy_needs_the_rights_for_its_changes() {
          with deny * /a:box/a:secret; permit * /
          root stage box{secret=t} => ok
          ann copy-config{target{running} source{candidate}} => denied
-         guest copy-config{target{candidate} source{running}} => ok
+         ann copy-config{target{candidate} source{running}} => ok
          root staged /a:box => box{name=n secret=s}
          ann copy box{name=m} => denied
          with permit * /

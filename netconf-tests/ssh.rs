@@ -69,7 +69,7 @@ impl Keys {
 /// password.
 fn agent(keys: &Keys, more: &str) -> Agent {
     let file = format!(
-        "{more}\n[[users]]\nname = \"keys\"\nauthorized-keys = [{:?}, {:?}, {:?}]\n\
+        "{more}\n[[users]]\nname = \"keys\"\nadmin = true\nauthorized-keys = [{:?}, {:?}, {:?}]\n\
          [[users]]\nname = \"pass\"\npassword-hash = {PASSWORD_HASH:?}\n",
         keys.public("ed25519"),
         keys.public("rsa"),

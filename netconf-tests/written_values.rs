@@ -4,15 +4,24 @@
 use crate::private_candidates::private;
 use crate::support::access::{People, settings};
 use crate::support::agent::Agent;
+use crate::support::cluster::Cluster;
+
+/// The place of the shared candidate.
+#[derive(Clone, Copy)]
+enum Place {
+    Node,
+    Cluster,
+}
 
 /// Runs a script in which `one` has a private candidate, and `two` the shared one.
 #[track_caller]
-fn check(candidate_scope: &str, script: &str) {
-    let mut settings = settings();
-    settings.file += &format!("[datastores]\ncandidate-scope = '{candidate_scope}'\n");
-    let agent = Agent::start_with(settings);
+fn check(place: Place, script: &str) {
+    let agent = &match place {
+        Place::Node => Agent::start_with(settings()),
+        Place::Cluster => Cluster::start_like(1, &settings()).nodes.remove(0).agent,
+    };
 
-    let mut people = People::at(&agent);
+    let mut people = People::at(agent);
     people.set_session("one", private(agent.connect()));
     people.set_session("two", agent.session());
     people.check("root edit box{name=0 mode=9} => ok");
@@ -36,14 +45,14 @@ fn a_private_candidate_keeps_a_value_that_running_had() {
              one commit => ok
              root read /a:box => box{{{result}}}"
         );
-        check("node", &script);
+        check(Place::Node, &script);
     }
 }
 
 #[test]
 fn a_private_candidate_without_changes_follows_running() {
     check(
-        "node",
+        Place::Node,
         "one stage box{name=0 mode=9} => ok
          root edit box{tag=a} => ok
          one stage box{tag@delete=a} => ok
@@ -59,9 +68,9 @@ fn a_private_candidate_without_changes_follows_running() {
 
 #[test]
 fn a_locked_candidate_keeps_a_value_that_running_had() {
-    for scope in ["node", "cluster"] {
+    for place in [Place::Node, Place::Cluster] {
         check(
-            scope,
+            place,
             "two lock{target{candidate}} => ok
              two stage box{name=0} => ok
              root edit box{name=1 mode=1} => ok
@@ -83,7 +92,7 @@ fn a_locked_candidate_keeps_a_value_that_running_had() {
 #[test]
 fn the_values_of_a_cancelled_commit_still_count() {
     check(
-        "node",
+        Place::Node,
         "one stage box{name=0 mode=0} => ok
          one commit{confirmed} => ok
          one cancel-commit => ok
@@ -94,7 +103,7 @@ fn the_values_of_a_cancelled_commit_still_count() {
 
 #[test]
 fn no_session_inherits_abandoned_edits() {
-    for scope in ["node", "cluster"] {
+    for place in [Place::Node, Place::Cluster] {
         for lock in ["", "two lock{target{candidate}} => ok"] {
             let script = format!(
                 "root stage box{{name=0}} => ok
@@ -104,7 +113,7 @@ fn no_session_inherits_abandoned_edits() {
                  two commit => ok
                  root read /a:box => box{{name=1 mode=0}}"
             );
-            check(scope, &script);
+            check(place, &script);
         }
     }
 }

@@ -542,7 +542,7 @@ fn other_addresses_raise_an_alarm() {
 #[ignore = "slow"]
 fn the_sessions_on_the_address_end_before_it_may_move() {
     let file = format!(
-        "{ATTENDED}[[users]]\nname = 'pass'\npassword-hash = {:?}\n",
+        "{ATTENDED}[[users]]\nname = 'pass'\nadmin = true\npassword-hash = {:?}\n",
         crate::support::agent::PASSWORD_HASH
     );
     let cluster = Cluster::start_like(2, &Settings { file, ssh: Ssh::On, ..Settings::default() });

@@ -1,11 +1,13 @@
 //! Node-local data: each member has its own host name and interfaces, and all share the services.
 
+mod candidate;
 mod first;
 mod models;
 mod owners;
 mod provisional;
 
 use super::advice::{NOT_SERVING, WELL, await_status, follow};
+use crate::private_candidates::private;
 use crate::support::agent::Settings;
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::{Cluster, Node};
@@ -200,7 +202,7 @@ fn a_new_member_with_an_invalid_view_blocks_only_itself() {
 fn candidates_conflict_and_rollbacks_restore_only_in_their_own_view() {
     let cluster = site();
     let revision = cluster.nodes[2].status()["revision"].to_string();
-    let mut sessions = [0, 1, 2].map(|node| cluster.session(node));
+    let mut sessions = [0, 1, 2].map(|node| private(cluster.nodes[node].agent.connect()));
     for (node, session) in sessions.iter_mut().enumerate() {
         session.edit("candidate", &hostname(&format!("new{node}"))).ok();
     }

@@ -228,7 +228,7 @@ def check(directory, size, requests):
         members = []
         for number, address in enumerate(seeds):
             cluster = (
-                f"datastores.candidate-scope = 'cluster'\n[cluster]\nnode-name = 'n{number}'\n"
+                f"[cluster]\nnode-name = 'n{number}'\n"
                 f"listen = '{address}'\nseeds = {seeds}\nsecret-file = '../secret'\n"
                 "round-trip-ms = 200"
             )

@@ -19,9 +19,10 @@ from bench_budget import READ, capped
 from bench_device import INTERFACES, MODULES, Client, Device
 from bench_members import ROOT, Process
 from bench_nested import interfaces
+from bench_pushes import HELLO
 from bench_rows import Failed, free_port
 
-__all__ = ["INTERFACES", "READ", "Failed", "Process", "free_port", "interfaces"]
+__all__ = ["HELLO", "INTERFACES", "READ", "Client", "Failed", "Process", "free_port", "interfaces"]
 
 PROGRAM = Path(sys.argv[1]).resolve()
 PATIENCE_S = 1800

@@ -125,7 +125,7 @@ fn one_wrong_entry_is_found_among_thousands_of_changed_ones() {
 #[test]
 #[ignore = "slow"]
 fn the_candidate_of_the_cluster_fits_its_smallest_member() {
-    let cluster = unequal_cluster("[datastores]\ncandidate-scope = 'cluster'\n");
+    let cluster = unequal_cluster("");
     let large = &cluster.nodes[0].agent;
 
     edit(large, "candidate", "values", &values(0..80_000)).ok();

@@ -14,11 +14,12 @@ import re
 import signal
 import socket
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cards import PROGRAM, READ, REMOVAL, Failed, chassis, free_port, interfaces
+from cards import HELLO, PATIENCE_S, PROGRAM, READ, REMOVAL, Client, Failed, chassis, free_port, interfaces
 from readers import LIST, PASSWORD, READER, READS
 
 BUDGET_MIB = 64
@@ -29,6 +30,18 @@ FOR_SIZE = re.compile("memory|too-big|MiB|processor time|too-costly")
 SAVE = "<copy-config><target><startup/></target><source><running/></source></copy-config>"
 READ_STARTUP = "<get-config><source><startup/></source></get-config>"
 TAKE_SNAPSHOT = "<take-snapshot xmlns='urn:quorate:cluster'/>"
+MARK = "<marks xmlns='urn:card'><mark>1</mark></marks>"
+PRIVATE_HELLO = HELLO.replace(
+    "</capabilities>",
+    "<capability>urn:ietf:params:netconf:capability:private-candidate:1.0</capability>"
+    "</capabilities>",
+)
+DAMPENED_SUBSCRIPTION = """
+<establish-subscription xmlns="urn:ietf:params:xml:ns:yang:ietf-subscribed-notifications"
+    xmlns:yp="urn:ietf:params:xml:ns:yang:ietf-yang-push">
+  <yp:datastore xmlns:ds="urn:ietf:params:xml:ns:yang:ietf-datastores">ds:running</yp:datastore>
+  <yp:on-change><yp:dampening-period>360000</yp:dampening-period></yp:on-change>
+</establish-subscription>"""
 CONVERTER = "data-converter = '/bin/cat'\n"
 
 
@@ -161,6 +174,48 @@ class Life:
             if ending == "cancel-commit":
                 self.blocks = before
 
+    def stage(self, client, config):
+        client.call(f"<edit-config><target><candidate/></target><config>{config}</config></edit-config>")
+
+    def edits_on_cancelled_commit(self):
+        """Fills the candidate on top of a confirmed commit, whose rollback nobody can refuse."""
+        card, change = self.any_card(), self.next_change()
+        with Client(card) as client:
+            client.socket.settimeout(PATIENCE_S)
+            self.stage(client, block_of(0, change))
+            client.call("<commit><confirmed/></commit>")
+            with self.may_be_refused():
+                for number in range(1, len(self.blocks)):
+                    self.stage(client, block_of(number, change))
+
+            client.call("<cancel-commit/>")
+            self.verify()
+            client.call("<discard-changes/>")
+
+    def forgotten_candidates(self):
+        """Leaves an edit in the shared candidate and in six private ones, each on another revision."""
+        card = self.any_card()
+        with contextlib.ExitStack() as stack:
+            clients = []
+            for hello in [HELLO] + [PRIVATE_HELLO] * 6:
+                clients.append(stack.enter_context(Client(card, hello)))
+                self.stage(clients[-1], MARK)
+                self.change_in_parts()
+
+            for client in clients:
+                client.call("<discard-changes/>")
+
+    def dampened_subscribers(self):
+        """Lets twelve subscribers wait for the end of their period, each with another revision."""
+        card = self.any_card()
+        with contextlib.ExitStack() as stack:
+            for _ in range(12):
+                with self.may_be_refused():
+                    client = stack.enter_context(Client(card))
+                    client.call(DAMPENED_SUBSCRIPTION)
+                    threading.Thread(target=drain, args=(client.socket,), daemon=True).start()
+                self.change_in_parts()
+
     def save(self):
         if self.is_alone:
             self.cards[0].call(SAVE)
@@ -272,9 +327,18 @@ class Life:
         steps = [self.change_in_parts, self.change_at_once, self.undo, self.own_export]
         steps += [self.confirmed_commit, self.restart, self.parallel_readers]
         steps += [self.absent_application, self.new_models, self.new_models_with_converter]
+        steps += [self.edits_on_cancelled_commit, self.forgotten_candidates]
+        steps += [self.dampened_subscribers]
         steps += [self.outdated_startup if self.is_alone else self.snapshot]
         while True:
             yield from random.sample(steps, len(steps))
+
+
+def drain(connection):
+    """Reads notifications until the session ends."""
+    with contextlib.suppress(OSError):
+        while connection.recv(1 << 16):
+            pass
 
 
 def take_snapshot(card):

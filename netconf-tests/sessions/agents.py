@@ -32,7 +32,6 @@ class Agent:
             ssh.listen = "127.0.0.1:0"
             unix.path = "netconf.sock"
             datastores.startup = {json.dumps(setup.has_startup)}
-            datastores.candidate-scope = "{"cluster" if setup.is_common else "node"}"
         """
         if setup.members > 1:
             settings += f"""

@@ -129,16 +129,14 @@ class Device:
         self.holders = {"running": None, "startup": None}
         self.pending = None
         self.sessions = []
-
-        common = Candidate()
-        self.shared = [common if setup.is_common else Candidate() for _ in range(setup.members)]
+        self.shared = Candidate()
 
     def open(self, member, is_private):
         self.sessions.append(Session(member, Candidate() if is_private else None))
         return self.sessions[-1]
 
     def candidate(self, session):
-        return session.private or self.shared[session.member]
+        return session.private or self.shared
 
     def in_use(self, session, store):
         holder = self.candidate(session).holder if store == "candidate" else self.holders[store]
@@ -318,11 +316,11 @@ class Device:
         self.running = undone.before
 
         # Standards: "a rollback while the shared candidate has edits".
-        for candidate in self.shared:
-            if candidate.trial is undone:
-                candidate.undone = differences(self.running, candidate.base)
-                candidate.base, candidate.trial = self.running, None
-                candidate.is_vague = "w" in candidate.writes and not candidate.has_own_w
+        candidate = self.shared
+        if candidate.trial is undone:
+            candidate.undone = differences(self.running, candidate.base)
+            candidate.base, candidate.trial = self.running, None
+            candidate.is_vague = "w" in candidate.writes and not candidate.has_own_w
 
         # Standards: "private candidates" get their changes back.
         for session, writes in undone.contributions.items():
@@ -346,8 +344,8 @@ class Device:
         for session in [it for it in self.sessions if it.member == member]:
             self.close(session)
 
-        if not self.setup.is_common:
-            self.shared[member].discard()
+        if self.setup.members == 1:
+            self.shared.discard()
 
         # Standards: "a restart while a confirmed commit is pending".
         if self.pending:

@@ -160,7 +160,7 @@ class Run:
         device = self.device
 
         for member, observer in enumerate(self.observers):
-            candidate = device.shared[member].shown(None, device.running)
+            candidate = device.shared.shown(None, device.running)
             check_read(observer, "running", device.running, f"member {member}")
             check_read(observer, "candidate", candidate, f"member {member}")
             if self.setup.has_startup:
@@ -175,7 +175,7 @@ class Run:
         users = [
             (self.device.candidate(it), it, real) for it, real in self.live_sessions().values()
         ]
-        users += zip(self.device.shared, [None] * len(self.agents), self.observers, strict=True)
+        users.append((self.device.shared, None, self.observers[0]))
 
         for candidate, session, real in users:
             if candidate.is_idle() and candidate.holder in (None, session):

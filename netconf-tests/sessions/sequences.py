@@ -18,8 +18,6 @@ ATTEMPTS = 3
 class Setup:
     members: int = 1
     has_startup: bool = False
-    # True if all members have one candidate.
-    is_common: bool = False
     # The sessions that have a private candidate.
     private: tuple = ()
 
@@ -28,8 +26,7 @@ SETUPS = {
     "node": Setup(),
     "startup": Setup(has_startup=True),
     "private": Setup(private=(0, 1)),
-    "members": Setup(members=3),
-    "cluster": Setup(members=3, is_common=True),
+    "cluster": Setup(members=3),
 }
 
 

@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 const OWN: &str = "urn:quorate:test:access";
 const NACM: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-acm";
 pub(crate) const NMDA: &str = "urn:ietf:params:xml:ns:yang:ietf-netconf-nmda";
-const PREFIXES: [(&str, &str); 14] = [
+const PREFIXES: [(&str, &str); 15] = [
     ("a", OWN),
     ("b", "urn:quorate:test:access:more"),
     ("n", NACM),
@@ -25,6 +25,7 @@ const PREFIXES: [(&str, &str); 14] = [
     ("or", "urn:ietf:params:xml:ns:yang:ietf-origin"),
     ("tag", "urn:ietf:params:xml:ns:netconf:default:1.0"),
     ("pc", "urn:ietf:params:xml:ns:yang:ietf-netconf-private-candidate"),
+    ("pl", "urn:ietf:params:xml:ns:netconf:partial-lock:1.0"),
     ("absent", "urn:quorate:test:absent"),
 ];
 

@@ -36,11 +36,11 @@ class Device(Agent):
 class Client:
     """A NETCONF session on the local socket."""
 
-    def __init__(self, agent: Agent) -> None:
+    def __init__(self, agent: Agent, hello: str = HELLO) -> None:
         self.socket, self.rest = socket.socket(socket.AF_UNIX), bytearray()
         self.socket.settimeout(120)
         self.socket.connect(str(agent.socket))
-        self.socket.sendall(HELLO.encode() + END)
+        self.socket.sendall(hello.encode() + END)
         self.receive()
 
     def __enter__(self) -> Self:

@@ -63,14 +63,18 @@ fn replicated_state_stays_as_far_as_the_new_models_have_its_nodes() {
 #[test]
 #[ignore = "slow"]
 fn a_commit_fails_if_the_switch_has_discarded_its_edits() {
-    for (scope, committer) in [("node", 1), ("cluster", 2)] {
-        let file = format!("model-switch = 'manual'\n[datastores]\ncandidate-scope = '{scope}'\n");
-        let mut cluster = start(|_, agent| agent.settings().file.clone_from(&file));
+    for restarts in [false, true] {
+        let mut cluster =
+            start(|_, agent| agent.settings().file = "model-switch = 'manual'\n".to_owned());
         roll_out(&mut cluster, NEW);
         cluster.session(1).edit("candidate", &routes([1])).ok();
         switch(&cluster);
+        for node in (0..3).filter(|_| restarts) {
+            cluster.nodes[node].agent.crash();
+            cluster.leader();
+        }
 
-        let mut session = cluster.session(committer);
+        let mut session = cluster.session(2);
         session.edit("candidate", &routes([2])).ok();
         for _ in 0..2 {
             assert_eq!(

@@ -97,13 +97,14 @@ class TransactionBench(Rows):
         self.settings = self.options.work / "quorate.toml"
         user = f'name = "{getpass.getuser()}"\nadmin = true\nauthorized-keys = ["{public}"]'
 
-        conditions = ("fast disk", "slow flash", "distance")
-        for scope, condition in itertools.product(("node", "cluster"), conditions):
-            self.settings.write_text(f'datastores.candidate-scope = "{scope}"\n[[users]]\n{user}')
-            with contextlib.ExitStack() as self.running:
-                self.attempt(None, condition, partial(self.measure, scope, condition))
+        # Without this setting, an earlier version has a candidate on each member.
+        self.settings.write_text(f'datastores.candidate-scope = "cluster"\n[[users]]\n{user}')
 
-    def measure(self, scope: str, condition: str) -> None:
+        for condition in ("fast disk", "slow flash", "distance"):
+            with contextlib.ExitStack() as self.running:
+                self.attempt(None, condition, partial(self.measure, condition))
+
+    def measure(self, condition: str) -> None:
         clusters = {"Quorate": self.start(self.options.agent, condition)}
         if self.options.earlier:
             clusters["earlier"] = self.start(self.options.earlier, condition)
@@ -121,7 +122,7 @@ class TransactionBench(Rows):
                 median = statistics.median(times)
                 trips = f"the time of {median / ROUND_TRIP_MS:.1f} round trips"
                 note = trips if condition == "distance" else ""
-                name = f"scope {scope}, {condition}, {place}, {way}, {label}"
+                name = f"{condition}, {place}, {way}, {label}"
                 self.row(ENTRIES, name, median, "ms", note=note)
 
     def start(self, program: pathlib.Path, condition: str) -> Nodes:

@@ -211,7 +211,7 @@ fn errors_and_the_status_name_an_abandoned_edit_and_its_remedy() {
         }
     }
 
-    cluster.session(0).ok("<discard-changes/>");
+    cluster.nodes[0].cluster_command(&["discard-changes"]);
     assert!(!cluster.nodes[2].status_text().1.contains("candidate"));
     cluster.session(2).ok(&lock("candidate"));
 }

@@ -84,6 +84,29 @@ fn a_shared_candidate_is_emptied_when_its_base_is_too_old() {
 
 #[test]
 #[ignore = "slow"]
+fn the_editor_learns_of_the_loss_whatever_others_do_meanwhile() {
+    let cluster = unequal_cluster();
+    let single = Agent::start_with(settings(BUDGET));
+
+    for agent in [&cluster.nodes[0].agent, &single] {
+        rewrite(agent, 'a');
+        let (mut editor, mut other) = (agent.session(), agent.session());
+        editor.edit("candidate", ONE_VALUE).ok();
+        rewrite(agent, 'b');
+
+        check_tag(other.request("<validate><source><candidate/></source></validate>"), DISCARDED);
+        other.edit("candidate", &texts(0..1, 'c')).ok();
+        other.ok("<commit/>");
+
+        editor.edit("candidate", &texts(1..2, 'c')).ok();
+        check_tag(editor.request("<commit/>"), DISCARDED);
+        editor.edit("candidate", ONE_VALUE).ok();
+        editor.ok("<commit/>");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn edits_on_top_of_a_confirmed_commit_leave_room_for_its_rollback() {
     let cluster = unequal_cluster();
     let mut session = cluster.session(0);

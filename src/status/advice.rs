@@ -188,17 +188,20 @@ fn candidate_changes(state: &ClusterStatus) -> Vec<Line> {
         return Vec::new();
     };
 
-    let editor = changes.editor.as_ref().map_or("A session".to_owned(), ToString::to_string);
-    let age = changes.age.map(|seconds| format!(" {} ago", duration(seconds.saturating_mul(1000))));
-    let text = format!(
-        "{} has edited the candidate{}. Until that is committed, nobody can lock the candidate.",
-        printable(&editor),
-        age.unwrap_or_default()
-    );
-    vec![
-        Line::new(Severity::Hint, text)
-            .remedy("To remove the changes: <discard-changes>".to_owned()),
-    ]
+    let editor = changes.editor.as_ref().map_or("a session".to_owned(), ToString::to_string);
+    let age = changes.age.map(|seconds| duration(seconds.max(1).saturating_mul(1000)));
+    let mut text = format!("The candidate has changes from {}", printable(&editor));
+    text.extend(age.map(|age| format!(", made {age} ago")));
+    if changes.sessions > Some(1) {
+        text += ", and from later sessions";
+    }
+    if let Some(member) = &changes.local_member {
+        text += &format!(". Only {} shows those of its node-local data", printable(member));
+    }
+    text += ". Until they are committed, nobody can lock the candidate.";
+
+    let remedy = "To remove them, send <discard-changes>, or run: quorate cluster discard-changes";
+    vec![Line::new(Severity::Hint, text).remedy(remedy.to_owned())]
 }
 
 fn different_settings(state: &ClusterStatus) -> Vec<Line> {

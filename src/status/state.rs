@@ -185,6 +185,9 @@ pub(crate) struct CandidateChangesStatus {
     pub(crate) editor: Option<BlockerStatus>,
     /// In seconds.
     pub(crate) age: Option<u64>,
+    pub(crate) sessions: Option<u64>,
+    #[serde(rename = "node-local-data-of")]
+    pub(crate) local_member: Option<String>,
 }
 
 /// A session that keeps others from changing the configuration.
@@ -441,7 +444,12 @@ impl ConfirmedCommitStatus {
 impl CandidateChangesStatus {
     fn of(changes: &XmlElement) -> Self {
         let editor = changes.child("session-id").map(|_| BlockerStatus::of(changes));
-        Self { editor, age: changes.get("age") }
+        Self {
+            editor,
+            age: changes.get("age"),
+            sessions: changes.get("sessions"),
+            local_member: changes.get("node-local-data-of"),
+        }
     }
 }
 

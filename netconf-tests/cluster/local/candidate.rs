@@ -1,6 +1,7 @@
 //! Node-local data in the candidate of the cluster (PROTOCOL Q5).
 
 use super::{HOSTNAME, element, hostname, interface, own, refusal, site, view_of};
+use crate::cluster::lock;
 use crate::support::session::data;
 
 fn vrf(name: &str) -> String {
@@ -40,6 +41,11 @@ fn node_local_edits_of_a_second_member_are_refused_until_the_commit() {
     let error = second.edit("candidate", &hostname("new1")).fails_with("in-use");
     assert!(error.message.contains("node-0"), "{error}");
     second.edit("candidate", &vrf("red")).ok();
+    let denial = second.request(&lock("candidate")).fails_with("lock-denied").message;
+    assert!(
+        denial.contains("on member node-1") && denial.contains("only node-0 shows"),
+        "{denial}"
+    );
     second.holds("candidate", &(own(1) + &vrf("red")));
     assert!(refusal(&cluster.nodes[2], &["layout", "shared", HOSTNAME]).contains("candidate"));
 
@@ -62,4 +68,20 @@ fn a_removed_member_gets_no_edit_of_another_one() {
     session.ok("<commit/>");
     session.holds("running", &(renamed(1, "new1") + &vrf("red")));
     assert_eq!(view_of(&mut session, 2), data(&(own(2) + &vrf("red"))));
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_undone_commit_does_not_return_without_the_data_of_another_member() {
+    let cluster = site();
+    cluster.session(1).edit("candidate", &(hostname("new1") + &vrf("red"))).ok();
+
+    let mut author = cluster.session(0);
+    author.ok("<commit><confirmed/></commit>");
+    author.edit("candidate", &vrf("blue")).ok();
+    author.ok("<cancel-commit/>");
+
+    let error = author.request("<commit/>").error();
+    assert_eq!(error.app_tag.as_deref(), Some("quorate:candidate-discarded"));
+    cluster.session(1).holds("running", &own(1));
 }

@@ -160,6 +160,10 @@ enum ClusterCommand {
     /// Use it if a backup or a copy of a data directory has leaked. It also works on a
     /// single node.
     ReplaceCookieKey,
+    /// Remove all changes from the shared candidate.
+    ///
+    /// Use it if a client has left changes there, so that nobody can lock the candidate.
+    DiscardChanges,
     /// End the remote sessions, streams and cookies of a user, on all members.
     ///
     /// Use it after you have deleted a user in RADIUS or in an application. It does not prevent new logins.
@@ -381,6 +385,13 @@ fn carry_out(
         ClusterCommand::EndLogins { user } => {
             call(client, "end-logins", vec![("user", &user)])?;
             format!("Ended the logins of {user}, if there were any.")
+        }
+        ClusterCommand::DiscardChanges => {
+            client.request(|writer| {
+                writer.start("discard-changes");
+                writer.end("discard-changes");
+            })?;
+            "The candidate has no changes.".to_owned()
         }
         ClusterCommand::ReplaceCookieKey => {
             call(client, "replace-cookie-key", Vec::new())?;

@@ -3,11 +3,12 @@
 
 use crate::agent::context::Context;
 use crate::level::ONE_CANDIDATE;
+use crate::replication::editors::Editors;
 use crate::replication::entry::Body;
 use crate::replication::lost_edits::{LossCause, LostEdits};
 use crate::replication::state::{LockTarget, State};
 use quorate_model::base::ids::SessionKey;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The losses that this member knows by itself.
 #[derive(Debug, Default)]
@@ -16,6 +17,8 @@ pub(super) struct CandidateLosses {
     pub(super) own_edits: LostEdits,
     /// The same for the logged candidate, below the feature level `ONE_CANDIDATE`.
     pub(super) logged_edits: LostEdits,
+    /// The same for each open session that has made them. Requests of others do not end that.
+    pub(super) by_session: BTreeMap<SessionKey, LostEdits>,
     /// The open sessions whose lock has ended with its candidate, until their `<unlock>`.
     pub(super) ended_locks: BTreeSet<SessionKey>,
 }
@@ -40,12 +43,33 @@ impl Context {
         self.follow_raise(before);
         self.losses.logged_edits.follow(before, body);
 
+        if let (Some(shared), None) = (&before.candidate, &self.state.candidate)
+            && let LostEdits::Unnoticed(cause) = self.state.lost_edits
+        {
+            self.note_loss_of(&shared.editors, cause);
+        }
+
         // A client that knows of the loss may send its edits again through any member.
         let own = self.parameters.incarnation;
-        let is_from_here = body.request().is_some_and(|request| request.txid.incarnation == own);
-        let is_noticed = matches!(self.losses.own_edits, LostEdits::Noticed(_));
-        if self.shares_candidate() && (is_from_here || is_noticed) {
+        let is_followed = match self.losses.own_edits {
+            LostEdits::None => false,
+            LostEdits::Noticed(_) => true,
+            LostEdits::Unnoticed(_) => {
+                body.request().is_some_and(|request| request.txid.incarnation == own)
+            }
+        };
+        if is_followed && self.shares_candidate() {
             self.losses.own_edits.follow(before, body);
+        }
+    }
+
+    /// Records that the open sessions of this member among the editors have lost their edits.
+    pub(super) fn note_loss_of(&mut self, editors: &Editors, cause: LossCause) {
+        let (own, boot) = (self.parameters.incarnation, self.parameters.boot.counter);
+        for session in editors.sessions() {
+            if session.is_of(own, boot) && self.origin.is_open(session.id) {
+                self.losses.by_session.insert(session, LostEdits::Unnoticed(cause));
+            }
         }
     }
 

@@ -74,20 +74,15 @@ pub(super) fn candidate_has_changes(changes: &CandidateChanges) -> RequestError 
 
 /// Returns the error for the commit of a candidate that lacks edits which were answered with ok.
 pub(super) fn candidate_discarded(cause: LossCause) -> RequestError {
-    let what = match cause {
-        LossCause::Models => {
-            "the switch to new YANG modules has discarded changes in the candidate"
-        }
-        LossCause::Memory => {
-            "running has changed so much that the changes in the candidate were discarded to free memory"
-        }
-        LossCause::Replaced => {
-            "`quorate cluster finish-upgrade` or `init` has replaced the candidate, and discarded its changes"
-        }
-    };
     let message =
-        format!("{what}, so nothing was committed: send all edits again, or discard-changes");
+        format!("{}: send <discard-changes>, and then all edits again", cause.explanation());
     operation_failed(message).tagged(AppTag::CandidateDiscarded)
+}
+
+/// Does the same for a session whose lock has ended with those edits (PROTOCOL Q8).
+pub(super) fn candidate_discarded_with_lock(cause: LossCause) -> RequestError {
+    let message = format!("{}: send <unlock>, and begin again", cause.explanation());
+    RequestError { message, ..candidate_discarded(cause) }
 }
 
 /// Returns the error for a session whose lock has ended with its candidate (PROTOCOL Q8).

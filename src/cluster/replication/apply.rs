@@ -105,7 +105,7 @@ pub fn apply(
         && !entry.body.confirms()
         && rules.hold(Rule::UndoLeavesCandidate)
     {
-        follow_rollback(&mut next, pending, knowledge.schema);
+        follow_rollback(&mut next, pending, &state.running, knowledge.schema);
     }
     if state.level >= ONE_CANDIDATE && rules.hold(Rule::LossIsReported) {
         next.lost_edits.follow(state, &entry.body);

@@ -10,7 +10,9 @@ use super::footing::{Trial, Undoing};
 use super::lost_edits::{LossCause, LostEdits};
 use super::state::{LockTarget, State};
 use crate::level::{CONVERGENCE, ONE_CANDIDATE};
+use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;
+use smol_str::SmolStr;
 use std::sync::Arc;
 
 /// Applies `Body::Candidate`. Without a step, the changes are discarded.
@@ -102,7 +104,13 @@ pub(super) fn follow_raise(state: &mut State, decided: CandidateAtRaise) {
 }
 
 /// Takes a commit that has just been undone out of the candidate (Q4).
-pub(super) fn follow_rollback(state: &mut State, undone: &ConfirmedCommit, own: &Schema) {
+/// `tried` is running with that commit.
+pub(super) fn follow_rollback(
+    state: &mut State,
+    undone: &ConfirmedCommit,
+    tried: &Running,
+    own: &Schema,
+) {
     let Some(shared) = state.candidate.as_deref().filter(|_| state.level >= CONVERGENCE) else {
         return;
     };
@@ -111,6 +119,18 @@ pub(super) fn follow_rollback(state: &mut State, undone: &ConfirmedCommit, own: 
     let running = state.running.view(&shared.member);
     let undoing = Undoing { trial: Trial::of(undone), revision: state.revision, running };
     shared.footing.undo(state.models(own), &mut shared.candidate, &undoing);
+
+    // The author's commit would bring back the undone one without the data of other members.
+    let is_foreign_change =
+        |name: &SmolStr| *name != shared.member && tried.local(name) != state.running.local(name);
+    if state.level >= ONE_CANDIDATE
+        && shared.footing.author().is_some_and(|author| state.is_alive(author))
+        && tried.owners().chain(state.running.owners()).any(is_foreign_change)
+    {
+        state.candidate = None;
+        state.lost_edits = LostEdits::Unnoticed(LossCause::Undone);
+        return;
+    }
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
     let is_abandoned = shared.candidate.is_idle()

@@ -7,9 +7,11 @@ use super::footing::Footing;
 use super::lost_edits::LostEdits;
 use super::state::State;
 use quorate_model::base::ids::SessionKey;
+use quorate_model::base::time::WallTime;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::running::Running;
+use quorate_model::management::editors::CandidateChanges;
 use quorate_model::management::member_changes::with_local_data_of;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
@@ -67,6 +69,18 @@ impl SharedCandidate {
             (Footing::Common | Footing::Tried(_) | Footing::Undone { .. }, _) => false,
         };
         has_tried || layout.has_local_data_in(schema, self.shown(session).footprint())
+    }
+
+    /// Describes the changes for those whom they hinder.
+    pub(crate) fn changes_at(
+        &self,
+        schema: &Schema,
+        state: &State,
+        now: WallTime,
+    ) -> CandidateChanges {
+        let is_local = self.has_local_changes(schema, state, None);
+        let local_member = is_local.then(|| self.member.to_string());
+        CandidateChanges { local_member, ..self.editors.changes_at(now) }
     }
 
     /// Returns the same edits of shared data in the view of another member (Q5).

@@ -32,6 +32,10 @@ impl Editors {
         }
     }
 
+    pub(crate) fn sessions(&self) -> impl Iterator<Item = SessionKey> {
+        self.0.iter().map(|editor| editor.session)
+    }
+
     /// Returns the form for errors and for the status.
     pub(crate) fn changes_at(&self, now: WallTime) -> CandidateChanges {
         let describe = |editor: &Editor| Blocker {
@@ -40,6 +44,6 @@ impl Editors {
             member: editor.member.to_string(),
             since: Some(editor.at),
         };
-        CandidateChanges { editors: self.0.iter().map(describe).collect(), now }
+        CandidateChanges { editors: self.0.iter().map(describe).collect(), local_member: None, now }
     }
 }

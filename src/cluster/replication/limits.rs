@@ -26,7 +26,7 @@ pub(crate) const TOKENS_MAX: usize = 64;
 /// Removed voters whose places the voting site remembers.
 pub(crate) const VACANCIES_MAX: usize = 16;
 /// Sessions that are known as editors of a candidate. The earliest ones stay.
-pub(crate) const EDITORS_MAX: usize = 4;
+pub(crate) const EDITORS_MAX: usize = 64;
 /// Sign-outs of the web page that are known one by one. Older ones end all logins that began before them.
 pub const SIGN_OUTS: SignOutLimits = SignOutLimits { users_max: 1024, per_user_max: 32 };
 /// Users whose last `end-logins` is known.

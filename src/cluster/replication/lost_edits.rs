@@ -25,6 +25,29 @@ pub enum LossCause {
     Memory,
     /// Another candidate has taken its place, after `finish-upgrade` or `cluster init`.
     Replaced,
+    /// Its author could commit only a part of an undone confirmed commit again (Q5).
+    Undone,
+}
+
+impl LossCause {
+    /// Returns the text for errors and for the log.
+    pub(crate) fn explanation(self) -> &'static str {
+        match self {
+            Self::Models => "the switch to new YANG modules has discarded changes in the candidate",
+            Self::Memory => {
+                "running has changed so much that the changes in the candidate were discarded to \
+                 free memory"
+            }
+            Self::Replaced => {
+                "`quorate cluster finish-upgrade` or `init` has replaced the candidate, and \
+                 discarded its changes"
+            }
+            Self::Undone => {
+                "the changes in the candidate were discarded with a confirmed commit, because that \
+                 had node-local data of another member"
+            }
+        }
+    }
 }
 
 impl LostEdits {

@@ -64,6 +64,7 @@ impl Takeover {
         let token =
             |it: &Follower| Token { is_learner: it.is_learner, ..Token::new(it.token, expires) };
         state.tokens = self.followers.iter().map(token).collect();
+        let tried = state.running.clone();
         let undone = state.take_back();
         let running = undone.as_ref().map_or(&state.running, |undone| &undone.base).clone();
         // Revision 0 means that there is no configuration yet.
@@ -74,7 +75,7 @@ impl Takeover {
             state.revision = Revision(next.0.saturating_add((steps + 1) * REVISION_JUMP));
         }
         if let Some(undone) = &undone {
-            follow_rollback(&mut state, undone, schema);
+            follow_rollback(&mut state, undone, &tried, schema);
         }
         state.ages = Ages::since(state.revision);
         state.event_time = state.event_time.followed_by(self.at);

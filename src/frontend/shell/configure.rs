@@ -239,7 +239,7 @@ impl<'a> ShellSession<'a> {
             }
             result => result?,
         };
-        let revision = accepted.revision.filter(|_| has_changes);
+        let revision = accepted.revision.filter(|_| has_changes && kind != TransactionKind::Cancel);
         if let Some(revision) = revision {
             self.console.print(&format!("Committed as revision {revision}."));
             Box::pin(self.await_other_member(revision, accepted.unapplied.as_ref())).await;

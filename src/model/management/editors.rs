@@ -1,17 +1,22 @@
 //! Describes the sessions whose changes are in the candidate, for those whom the changes hinder.
 
 use super::alarms::duration;
-use super::app_tag::ErrorClass;
+use super::app_tag::{AppTag, ErrorClass};
 use super::error::{ErrorTag, RequestError};
 use super::view::Blocker;
 use crate::base::ids::SessionId;
 use crate::base::time::WallTime;
+
+/// The sessions that an error names.
+const NAMED_EDITORS_MAX: usize = 3;
 
 /// The changes in the candidate that nobody has committed yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CandidateChanges {
     /// The sessions that have made them, the earliest first. They may have ended.
     pub editors: Vec<Blocker>,
+    /// The member whose node-local data they change, if any. No other member shows those.
+    pub local_member: Option<String>,
     /// The time at which this was true.
     pub now: WallTime,
 }
@@ -24,7 +29,7 @@ impl CandidateChanges {
 
     /// Returns the text for a lock that the changes prevent (RFC 6241, 7.5).
     pub fn lock_refusal(&self) -> String {
-        let origin = self.editors.first().map(|editor| format!(" {}", self.origin(editor)));
+        let origin = (!self.editors.is_empty()).then(|| format!(" {}", self.origin()));
         format!(
             "candidate has changes{}: <commit> them, or remove them with <discard-changes>",
             origin.unwrap_or_default()
@@ -34,22 +39,35 @@ impl CandidateChanges {
     /// Says in the error of a commit or a validation that the changes of others may have caused it.
     pub fn add_to(&self, error: &mut RequestError, session: SessionId) {
         let is_about_data = error.class() == ErrorClass::Refused
-            && !matches!(error.tag, ErrorTag::InUse | ErrorTag::LockDenied);
-        let other = self.editors.iter().find(|editor| editor.session != session);
-
-        if let Some(editor) = other.filter(|_| is_about_data) {
-            error.message = format!(
-                "{}. The candidate has changes {}: <discard-changes> removes all its changes",
-                error.message.trim_end_matches('.'),
-                self.origin(editor)
-            );
+            && !matches!(error.tag, ErrorTag::InUse | ErrorTag::LockDenied)
+            && !error.is(AppTag::CandidateDiscarded);
+        if !is_about_data || self.editors.iter().all(|editor| editor.session == session) {
+            return;
         }
+
+        let has_remedy = error.is(AppTag::Conflict) || error.tag == ErrorTag::AccessDenied;
+        error.message = format!(
+            "{}. The candidate has changes {}{}",
+            error.message.trim_end_matches('.'),
+            self.origin(),
+            if has_remedy { "" } else { ": <discard-changes> removes all its changes" }
+        );
     }
 
-    fn origin(&self, editor: &Blocker) -> String {
-        let age = self.age_ms(editor).map(|ms| format!(", {} ago", duration(ms)));
-        let without_time = Blocker { since: None, ..editor.clone() };
-        format!("from {without_time}{}", age.unwrap_or_default())
+    fn origin(&self) -> String {
+        let describe = |editor: &Blocker| {
+            let age = self.age_ms(editor).map(|ms| format!(", {} ago", duration(ms)));
+            let without_time = Blocker { since: None, ..editor.clone() };
+            format!("from {without_time}{}", age.unwrap_or_default())
+        };
+        let mut parts = Vec::from_iter(self.editors.iter().take(NAMED_EDITORS_MAX).map(describe));
+        if self.editors.len() > NAMED_EDITORS_MAX {
+            parts.push("from further sessions".to_owned());
+        }
+
+        let local = self.local_member.as_ref();
+        let local = local.map(|member| format!(", with node-local data that only {member} shows"));
+        parts.join(", and ") + &local.unwrap_or_default()
     }
 }
 
@@ -66,7 +84,8 @@ mod tests {
             member: "n1".to_owned(),
             since: Some(WallTime(1000)),
         };
-        let changes = CandidateChanges { editors: vec![editor], now: WallTime(601_000) };
+        let changes =
+            CandidateChanges { editors: vec![editor], local_member: None, now: WallTime(601_000) };
 
         let mut error = RequestError::new(ErrorType::Application, tag, "no");
         changes.add_to(&mut error, SessionId(session));

@@ -175,8 +175,11 @@ impl LeaderRole {
 
         let commits =
             matches!(content, SharedRequest::Commit { .. } | SharedRequest::CopyToRunning);
-        if let Some(cause) = around.losses.logged_in(head).cause().filter(|_| commits) {
-            permission?;
+        let needs_edits = commits || content == SharedRequest::Validate;
+        if let Some(cause) = around.losses.logged_in(head).cause().filter(|_| needs_edits) {
+            if commits {
+                permission?;
+            }
             report_loss(around);
             return Err(fault::candidate_discarded(cause));
         }

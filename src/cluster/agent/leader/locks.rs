@@ -114,7 +114,8 @@ fn may_lock(
     }
     let shared = head.candidate.as_ref().filter(|_| is_candidate);
     if let Some(shared) = shared.filter(|it| it.footing.is_modified(&it.candidate, Some(session))) {
-        return Err(fault::candidate_has_changes(&shared.editors.changes_at(around.now.wall)));
+        let changes = shared.changes_at(&around.schema, head, around.now.wall);
+        return Err(fault::candidate_has_changes(&changes));
     }
     if target != LockTarget::Running {
         return Ok(());

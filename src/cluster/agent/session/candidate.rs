@@ -158,7 +158,8 @@ impl SessionRole {
         };
 
         if own.is_modified() || own.footing.is_modified(&own.candidate, own.footing.author()) {
-            logging::warn!(?cause, "discarded the changes in the candidate of this node");
+            logging::warn!("{}", cause.explanation());
+            around.note_loss_of(&own.editors, cause);
             around.losses.own_edits = LostEdits::Unnoticed(cause);
         }
         own.reset(around);
@@ -393,6 +394,7 @@ impl SessionRole {
     ) {
         let error = fault::operation_failed("the session is over");
         self.refuse_waiting(around, &error, |waiting| waiting == session);
+        around.losses.by_session.remove(&session);
         let has_lost_lock = around.losses.ended_locks.remove(&session);
         let Some(own) = &mut self.candidate else { return };
         if own.lock.take_if(|(held_by, _)| *held_by == session).is_some() {

@@ -237,7 +237,7 @@ impl SessionRole {
         self.candidate_free_for(from.session)?;
         let candidate = Box::new(self.candidate_of(around, from.session)?);
         let confirms = may_confirm(around, from.session, &parameters);
-        check_own_edits(around)?;
+        check_own_edits(around, from.session)?;
         self.order_commit(
             around,
             from,
@@ -266,7 +266,7 @@ impl SessionRole {
                     source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok();
                 let (tree, stated) = self.source_tree(around, from, source)?;
                 if takes_candidate {
-                    check_own_edits(around)?;
+                    check_own_edits(around, from.session)?;
                     // Running then contains what the candidate contains, as after a commit.
                     self.order_commit(around, from, RequestedChange::Replace(tree, stated));
                 } else {
@@ -325,6 +325,9 @@ impl SessionRole {
             ConfigSource::Url(_) => return Err(no_files()),
             ConfigSource::Datastore(source) => {
                 let (tree, stated) = self.source_tree(around, from, source)?;
+                if source == Datastore::Candidate && self.candidate_free_for(from.session).is_ok() {
+                    check_own_edits(around, from.session)?;
+                }
                 ValidatedContent::Tree(tree, stated)
             }
         };

@@ -8,6 +8,7 @@ use crate::agent::session::SessionRole;
 use crate::agent::session::requests::{may_confirm, parameters_of, running_is_writable};
 use crate::agent::surroundings::Surroundings;
 use crate::replication::candidate::SharedRequest;
+use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::request::{ConfigSource, Request, TestOption};
@@ -23,6 +24,7 @@ impl SessionRole {
         request: Request,
     ) -> Result<Option<Request>, Vec<RequestError>> {
         self.look_after_candidate(around);
+        follow_session(around, from.session, &request);
 
         // A commit that has taken place is recognized by its name.
         let has_lost_lock = around.losses.ended_locks.contains(&from.session);
@@ -59,14 +61,17 @@ impl SessionRole {
                 target: Datastore::Running,
             } => {
                 running_is_writable(around)?;
-                check_own_edits(around)?;
+                check_own_edits(around, from.session)?;
                 (SharedRequest::CopyToRunning, false)
             }
             Request::Lock { .. } => (SharedRequest::Lock, false),
             Request::Unlock { .. } => (SharedRequest::Unlock, false),
-            Request::Validate { .. } => (SharedRequest::Validate, true),
+            Request::Validate { .. } => {
+                check_own_edits(around, from.session)?;
+                (SharedRequest::Validate, true)
+            }
             Request::Commit(commit) if !self.knows_name(around, from.session) => {
-                check_own_edits(around)?;
+                check_own_edits(around, from.session)?;
                 let parameters = parameters_of(commit);
                 (
                     SharedRequest::Commit {
@@ -105,7 +110,7 @@ fn answer_without_lock(
         let logged = around.losses.logged_in(&around.state).cause();
         let cause = around.losses.own_edits.cause().or(logged);
         return Err(vec![
-            cause.map_or_else(fault::candidate_lock_ended, fault::candidate_discarded),
+            cause.map_or_else(fault::candidate_lock_ended, fault::candidate_discarded_with_lock),
         ]);
     }
 
@@ -119,9 +124,36 @@ fn answer_without_lock(
     Ok(())
 }
 
-/// Checks that the candidate of this node has not lost edits that were answered with ok (Q6).
-pub(super) fn check_own_edits(around: &mut Surroundings) -> Result<(), Vec<RequestError>> {
-    let Some(cause) = around.losses.own_edits.cause() else { return Ok(()) };
+/// Lets a request end the loss that its own session has had.
+fn follow_session(around: &mut Surroundings, session: SessionKey, request: &Request) {
+    let Some(lost) = around.losses.by_session.get_mut(&session) else { return };
+    match request {
+        Request::EditConfig { test_option: TestOption::TestOnly, .. } => {}
+        Request::EditConfig { .. } => lost.edited(),
+        Request::DiscardChanges
+        | Request::Unlock { .. }
+        | Request::CopyConfig { target: Datastore::Candidate, .. } => lost.forget(),
+        _ => {}
+    }
+}
+
+/// Checks that neither the session nor the candidate of this node has lost edits that were answered
+/// with ok (Q6).
+pub(super) fn check_own_edits(
+    around: &mut Surroundings,
+    session: SessionKey,
+) -> Result<(), Vec<RequestError>> {
+    // The leader reports a loss of the logged candidate, and records that it has done so.
+    let is_logged =
+        around.shares_candidate() && around.losses.logged_in(&around.state).cause().is_some();
+    let of_session = around.losses.by_session.get_mut(&session).and_then(|lost| {
+        lost.notice();
+        lost.cause().filter(|_| !is_logged)
+    });
+
     around.losses.own_edits.notice();
-    Err(vec![fault::candidate_discarded(cause)])
+    match around.losses.own_edits.cause().or(of_session) {
+        Some(cause) => Err(vec![fault::candidate_discarded(cause)]),
+        None => Ok(()),
+    }
 }

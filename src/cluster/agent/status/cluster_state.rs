@@ -20,6 +20,7 @@ use quorate_model::base::limits::CLOCK_DIFFERENCE_MS_MAX;
 use quorate_model::base::models::{ModelOffer, ServedModels};
 use quorate_model::base::time::{Timestamp, WallTime};
 use quorate_model::management::copies::{CopySummary, StateCopies};
+use quorate_model::management::editors::CandidateChanges;
 use quorate_model::management::member_facts::MemberFacts;
 use quorate_model::management::pair::PairState;
 use quorate_model::management::split::AddressClaim;
@@ -181,6 +182,16 @@ impl Snapshot {
         member.map_or_else(|| incarnation.to_string(), |member| member.name.to_string())
     }
 
+    fn candidate_changes(&self) -> Option<CandidateChanges> {
+        let editors = self.editors.as_ref()?;
+        Some(match self.state.candidate.as_ref().filter(|shared| shared.editors == *editors) {
+            Some(shared) => {
+                shared.changes_at(self.state.models(&self.schema), &self.state, self.wall)
+            }
+            None => editors.changes_at(self.wall),
+        })
+    }
+
     fn role(&self) -> &'static str {
         match self.status.role {
             Role::Leader => "leader",
@@ -242,7 +253,7 @@ impl Snapshot {
             ack_degraded: facts.ack_degraded.clone(),
             locks: self.locks.clone(),
             confirmed: self.confirmed(),
-            candidate_changes: self.editors.as_ref().map(|editors| editors.changes_at(self.wall)),
+            candidate_changes: self.candidate_changes(),
             queue: u64::try_from(self.queue).unwrap_or(u64::MAX),
             leadership_changes: facts.leadership_changes,
             last_leadership_change: facts.last_leadership_change,

@@ -153,7 +153,9 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
             if let Some(first) = changes.editors.first() {
                 blocker(entry, first);
                 entry.leaf_if("age", changes.age_ms(first).map(|ms| (ms / 1000).to_string()));
+                entry.leaf("sessions", changes.editors.len().to_string());
             }
+            entry.leaf_if("node-local-data-of", changes.local_member.clone());
         });
     }
     top.leaf_list("outgoing-voter", cluster.outgoing_voters.iter().map(String::as_str));

@@ -117,7 +117,7 @@ impl PrivateCandidate<'_> {
 
 fn discarded() -> RequestError {
     let message = "running has changed so much that the changes in the private candidate were \
-                   discarded to free memory: discard the candidate, and make all edits again";
+                   discarded to free memory: use `discard` in the CLI or <discard-changes>, and make all edits again";
     RequestError::new(ErrorType::Application, ErrorTag::OperationFailed, message)
         .tagged(AppTag::CandidateDiscarded)
 }

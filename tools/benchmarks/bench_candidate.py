@@ -30,7 +30,10 @@ class PortNode(Node):
     """A member with the module in the folder above its own."""
 
     def start(self, *join: str) -> None:
-        super().start("--yang-dir", "../yang", "--module", "bench-ports", *join)
+        # The reserve for a full disk is written anew whenever it doubles, whatever has grown.
+        (self.directory / "quorate.toml").write_text("[storage]\nreserve-mib = 16\n")
+        models = ("--yang-dir", "../yang", "--module", "bench-ports")
+        super().start("--config", "quorate.toml", *models, *join)
 
 
 class PortNodes(Nodes):
@@ -38,6 +41,10 @@ class PortNodes(Nodes):
         name = f"node-{len(self.members) + 1}"
         self.members.append(PortNode(self.program, self.directory / name, name))
         return self.members[-1]
+
+    def stop(self) -> None:
+        for member in self.members:
+            member.stop()
 
 
 def edit(number: int) -> str:
@@ -54,6 +61,9 @@ def written_bytes(member: Node) -> int:
 
 class CandidateBench(Rows):
     """The rows of --candidate."""
+
+    def floor(self) -> None:
+        """The rows are compared with each other, so they need no floor."""
 
     def run(self) -> None:
         self.budgets: dict[str, float] = {}
@@ -84,6 +94,6 @@ class CandidateBench(Rows):
         (directory / "yang").mkdir(parents=True)
         (directory / "yang/bench-ports.yang").write_text(MODEL)
         nodes = PortNodes(self.options.agent, directory)
-        self.running.callback(lambda: [member.stop() for member in nodes.members])
+        self.running.callback(nodes.stop)
         nodes.start()
         return nodes

@@ -19,7 +19,18 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cards import HELLO, PATIENCE_S, PROGRAM, READ, REMOVAL, Client, Failed, chassis, free_port, interfaces
+from cards import (
+    HELLO,
+    PATIENCE_S,
+    PROGRAM,
+    READ,
+    REMOVAL,
+    Client,
+    Failed,
+    chassis,
+    free_port,
+    interfaces,
+)
 from readers import LIST, PASSWORD, READER, READS
 
 BUDGET_MIB = 64
@@ -175,7 +186,9 @@ class Life:
                 self.blocks = before
 
     def stage(self, client, config):
-        client.call(f"<edit-config><target><candidate/></target><config>{config}</config></edit-config>")
+        client.call(
+            f"<edit-config><target><candidate/></target><config>{config}</config></edit-config>"
+        )
 
     def edits_on_cancelled_commit(self):
         """Fills the candidate on top of a confirmed commit, whose rollback nobody can refuse."""

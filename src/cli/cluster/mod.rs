@@ -386,13 +386,7 @@ fn carry_out(
             call(client, "end-logins", vec![("user", &user)])?;
             format!("Ended the logins of {user}, if there were any.")
         }
-        ClusterCommand::DiscardChanges => {
-            client.request(|writer| {
-                writer.start("discard-changes");
-                writer.end("discard-changes");
-            })?;
-            "The candidate has no changes.".to_owned()
-        }
+        ClusterCommand::DiscardChanges => discard_changes(client)?,
         ClusterCommand::ReplaceCookieKey => {
             call(client, "replace-cookie-key", Vec::new())?;
             "Replaced the key for cookies. All users of the web page must sign in again.".to_owned()
@@ -412,6 +406,14 @@ fn carry_out(
         ClusterCommand::Rollback(arguments) => arguments.run(client)?,
     };
     Ok((line + "\n").into())
+}
+
+fn discard_changes(client: &mut NetconfClient) -> anyhow::Result<String> {
+    client.request(|writer| {
+        writer.start("discard-changes");
+        writer.end("discard-changes");
+    })?;
+    Ok("The candidate has no changes.".to_owned())
 }
 
 impl OutcomeArguments {

@@ -82,6 +82,32 @@ pub(crate) fn add_current(
     }
 }
 
+/// Adds what can keep a change out: locks, a confirmed commit, and the edits in the candidate.
+fn blockers(top: &mut Grow<'_>, cluster: &ClusterState) {
+    top.list("lock", &cluster.locks, |entry, lock| {
+        let is_candidate = lock.datastore == Datastore::Candidate;
+        entry.leaf("datastore", if is_candidate { "candidate" } else { "running" });
+        blocker(entry, &lock.holder);
+    });
+    if let Some(PendingCommit { owner, is_persistent, remaining_s, .. }) = &cluster.confirmed {
+        top.container("confirmed-commit", |entry| {
+            blocker(entry, owner);
+            entry.leaf("persistent", truth(*is_persistent));
+            entry.leaf_if("remaining-time", remaining_s.map(|seconds| seconds.to_string()));
+        });
+    }
+    if let Some(changes) = &cluster.candidate_changes {
+        top.container("candidate-changes", |entry| {
+            if let Some(first) = changes.editors.first() {
+                blocker(entry, first);
+                entry.leaf_if("age", changes.age_ms(first).map(|ms| (ms / 1000).to_string()));
+                entry.leaf("sessions", changes.editors.len().to_string());
+            }
+            entry.leaf_if("node-local-data-of", changes.local_member.clone());
+        });
+    }
+}
+
 fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
     top.leaf_if("cluster-name", stated(&cluster.cluster_name));
     top.leaf_if("cluster-id", identifier(cluster.cluster_id));
@@ -136,28 +162,7 @@ fn state(top: &mut Grow<'_>, cluster: &ClusterState) {
         entry.leaf_if("last", last.map(|at| at.date_and_time()));
         entry.leaf_list("missing", missing.iter().map(String::as_str));
     });
-    top.list("lock", &cluster.locks, |entry, lock| {
-        let is_candidate = lock.datastore == Datastore::Candidate;
-        entry.leaf("datastore", if is_candidate { "candidate" } else { "running" });
-        blocker(entry, &lock.holder);
-    });
-    if let Some(PendingCommit { owner, is_persistent, remaining_s, .. }) = &cluster.confirmed {
-        top.container("confirmed-commit", |entry| {
-            blocker(entry, owner);
-            entry.leaf("persistent", truth(*is_persistent));
-            entry.leaf_if("remaining-time", remaining_s.map(|seconds| seconds.to_string()));
-        });
-    }
-    if let Some(changes) = &cluster.candidate_changes {
-        top.container("candidate-changes", |entry| {
-            if let Some(first) = changes.editors.first() {
-                blocker(entry, first);
-                entry.leaf_if("age", changes.age_ms(first).map(|ms| (ms / 1000).to_string()));
-                entry.leaf("sessions", changes.editors.len().to_string());
-            }
-            entry.leaf_if("node-local-data-of", changes.local_member.clone());
-        });
-    }
+    blockers(top, cluster);
     top.leaf_list("outgoing-voter", cluster.outgoing_voters.iter().map(String::as_str));
     top.list("replicated-state", &cluster.copies, |entry, copy| {
         entry.leaf("member", &copy.member).leaf("application", &copy.application);

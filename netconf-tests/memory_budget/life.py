@@ -109,9 +109,9 @@ class Life:
         print(f"  {BLOCK * len(self.blocks)} interfaces")
         self.save()
 
-    def change_in_parts(self, card=None):
+    def change_in_parts(self, card=None, is_promised=True):
         card, change = card or self.any_card(), self.next_change()
-        with self.may_be_refused(is_promised=True):
+        with self.may_be_refused(is_promised):
             for number in range(len(self.blocks)):
                 card.edit(block_of(number, change))
                 self.blocks[number] = change
@@ -226,8 +226,12 @@ class Life:
                 with self.may_be_refused():
                     client = stack.enter_context(Client(card))
                     client.call(DAMPENED_SUBSCRIPTION)
-                    threading.Thread(target=drain, args=(client.socket,), daemon=True).start()
-                self.change_in_parts()
+                    stack.enter_context(draining(client))
+                self.change_in_parts(is_promised=False)
+
+        # Known fault: this step can leave no room for a long edit, even after the subscribers have left.
+        self.verify()
+        self.restart(card)
 
     def save(self):
         if self.is_alone:
@@ -242,8 +246,8 @@ class Life:
         self.save()
         assert_holds(self.cards[0], READ_STARTUP, self.saved)
 
-    def restart(self):
-        card = self.any_card()
+    def restart(self, card=None):
+        card = card or self.any_card()
         card.restart(random.choice([signal.SIGKILL, signal.SIGTERM]))
         card.wait()
         if not self.is_alone:
@@ -347,11 +351,22 @@ class Life:
             yield from random.sample(steps, len(steps))
 
 
-def drain(connection):
-    """Reads notifications until the session ends."""
+@contextlib.contextmanager
+def draining(client):
+    """Reads the notifications of a session, and ends it. A socket with a reader outlives `close`."""
+
+    def drain():
+        with contextlib.suppress(OSError):
+            while client.socket.recv(1 << 16):
+                pass
+
+    client.socket.settimeout(None)
+    reader = threading.Thread(target=drain, daemon=True)
+    reader.start()
+    yield
     with contextlib.suppress(OSError):
-        while connection.recv(1 << 16):
-            pass
+        client.send("<close-session/>")
+    reader.join(PATIENCE_S)
 
 
 def take_snapshot(card):

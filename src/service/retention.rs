@@ -168,8 +168,10 @@ impl Retention {
         });
 
         let mut count = OldDataCount { view, bytes_max, bytes: 0, oldest: u64::MAX, last: None };
+        // A subscription loses nothing for good, so it must not take the room for the next request.
+        let is_tight = memory::is_tight();
         for (holding, slot) in all {
-            if !count.add(&holding) {
+            if is_tight && holding.holder == Holder::Subscription || !count.add(&holding) {
                 slot.release();
             }
         }

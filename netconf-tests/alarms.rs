@@ -65,7 +65,8 @@ fn an_alarm_is_told_and_logged_when_it_is_raised_and_cleared() {
     let mut root = agent.session().subscribed("<filter><alarm/></filter>");
     people.session("ann").ok(&subscription("<filter><alarm/></filter>"));
     let subscriptions = json!([{ "path": "/quorate-test-access:box" }]);
-    let mut socket = Socket::attach(&agent, "box", json!({ "subscriptions": subscriptions }));
+    let mut socket =
+        Socket::attach(&agent, "box", json!({ "subscriptions": subscriptions, "retry": false }));
     socket.accept("commit");
     people.ask("root", "edit box{secret=1}").ok();
     let commit = socket.expect("commit");

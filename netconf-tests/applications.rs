@@ -33,5 +33,7 @@ mod support;
 mod unapplied_members;
 mod unchecked;
 mod users;
+mod validators;
 mod votes;
+mod waits;
 mod whole_cluster;

@@ -142,6 +142,7 @@ fn validator(device: &Device) -> Socket {
     let params = json!({
         "subscriptions": [{ "path": "/shop:shop" }],
         "phases": ["prepare", "commit"],
+        "advisory": true,
         "wait": true,
         "deadline-ms": 60_000,
     });

@@ -9,6 +9,8 @@ use crate::cluster::pair::chassis::Chassis;
 use crate::support::agent::{Agent, Settings, program, root};
 use crate::support::cluster::free_address;
 use crate::support::http;
+use crate::support::socket::Socket;
+use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -124,6 +126,11 @@ fn write_data() {
     session.ok("<replace-cookie-key xmlns='urn:quorate:cluster'/>");
     session.ok("<end-logins xmlns='urn:quorate:cluster'><user>ann</user></end-logins>");
     sign_in_and_out(&agent);
+    let params = json!({ "phases": ["validate"], "subscriptions": [{ "path": "/" }] });
+    Socket::attach(&agent, "guard", params).expect("voting");
+    session.ok(
+        "<release-application xmlns='urn:quorate:cluster'><name>guard</name></release-application>",
+    );
     session.edit("running", &CONTENT.replace("<user><name>jane</name></user>", "")).ok();
     session.edit("candidate", CONTENT).ok();
     session.ok("<commit/>");

@@ -116,7 +116,7 @@ fn check_cluster_examples(datastores: &str) {
     script(first, "configure; set interfaces interface eth0 type ethernetCsmacd; commit").ok();
 
     assert_eq!(part("README.md", "```python\n", "```"), read("tools/examples/hook.py"));
-    let _hook =
+    let hook =
         Program::start(with_library("tools/examples/hook.py"), &first.path("applications.sock"));
     let disable = |end| {
         script(second, &format!("configure; set interfaces interface eth0 enabled false; {end}"))
@@ -130,6 +130,7 @@ fn check_cluster_examples(datastores: &str) {
     first.session().edit("candidate", disabled).ok();
     first.session().request("<commit/>").error();
 
+    drop(hook);
     let example = part("README.md", "confirm on n2:\n\n```python\n", "```")
         .replace("=8301,", &format!("={},", first.ssh_port()))
         .replace("=8302,", &format!("={},", second.ssh_port()))

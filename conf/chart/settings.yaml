@@ -64,6 +64,7 @@ applications.group: text
 applications.accounts: list
 applications.first-configuration: boolean
 applications.logins: text
+applications.retired: list
 applications.required: table
 applications.required.name: text
 applications.required.paths: list

@@ -31,7 +31,8 @@ fn miss_deletion(agent: &mut Agent, params: &Value, restarts: bool) -> (Socket, 
 fn a_missed_deletion_is_named_until_an_operator_ends_the_alarm() {
     for restarts in [false, true] {
         let mut agent = Agent::start_with(plant::settings());
-        let (_socket, first) = miss_deletion(&mut agent, &json!({}), restarts);
+        let (_socket, first) =
+            miss_deletion(&mut agent, &json!({ "leftovers": "report" }), restarts);
         assert_eq!(steps(&first), "+a1");
 
         let text = "minor ports: The application ports has missed deletions while it was away. The device may \
@@ -47,10 +48,12 @@ fn a_missed_deletion_is_named_until_an_operator_ends_the_alarm() {
 
 #[test]
 #[ignore = "slow"]
-fn a_program_gets_its_missed_deletions_if_it_asks_for_them() {
-    for restarts in [false, true] {
+fn a_program_gets_its_missed_deletions() {
+    for (params, restarts) in
+        [(json!({}), false), (json!({}), true), (json!({ "leftovers": "send" }), true)]
+    {
         let mut agent = Agent::start_with(plant::settings());
-        let (_socket, first) = miss_deletion(&mut agent, &json!({ "leftovers": "send" }), restarts);
+        let (_socket, first) = miss_deletion(&mut agent, &params, restarts);
         assert_eq!(steps(&first), "-a2 +a1");
         assert_eq!(first["params"]["changes"][0]["entries"][0]["before"]["slot"], "2");
         assert_eq!(unapplied(&agent), [""; 0]);
@@ -60,11 +63,7 @@ fn a_program_gets_its_missed_deletions_if_it_asks_for_them() {
 #[test]
 #[ignore = "slow"]
 fn a_program_that_sweeps_or_remembers_has_no_leftovers() {
-    for params in [
-        json!({ "leftovers": "sweep" }),
-        json!({ "instance": "same" }),
-        json!({ "pipeline": true }),
-    ] {
+    for params in [json!({ "leftovers": "sweep" }), json!({ "instance": "same" })] {
         let mut agent = Agent::start_with(plant::settings());
         let (_socket, first) = miss_deletion(&mut agent, &params, true);
         assert_eq!((&*steps(&first), unapplied(&agent)), ("+a1", vec![]), "{params}");
@@ -79,8 +78,11 @@ fn a_repair_does_not_prove_a_deletion_that_has_failed() {
     set(&mut session, "lan lan/a1");
     let (mut socket, _) = ports(&agent, json!({}));
     set(&mut session, "lan");
-    let commit = socket.expect("commit");
-    socket.fail(&commit, json!({ "code": 2, "message": "it is in use" }));
+    for _ in 0..2 {
+        let commit = socket.expect("commit");
+        assert_eq!(steps(&commit), "-a1");
+        socket.fail(&commit, json!({ "code": 2, "message": "it is in use" }));
+    }
     assert_eq!(steps(&socket.accept("commit")), "");
 
     let text = "major ports: * (it is in use; not applied: /plant:plant/port[name='a1'])\n\
@@ -93,12 +95,12 @@ fn a_repair_does_not_prove_a_deletion_that_has_failed() {
 
 #[test]
 #[ignore = "slow"]
-fn a_crashed_validator_has_an_alarm_across_a_restart_until_it_is_forgotten() {
+fn a_crashed_advisory_validator_has_an_alarm_across_a_restart_until_it_is_forgotten() {
     let mut agent = Agent::start_with(plant::settings());
     let mut socket = Socket::attach(
         &agent,
         "guard",
-        json!({ "phases": ["validate"], "subscriptions": [{ "path": "/" }] }),
+        json!({ "phases": ["validate"], "advisory": true, "subscriptions": [{ "path": "/" }] }),
     );
     socket.expect("voting");
     drop(socket);
@@ -158,4 +160,25 @@ fn an_entry_that_a_new_process_could_not_apply_is_named_when_it_is_deleted() {
     }
     socket.answer(&commit, json!({}));
     await_alarm(&agent, "deletions-missed", "* (not applied: /plant:plant/port[name='a2'])\n*\n*");
+}
+
+#[test]
+fn a_crash_of_the_program_and_the_agent_at_a_missed_deletion_causes_no_loop() {
+    let mut agent = Agent::start_with(plant::settings());
+    set(&mut agent.session(), "lan lan/a1 lan/a2");
+    let (socket, _) = ports(&agent, json!({}));
+    await_listed(&agent, "ports", "presence", "present".into());
+    drop(socket);
+    await_listed(&agent, "ports", "presence", "absent".into());
+    set(&mut agent.session(), "lan lan/a1");
+
+    let mut socket =
+        Socket::attach(&agent, "ports", json!({ "subscriptions": [{ "path": plant::PORT }] }));
+    assert_eq!(steps(&socket.expect("commit")), "-a2 +a1");
+    agent.kill();
+    agent.run();
+
+    let (_socket, first) = ports(&agent, json!({}));
+    assert_eq!(steps(&first), "+a1");
+    await_alarm(&agent, "deletions-missed", "minor ports: *[name='a2'])\n*\n*");
 }

@@ -181,6 +181,15 @@ fn damaged_messages_affect_only_their_own_connection() {
         socket.stop_sending();
         while socket.next().is_some() {}
     }
+    let listed: Vec<Value> =
+        serde_json::from_str(&command(&agent, &["applications", "--json"]).1).unwrap();
+    for application in listed {
+        command(
+            &agent,
+            &["applications", &format!("--release={}", application["name"].as_str().unwrap())],
+        );
+    }
+
     let (mut socket, mut session) = (voter(&agent, 60_000), agent.session());
     add_route(&mut session, 7);
     socket.accept("prepare");

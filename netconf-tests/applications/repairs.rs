@@ -82,9 +82,42 @@ fn failed_entries_are_repaired_without_a_further_commit_and_are_missing_in_opera
 }
 
 #[test]
+fn operational_omits_the_changed_leafs_of_an_entry_that_has_failed() {
+    let mut agent = Agent::start_with(plant::settings());
+    set(&mut agent.session(), "lan wan lan/a1 lan/a2");
+    let params = json!({ "instance": "one", "protocol": 3, "retry": false });
+    let (mut socket, _) = ports(&agent, params.clone());
+    let failed =
+        json!([{ "path": format!("{PORT}[name='a2']"), "change": "modify", "message": "no" }]);
+
+    set(&mut agent.session(), "lan wan wan/a1 wan/a2");
+    for _ in 0..2 {
+        fail(&mut socket, json!({ "failed": failed }));
+        socket.catch_up();
+        let expected = "<name>a1</name><bridge>wan</bridge><slot>1</slot></port><port><name>a2</name><slot>2</slot>";
+        eventually("the omission", || {
+            agent.session().request(OPERATIONAL).raw.contains(expected).then_some(())
+        });
+
+        assert!(agent.terminate().success());
+        agent.run();
+        let mut params = params.clone();
+        params["subscriptions"] = json!([{ "path": PORT }]);
+        socket = Socket::attach(&agent, "ports", params);
+    }
+
+    socket.accept("commit");
+    await_no_alarm(&agent, "participant-failed");
+    assert!(
+        agent.session().request(OPERATIONAL).raw.contains("<name>a2</name><bridge>wan</bridge>")
+    );
+}
+
+#[test]
 fn failed_items_come_again_after_a_success_a_repetition_or_a_command() {
     let agent = Agent::start_with(plant::settings());
-    let (mut socket, _) = ports(&agent, json!({ "subscriptions": [{ "path": "/plant:panel" }] }));
+    let (mut socket, _) =
+        ports(&agent, json!({ "retry": false, "subscriptions": [{ "path": "/plant:panel" }] }));
     let mut session = agent.session();
     session.edit("running", &panel("<brightness>70</brightness>")).ok();
     fail(&mut socket, json!({}));
@@ -164,8 +197,10 @@ fn an_application_that_applies_for_longer_than_its_deadline_keeps_its_vote() {
 #[ignore = "slow"]
 fn a_commit_without_an_answer_raises_an_alarm_and_blocks_no_change_for_good() {
     let agent = Agent::start_with(plant::settings());
-    let (mut socket, _) =
-        ports(&agent, json!({ "phases": ["validate", "commit"], "deadline-ms": 1000 }));
+    let (mut socket, _) = ports(
+        &agent,
+        json!({ "phases": ["validate", "commit"], "advisory": true, "deadline-ms": 1000 }),
+    );
     socket.expect("voting");
     let mut session = agent.session();
     session.send(&replacement("running", "lan lan/a1"));

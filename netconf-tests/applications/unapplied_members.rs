@@ -57,7 +57,7 @@ fn await_named(session: &mut Session, words: &str) -> String {
 #[ignore = "slow"]
 fn the_reply_and_the_state_of_each_member_name_the_failure_of_another() {
     let cluster = Cluster::start_like(3, &plant::settings());
-    let items = json!({ "wait": true, "subscriptions": [{ "path": PORT, "form": "items" }], "leftovers": "sweep" });
+    let items = json!({ "wait": true, "subscriptions": [{ "path": PORT, "form": "items" }], "leftovers": "sweep", "retry": false });
     let driver = Driver::start(&cluster, 2, items);
     let (agent, mut session) = (&cluster.nodes[0].agent, cluster.session(0));
     driver.set_failing(true);
@@ -93,8 +93,11 @@ fn the_reply_and_the_state_of_each_member_name_the_failure_of_another() {
 #[ignore = "slow"]
 fn a_repeated_change_repairs_the_device_of_another_member() {
     let cluster = Cluster::start_like(3, &plant::settings());
-    let driver =
-        Driver::start(&cluster, 1, json!({ "subscriptions": [{ "path": "/plant:plant" }] }));
+    let driver = Driver::start(
+        &cluster,
+        1,
+        json!({ "subscriptions": [{ "path": "/plant:plant" }], "retry": false }),
+    );
     let mut session = cluster.session(0);
     driver.set_failing(true);
     assert!(!set(&mut session, "lan").raw.contains("applied="), "no ok waits for it");

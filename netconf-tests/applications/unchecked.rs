@@ -1,4 +1,4 @@
-//! A change that the validator of no member could check (PROTOCOL L19).
+//! A change that an advisory validator could check on no member (PROTOCOL L19).
 
 use super::plant::{self, PORT, set};
 use crate::shell::script;
@@ -11,9 +11,10 @@ use serde_json::json;
 
 const NAMED: &str = "unchecked-by=\"guard\"";
 
-/// Attaches the validator `guard`, and waits until it votes.
+/// Attaches the advisory validator `guard`, and waits until it votes.
 fn guard(agent: &Agent, path: &str) -> Socket {
-    let params = json!({ "phases": ["validate"], "subscriptions": [{ "path": path }] });
+    let params =
+        json!({ "phases": ["validate"], "advisory": true, "subscriptions": [{ "path": path }] });
     let mut socket = Socket::attach(agent, "guard", params);
     socket.expect("voting");
     socket

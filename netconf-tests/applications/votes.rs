@@ -17,6 +17,15 @@ const PATIENT: u64 = 60_000;
 
 /// Checks that the next reply is a refusal with this text.
 #[track_caller]
+/// Attaches a voter that changes pass while it is away.
+fn adviser(agent: &Agent, deadline_ms: u64) -> Socket {
+    let params =
+        json!({ "phases": ["prepare", "commit"], "advisory": true, "deadline-ms": deadline_ms });
+    let mut socket = follower(agent, params);
+    socket.expect("voting");
+    socket
+}
+
 fn check(session: &mut Session, text: &str) {
     let error = session.reply().fails_with("operation-failed");
     assert!(error.message.contains("routes") && error.message.contains(text), "{error:?}");
@@ -91,14 +100,14 @@ fn an_application_is_asked_about_its_commit_but_not_about_its_own_edit() {
 #[test]
 fn an_application_that_dies_has_refused_unless_it_has_accepted() {
     let agent = Agent::start();
-    let (mut socket, mut session) = (voter(&agent, PATIENT), agent.session());
+    let (mut socket, mut session) = (adviser(&agent, PATIENT), agent.session());
     add_route(&mut session, 1);
     socket.expect("prepare");
     drop(socket);
     check(&mut session, "it disconnected before it answered");
     session.edit("running", &routes([2])).ok();
 
-    let mut socket = voter(&agent, PATIENT);
+    let mut socket = adviser(&agent, PATIENT);
     add_route(&mut session, 3);
     socket.accept("prepare");
     drop(socket);
@@ -108,15 +117,15 @@ fn an_application_that_dies_has_refused_unless_it_has_accepted() {
 }
 
 #[test]
-fn a_silent_application_refuses_once_and_its_late_yes_is_aborted() {
+fn a_silent_advisory_application_refuses_once_and_its_late_yes_is_aborted() {
     let agent = Agent::start();
-    let (mut socket, mut session) = (voter(&agent, 400), agent.session());
+    let (mut socket, mut session) = (adviser(&agent, 400), agent.session());
     add_route(&mut session, 1);
     check(&mut session, "it did not answer within 400 ms");
     session.edit("running", &routes([2])).ok();
     assert_eq!(await_listed(&agent, "routes", "presence", json!("late"))["missed-deadlines"], 1);
     let text = "major routes: The application routes has not answered since 20*Z. Changes are \
-                committed without its vote until it answers.\n\
+                committed without its vote.\n\
                 If this lasts, restart it. See: quorate applications";
     await_alarm(&agent, "application-late", text);
     let late = socket.accept("prepare");
@@ -145,7 +154,8 @@ fn a_required_application_that_is_away_blocks_only_its_own_paths() {
     check_blocked();
     let text = "major routes: The required application routes has not been connected since 20*Z. \
                 Changes of its paths are refused until it works.\n\
-                Start it. See: quorate applications";
+                Start it. See: quorate applications\n\
+                To change its data without it: quorate applications --release routes";
     await_alarm(&agent, "application-missing", text);
     let elsewhere = json!({ "subscriptions": [{ "path": "/quorate-test:top" }] });
     let error = Socket::connect(&agent).try_attach("routes", elsewhere).unwrap_err();
@@ -253,8 +263,7 @@ fn an_edit_from_within_a_commit_neither_hangs_nor_lets_another_change_pass() {
 fn check_failing_processes(agent: &Agent, mut session: Session) {
     let start = |deadline_ms| {
         let (mut relay, path) = (Relay::new(agent), json!([{ "path": ROUTE }]));
-        let params =
-            json!({ "phases": ["prepare"], "subscriptions": path, "deadline-ms": deadline_ms });
+        let params = json!({ "phases": ["prepare"], "advisory": true, "subscriptions": path, "deadline-ms": deadline_ms });
         eventually("the name is free", || relay.socket.try_attach("routes", params.clone()).ok());
         relay.socket.expect("voting");
         relay

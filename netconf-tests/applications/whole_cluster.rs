@@ -95,7 +95,7 @@ fn a_starting_member_is_unready_and_blocks_nobody_while_another_one_validates() 
     let starting = &cluster.nodes[2].agent;
     let mut session = cluster.session(1);
     check_fails(&session.edit("running", &routes([1])), "operation-failed", "quorate:refused");
-    await_alarm(starting, "application-missing", "*are refused until it works.\n*");
+    await_alarm(starting, "application-missing", "*are refused until it works.\n*\n*");
 
     let mut stand_in = voter(&cluster.nodes[0].agent, 60_000);
     await_alarm(starting, "application-awaited", "minor routes: This node is not ready*\n*");
@@ -119,7 +119,7 @@ fn a_starting_member_is_unready_and_blocks_nobody_while_another_one_validates() 
     await_no_alarm(starting, "application-awaited");
     eventually("it is ready", || (monitor::get(starting, "/readyz").0 == 200).then_some(()));
     drop(application);
-    await_alarm(starting, "application-missing", "*are refused until it works.\n*");
+    await_alarm(starting, "application-missing", "*are refused until it works.\n*\n*");
     assert!(session.edit("running", &routes([3])).error().message.contains("node-2"));
 }
 

@@ -243,7 +243,7 @@ fn a_required_application_of_a_learner_counts_from_its_first_attachment() {
     application.catch_up();
     await_no_alarm(learner, "application-missing");
     drop(application);
-    await_alarm(learner, "application-missing", "*are refused until it works.\n*");
+    await_alarm(learner, "application-missing", "*are refused until it works.\n*\n*");
     cluster.session(0).edit("running", &routes([2])).fails_with("operation-failed");
 }
 

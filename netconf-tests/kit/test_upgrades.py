@@ -91,6 +91,11 @@ def stop_application(device: Device) -> None:
         process.wait()
 
 
+def release(device: Device) -> None:
+    """Lets changes pass the application, which cannot check them while it is on trial."""
+    command(device, "applications", "--release", "rack")
+
+
 def remembered(device: Device) -> str:
     """Returns what the agent knows about its applications after a restart."""
     file = device.directory / "data/applications.json"
@@ -101,7 +106,7 @@ def has_outlines(device: Device) -> bool:
     """Returns whether the agent has noted what the device holds, which takes up to a second."""
     listed = device.status().get("application", [])
     is_behind = any(int(it.get("revisions-behind", 0)) for it in listed)
-    return is_behind or not remembered(device) or '"outline"' in remembered(device)
+    return is_behind or '"attach"' not in remembered(device) or '"outline"' in remembered(device)
 
 
 def switch(mock: Mock) -> None:
@@ -162,6 +167,7 @@ def test_a_change_during_the_upgrade_reaches_the_device(script: Project, tmp_pat
             stop_application(member)
             upgrade.install(member, "s/max-rpm/top-rpm/g")
             upgrade.start_new(member)
+            release(member)
             member.client.edit({"path": FAN, "value": {"max-rpm": str(speed)}})
             eventually(lambda it=member, rpm=2 * speed: it.get(f"{FAN}/rpm") == str(rpm))
 
@@ -211,6 +217,9 @@ def test_new_code_gets_nothing_while_the_dry_run_loses_data(
         assert "cannot be converted" in eventually(lambda: failure(device))
         assert device.get(f"{FAN}/rpm") is None
 
+        with pytest.raises(quorate.AgentError, match="--release rack"):
+            device.client.edit({"path": FAN, "value": {"max-rpm": "41"}})
+        release(device)
         device.client.edit({"path": FAN, "value": {"max-rpm": "41"}})
         eventually(lambda: device.get(f"{FAN}/rpm") == "82")
         eventually(lambda: set(alarms(device)) == {"application-on-trial"})
@@ -268,10 +277,12 @@ def test_the_earlier_build_ends_the_alarm_and_learns_of_missed_deletions(
         (device,) = mock.members
         device.edit(FAN, {"max-rpm": "40"})
         upgrade.install(device, "s/max-rpm/top-rpm/g")
+        upgrade.old.main.write_text(OLD_PROGRAM.replace('"rack")', '"rack", leftovers="report")'))
         upgrade.start_old(device)
         stop_application(device)
 
         upgrade.start_new(device)
+        release(device)
         device.client.edit({"path": FAN, "op": "delete"})
         eventually(lambda: "top-rpm" in trial(device))
 

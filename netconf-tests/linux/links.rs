@@ -2,9 +2,17 @@
 //! tests those.
 
 use super::device::{Device, ETH0, STATIC, commit, operational, start, try_commit, warnings};
+use crate::support::agent::Agent;
 use crate::support::alarms::{await_alarm, await_no_alarm};
+use crate::support::socket::{self, await_listed};
 
 const BRIDGE: &str = "interfaces interface br0";
+
+/// Lets changes go on while `quorate-linux` does not run.
+fn release_checks(agent: &Agent) {
+    await_listed(agent, "linux-checks", "presence", "absent".into());
+    assert_eq!(socket::command(agent, &["applications", "--release", "linux-checks"]).0, 0);
+}
 
 #[test]
 #[ignore = "slow, needs namespaces"]
@@ -55,6 +63,7 @@ fn ping_crosses_a_bridge_that_ends_with_its_configuration() {
 
         if crashes {
             device.kill();
+            release_checks(&agent);
         }
         crate::support::eventually("the deletion", || try_commit(&agent, "delete interfaces").ok());
         if crashes {
@@ -231,6 +240,7 @@ fn a_commit_says_that_the_application_has_not_attached_since_the_start() {
     let (_bridge, mut agent, mut device) = start(None);
     device.kill();
     agent.crash();
+    release_checks(&agent);
 
     let text = warnings(&agent, &format!("set {ETH0} description early"));
     assert!(text.contains("have not applied the change: linux\n"), "{text}");

@@ -64,6 +64,7 @@ fn a_deletion_leaves_the_kernel_as_others_had_set_it_also_after_a_crash() {
         if crashes {
             device.kill();
             await_listed(&agent, "linux-checks", "presence", "absent".into());
+            assert_eq!(command(&agent, &["applications", "--release", "linux-checks"]).0, 0);
         }
         commit(&agent, "delete interfaces; delete routing; delete system");
         if crashes {

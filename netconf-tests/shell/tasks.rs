@@ -180,7 +180,7 @@ fn the_alarms_of_the_agent_are_in_ietf_alarms_beside_those_of_the_device() {
     let _device = Device::start(&agent);
     let mut subscriber = agent.session().subscribed("<filter><alarm-notification/></filter>");
 
-    let attach = json!({ "subscriptions": [{ "path": "/page-test:device" }] });
+    let attach = json!({ "subscriptions": [{ "path": "/page-test:device" }], "retry": false });
     let mut failing = Socket::attach(&agent, "labels", attach);
     let first = failing.expect("commit");
     failing.fail(&first, json!({ "code": 2, "message": "no ink" }));

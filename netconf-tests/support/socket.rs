@@ -43,12 +43,16 @@ impl Socket {
         socket
     }
 
-    /// Sends `attach`, and returns its result or its error.
+    /// Sends `attach`, and returns its result or its error. The thread that waits for an ok usually also
+    /// answers the `commit`, so only `"wait": null` stands for the default of the agent.
     #[track_caller]
     pub(crate) fn try_attach(&mut self, name: &str, mut params: Value) -> Result<Value, Value> {
         params["application"] = json!(name);
         if params["protocol"].is_null() {
             params["protocol"] = json!(1);
+        }
+        if params.get("wait").is_none() {
+            params["wait"] = json!(false);
         }
         self.request("attach", params)
     }

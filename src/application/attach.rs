@@ -5,9 +5,10 @@ use super::message::{invalid, parameters, printable};
 use super::trial::Trial;
 use crate::limits::{
     APPLICATION_DEADLINE_MS_MAX, APPLICATION_MERGE_MS_MAX, APPLICATION_NAME_BYTES_MAX,
-    APPLICATION_PATHS_MAX,
+    APPLICATION_PATHS_MAX, REPORTED_PATHS_BYTES_MAX,
 };
 use quorate_model::base::limits::PARTICIPANT_DEADLINE_MS;
+use quorate_model::base::validators::ValidatorTerms;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::keyed_path::{KeyedPath, PathKeys, is_data};
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
@@ -17,7 +18,7 @@ use quorate_model::yang::xpath::Influences;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The oldest version of the protocol.
 const PROTOCOL: u64 = 1;
@@ -46,10 +47,12 @@ pub(crate) struct Attach {
     pub(crate) has_pipeline: bool,
     /// True if it gets no `prepare` before its last one has ended.
     pub(crate) is_serial: bool,
+    /// True if changes go on without it while it is away.
+    is_advisory: bool,
     /// The pause after each `commit`, in which revisions are merged. With 0, each revision comes alone.
     pub(crate) merge_ms: u64,
-    /// True if it accepts periodic repairs, although some subscriptions have items.
-    pub(crate) accepts_retries: bool,
+    /// Whether it wants periodic repairs, if it has said so.
+    pub(crate) wants_retries: Option<bool>,
     pub(crate) leftovers: Leftovers,
     /// The name of its memory of the applied entries, if it has one.
     pub(crate) instance: Option<String>,
@@ -72,8 +75,11 @@ pub(crate) struct Attach {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Leftovers {
-    /// It does not, so an alarm names them.
+    /// The application has not said. The agent sends each deletion once, and an alarm names those that fail.
     #[default]
+    #[serde(skip)]
+    Try,
+    /// It does not, so an alarm names them.
     Report,
     /// The agent sends these deletions with the whole content.
     Send,
@@ -134,16 +140,16 @@ struct AttachParameters {
     #[serde(default)]
     after: Vec<String>,
     deadline_ms: Option<u64>,
-    #[serde(default)]
-    wait: bool,
+    wait: Option<bool>,
     #[serde(default)]
     pipeline: bool,
     #[serde(default)]
     serial: bool,
     #[serde(default)]
-    merge_ms: u64,
+    advisory: bool,
     #[serde(default)]
-    retry: bool,
+    merge_ms: u64,
+    retry: Option<bool>,
     #[serde(default)]
     leftovers: Leftovers,
     instance: Option<String>,
@@ -223,12 +229,12 @@ impl Attach {
         if phases.is_empty() && !given.subscriptions.is_empty() {
             phases.push(ChangePhase::Commit);
         }
-        given
-            .after
-            .iter()
-            .chain([&given.application])
-            .try_for_each(|name| check_name(name))
-            .map_err(invalid)?;
+        for name in given.after.iter().chain([&given.application]) {
+            check_name(name).map_err(invalid)?;
+        }
+
+        let commits = phases.contains(&ChangePhase::Commit);
+        let is_awaited = given.wait.unwrap_or(commits && given.merge_ms == 0);
         let fault = if given.protocol < PROTOCOL {
             format!("protocol must be at least {PROTOCOL}")
         } else if offers + given.subscriptions.len() + given.notifications.len()
@@ -239,17 +245,15 @@ impl Attach {
             format!("deadline-ms must be from 1 to {APPLICATION_DEADLINE_MS_MAX}")
         } else if !phases.is_empty() && given.subscriptions.is_empty() {
             "phases need a subscription: the path / stands for everything".to_owned()
-        } else if given.wait && !phases.contains(&ChangePhase::Commit) {
+        } else if is_awaited && !commits {
             "wait needs the phase commit".to_owned()
-        } else if !given.after.is_empty() && !phases.contains(&ChangePhase::Commit) {
+        } else if !given.after.is_empty() && !commits {
             "after needs the phase commit".to_owned()
-        } else if is_active_only
-            && (given.leftovers != Leftovers::Sweep || !phases.contains(&ChangePhase::Commit))
-        {
+        } else if is_active_only && (given.leftovers != Leftovers::Sweep || !commits) {
             "an active-only application needs the phase commit, and a sweep".to_owned()
         } else if given.merge_ms > APPLICATION_MERGE_MS_MAX {
             format!("merge-ms must be at most {APPLICATION_MERGE_MS_MAX}")
-        } else if given.merge_ms > 0 && (given.wait || phases != [ChangePhase::Commit]) {
+        } else if given.merge_ms > 0 && (is_awaited || phases != [ChangePhase::Commit]) {
             "merge-ms is for an application with only the phase commit, and without wait".to_owned()
         } else if given.after.len() > APPLICATION_PATHS_MAX {
             format!("after can have at most {APPLICATION_PATHS_MAX} names")
@@ -265,11 +269,12 @@ impl Attach {
                 priority: given.priority,
                 after: given.after,
                 deadline_ms,
-                is_awaited: given.wait,
+                is_awaited,
                 has_pipeline: given.pipeline,
                 is_serial: given.serial,
+                is_advisory: given.advisory,
                 merge_ms: given.merge_ms,
-                accepts_retries: given.retry,
+                wants_retries: given.retry,
                 leftovers: given.leftovers,
                 instance: given.instance.as_deref().map(printable),
                 lost: given.lost,
@@ -342,6 +347,24 @@ impl Attach {
         self.phases.iter().any(|phase| *phase != ChangePhase::Commit)
     }
 
+    /// Returns the terms with which it stops changes while it is away, if it does.
+    pub(crate) fn validator_terms(&self) -> Option<ValidatorTerms> {
+        let served = self.trial.as_ref().map_or(&[][..], |trial| &trial.checked);
+        if self.is_advisory || !self.votes() && served.is_empty() {
+            return None;
+        }
+
+        // On trial, its own paths count from the switch of models on.
+        let own = self.subscriptions.iter().map(|subscription| &subscription.text);
+        let mut paths = BTreeSet::from_iter(own.chain(served).cloned());
+        if paths.iter().map(String::len).sum::<usize>() > REPORTED_PATHS_BYTES_MAX {
+            paths = ["/".to_owned()].into();
+        }
+
+        let (paths, amends) = (paths.into_iter().collect(), self.has(ChangePhase::Amend));
+        Some(ValidatorTerms { paths, deadline_ms: self.deadline_ms, amends })
+    }
+
     /// Returns the parameters that a node remembers across a restart.
     pub(crate) fn remembered(&self) -> serde_json::Value {
         let subscription = |it: &Subscription| {
@@ -349,16 +372,21 @@ impl Attach {
             json!({ "path": it.text, "form": form })
         };
         let phases = self.phases.iter().map(|phase| phase.name());
-        json!({
+        let mut params = json!({
             "protocol": self.protocol,
             "application": self.name,
             "phases": Vec::from_iter(phases.chain(self.is_active_only.then_some("active-only"))),
             "subscriptions": Vec::from_iter(self.subscriptions.iter().map(subscription)),
             "deadline-ms": self.deadline_ms,
             "wait": self.is_awaited,
-            "retry": self.accepts_retries,
-            "leftovers": self.leftovers,
-        })
+        });
+
+        if let Some(members) = params.as_object_mut() {
+            let leftovers = (self.leftovers != Leftovers::Try).then(|| json!(self.leftovers));
+            members.extend(leftovers.map(|it| ("leftovers".to_owned(), it)));
+            members.extend(self.wants_retries.map(|it| ("retry".to_owned(), it.into())));
+        }
+        params
     }
 
     /// Parses what `remembered` has returned, without the subscriptions that these models lack.

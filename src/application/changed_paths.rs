@@ -2,7 +2,7 @@
 
 use super::attach::{Attach, ChangeForm, Subscription};
 use super::changes::{ChangeRequest, WholeAdditions, last_line};
-use crate::limits::UNAPPLIED_PATHS_MAX;
+use crate::limits::{CHANGED_NODES_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::unapplied::UnappliedChange;
 use quorate_model::yang::path::InstanceStep;
@@ -12,7 +12,7 @@ use quorate_model::yang::tree::Tree;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The first entries and items of a change.
 #[derive(Debug, Default)]
@@ -25,6 +25,16 @@ pub(crate) struct ChangedPaths {
     pub(crate) inner: Vec<Deletion>,
     /// The answer to `PathQuery::Touched`.
     pub(crate) touched: Option<TouchedPaths>,
+    /// The answer to `PathQuery::Nodes`.
+    pub(crate) nodes: Option<ChangedNodes>,
+}
+
+/// The nodes that have changed inside modified entries.
+#[derive(Debug, Default)]
+pub(crate) struct ChangedNodes {
+    pub(crate) by_entry: BTreeMap<String, BTreeSet<String>>,
+    /// True if there are too many. Then none is listed.
+    pub(crate) has_more: bool,
 }
 
 /// The listed paths that a change concerns.
@@ -59,6 +69,13 @@ pub(crate) enum PathQuery {
     Pending { versions: Vec<Tree>, after: Tree },
     /// The deleted nodes, with those inside entries.
     Missed { versions: Vec<Tree>, after: Tree },
+    /// The changed nodes inside all modified entries or only these, and the answer to another question.
+    Nodes {
+        versions: Vec<Tree>,
+        after: Tree,
+        only: Option<BTreeSet<String>>,
+        other: Option<Box<Self>>,
+    },
     /// Those of these paths that a change concerns, and the answer to another question.
     Touched { sides: [Tree; 2], listed: BTreeSet<String>, other: Option<Box<Self>> },
 }
@@ -111,6 +128,12 @@ impl PathQuery {
             Self::Touched { sides, listed, other } => {
                 let paths = other.as_ref().map(|it| it.run(schema, attach)).unwrap_or_default();
                 return ChangedPaths { touched: touched(schema, attach, sides, listed), ..paths };
+            }
+            Self::Nodes { versions, after, only, other } => {
+                let paths = other.as_ref().map(|it| it.run(schema, attach)).unwrap_or_default();
+                let nodes = changed_nodes(schema, attach, versions, after, only.as_ref());
+                let too_many = ChangedNodes { has_more: true, ..ChangedNodes::default() };
+                return ChangedPaths { nodes: Some(nodes.unwrap_or(too_many)), ..paths };
             }
             Self::Deleted { versions, after, .. } => {
                 let of_versions = versions.clone();
@@ -189,6 +212,56 @@ fn touched(
     Some(touched)
 }
 
+/// Answers `PathQuery::Nodes`.
+fn changed_nodes(
+    schema: &Schema,
+    attach: &Attach,
+    versions: &[Tree],
+    after: &Tree,
+    only: Option<&BTreeSet<String>>,
+) -> Result<ChangedNodes, Stopped> {
+    let (mut by_entry, mut count) = (BTreeMap::<String, BTreeSet<String>>::new(), 0);
+    let mut count_one = || {
+        count += 1;
+        if count > CHANGED_NODES_MAX { Err(Stopped) } else { Ok(()) }
+    };
+
+    let mut as_entries = attach.clone();
+    as_entries.subscriptions.retain(|it| it.form == ChangeForm::Entries);
+    for version in versions {
+        each_element(schema, &as_entries, [version, after], None, &mut |_, text| {
+            let element = PrintedElement::parse(text)?;
+            let is_wanted = only.is_none_or(|only| only.contains(&element.path));
+            if is_wanted && element.change() == UnappliedChange::Modify {
+                count_one()?;
+                by_entry.entry(element.path).or_default();
+            }
+            Ok(())
+        })?;
+
+        each_element(schema, &entries_as_items(attach), [version, after], None, &mut |_, text| {
+            let PrintedElement { path, op, .. } = PrintedElement::parse(text)?;
+            let mut above = path.match_indices('/').filter_map(|(end, _)| path.get(..end));
+            above.try_for_each(|entry| match by_entry.get_mut(entry) {
+                Some(nodes) if op.as_deref() != Some("moved") => {
+                    nodes.insert(path.clone());
+                    count_one()
+                }
+                Some(_) | None => Ok(()),
+            })
+        })?;
+    }
+    Ok(ChangedNodes { by_entry, has_more: false })
+}
+
+/// Returns the registration with only its subscriptions for entries, and these in the form of items.
+fn entries_as_items(attach: &Attach) -> Attach {
+    let mut as_items = attach.clone();
+    as_items.subscriptions.retain(|it| it.form == ChangeForm::Entries);
+    as_items.subscriptions.iter_mut().for_each(|it| it.form = ChangeForm::Items);
+    as_items
+}
+
 /// Answers `PathQuery::Pending`. A path can occur twice.
 fn pending(schema: &Schema, attach: &Attach, versions: &[Tree], after: &Tree) -> ChangedPaths {
     let mut all = ChangedPaths::default();
@@ -212,10 +285,7 @@ fn missed(schema: &Schema, attach: &Attach, versions: &[Tree], after: &Tree) -> 
         PathQuery::Deleted { versions: versions.to_vec(), after: after.clone(), only: None };
     let mut paths = query.run(schema, attach);
 
-    let mut as_items = attach.clone();
-    as_items.subscriptions.retain(|it| it.form == ChangeForm::Entries);
-    as_items.subscriptions.iter_mut().for_each(|it| it.form = ChangeForm::Items);
-
+    let as_items = entries_as_items(attach);
     let is_inner = |item: &Deletion| {
         let steps = path_text::parse(schema, &item.path).map(|path| path.0).unwrap_or_default();
         let is_below = |it: &Subscription| item.is_of(it) && steps.len() > it.path.len();

@@ -42,6 +42,8 @@ pub(crate) struct ChangeRequest<'a> {
 pub(crate) struct WholeAdditions {
     /// The nodes of these versions that are no longer configured.
     pub(crate) of_versions: Vec<Tree>,
+    /// True if only their items count, because the library deletes the entries itself.
+    pub(crate) lacks_entries: bool,
     pub(crate) repeated: Vec<Deletion>,
     pub(crate) lost: Losses,
 }
@@ -187,6 +189,10 @@ impl PartWriter<'_> {
         let Some(subscription) = attach.subscriptions.get(at) else { return Ok(()) };
         if subscription.form == ChangeForm::Items {
             return self.items((at, subscription), pass, before, steps);
+        }
+
+        if pass == Pass::Deletions && whole.is_some_and(|it| it.lacks_entries) {
+            return Ok(());
         }
 
         let Subscription { path, keys, influences, .. } = subscription;

@@ -17,6 +17,8 @@ pub(super) enum Bug {
     FailureTaintsAll,
     /// The whole content does not mark the entries that the hardware has lost.
     LossUnmarked,
+    /// A missed deletion is sent before its attempt is recorded.
+    AttemptUnrecorded,
 }
 
 #[cfg(test)]

@@ -59,6 +59,8 @@ pub const CONVERGENCE: FeatureLevel = FeatureLevel(20);
 pub const DEVICE_HEALTH: FeatureLevel = FeatureLevel(21);
 /// From this level on, every cluster has one candidate, and the state has its editors and its lost edits.
 pub const ONE_CANDIDATE: FeatureLevel = FeatureLevel(22);
+/// From this level on, the state has the validators of all members, and the released applications.
+pub const KNOWN_VALIDATORS: FeatureLevel = FeatureLevel(22);
 /// The newest level that this program supports.
 pub const NEWEST: FeatureLevel = ONE_CANDIDATE;
 

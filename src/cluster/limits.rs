@@ -46,6 +46,8 @@ pub(crate) const VOTE_MARGIN_MS: u64 = 2_000;
 pub(crate) const APPLYING_GRACE_MS: u64 = PREPARE_TIMEOUT_MS - VOTE_MARGIN_MS - 500;
 /// Milliseconds for which the log keeps the registration of an application that has disconnected.
 pub(crate) const VOTER_AWAY_MS: u64 = 60_000;
+/// Milliseconds for which a released application must work to end its release, if it gets no change.
+pub(crate) const PROBATION_MS: u64 = 600_000;
 /// Milliseconds for which votes wait for a member with applications whose connection was lost.
 pub(crate) const VOTER_RECONNECT_MS: u64 = 200;
 /// Milliseconds within which an application must have given its last answer to be asked about a

@@ -306,6 +306,10 @@ pub(crate) enum Rule {
     LossIsReported,
     /// The leader empties a candidate that keeps too much of an old revision (Q7).
     OldBaseIsEvicted,
+    /// A change that a known validator has not seen is refused (L19).
+    ValidatorIsAwaited,
+    /// A release ends when its application works again (L21).
+    ReleaseEnds,
 }
 
 /// The rules of the protocol that are in force. A released program always obeys all of them.
@@ -492,5 +496,7 @@ impl Rule {
         (Rule::EditStaysLocal, "edit-stays-local"),
         (Rule::LossIsReported, "loss-is-reported"),
         (Rule::OldBaseIsEvicted, "old-base-is-evicted"),
+        (Rule::ValidatorIsAwaited, "validator-is-awaited"),
+        (Rule::ReleaseEnds, "release-ends"),
     ];
 }

@@ -217,6 +217,11 @@ impl ApplicationLink {
         self.0.questions.send_modify(|open| open.retain(|question| question.id != id));
     }
 
+    /// Returns the id of the `commit` on which the application is working.
+    pub(crate) fn open_commit(&self) -> Option<u64> {
+        self.0.questions.borrow().front().filter(|it| it.vote.is_none()).map(|it| it.id)
+    }
+
     /// Returns the requests with changes that the application has not answered.
     pub(crate) fn questions(&self) -> watch::Receiver<VecDeque<OpenQuestion>> {
         self.0.questions.subscribe()

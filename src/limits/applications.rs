@@ -68,6 +68,9 @@ pub(crate) const LOGIN_NAME_BYTES_MAX: usize = 255;
 /// Failed paths, and deletions, that the agent lists for one application. One entry for each
 /// subscription stands for the rest.
 pub(crate) const UNAPPLIED_PATHS_MAX: usize = 1000;
+/// The changed nodes that are kept for the failed entries of an application. Beyond that, the operational
+/// datastore omits these entries as a whole.
+pub(crate) const CHANGED_NODES_MAX: usize = 4000;
 /// Those of them that the other members get.
 pub(crate) const REPORTED_PATHS_MAX: usize = 32;
 /// The renamed or moved nodes that the alarm about generated code names.
@@ -76,6 +79,8 @@ pub(crate) const NAMED_REPLACEMENTS_MAX: usize = 8;
 pub(crate) const RESENT_BYTES_MAX: usize = 1 << 20;
 /// Versions of the configuration that an application may have applied without saying so.
 pub(crate) const DEVICE_VERSIONS_MAX: usize = 32;
+/// The periodic repairs of a hook for items that has not asked for them. Each one may reload a daemon.
+pub(crate) const ITEM_REPAIRS_MAX: u32 = 6;
 /// The shortest and the longest pause before a repair, in milliseconds.
 pub(crate) const REPAIR_PAUSE_MS: std::ops::RangeInclusive<u64> = 1_000..=60_000;
 /// A repair delays votes, so the pause after it is this many times as long as the repair.
@@ -124,3 +129,5 @@ pub(crate) const APPLICATIONS_REPORT_PAUSE_MS: u64 = 20;
 pub(crate) const CONFIRMED_REVISIONS_MAX: u64 = 16;
 /// Bytes of the cursor that an ordered provider gives to an entry, as JSON. A link must have room for it.
 pub(crate) const PROVIDER_CURSOR_BYTES_MAX: usize = 512;
+/// Milliseconds for which the withdrawal of a validator waits until the other members know of it.
+pub(crate) const WITHDRAWAL_WAIT_MS: u64 = 2000;

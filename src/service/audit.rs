@@ -413,7 +413,7 @@ impl Drop for RequestRecord<'_> {
     }
 }
 
-fn confirm_timeout_s(request: &Request) -> Option<u32> {
+pub(super) fn confirm_timeout_s(request: &Request) -> Option<u32> {
     let commit = match request {
         Request::Commit(commit) => commit,
         Request::Transact(transaction) => match transaction.kind {
@@ -436,6 +436,7 @@ fn cluster_object(request: &ClusterRequest) -> Option<String> {
         | ClusterRequest::Flip { site: name, is_forced: false }
         | ClusterRequest::RememberSite { site: name, .. }
         | ClusterRequest::Forget { member: name }
+        | ClusterRequest::ReleaseApplication { name, .. }
         | ClusterRequest::EndLogins { user: name } => Some(name.clone()),
         ClusterRequest::RetryApplication { name, member }
         | ClusterRequest::ForgetApplication { name, member } => Some(

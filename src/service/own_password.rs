@@ -12,6 +12,7 @@ use crate::runtime::login::Login;
 use crate::runtime::tasks::spawn;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_cluster::agent::event::EndCause;
+use quorate_model::base::validators::Exemption;
 use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::EditOperation;
 use quorate_model::management::access::{conceal, operation_denied, operation_node};
@@ -91,6 +92,8 @@ impl ClientSession {
         let digest = digest_at(self.schema(), &view.running, &account);
         let mut options = RequestOptions::new(Save::Yes);
         options.conditions.contents.push((account, digest));
+        // A leaked or expired password cannot wait for an application.
+        options.conditions.exemption = Some(Exemption::All);
 
         let _answer = self.guard_answer();
         let accepted = self.commit_without_rules(edit, options).await.map_err(|refusal| {

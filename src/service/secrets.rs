@@ -73,3 +73,18 @@ pub(crate) async fn restate(
     let mask = ReasonMask { record, schema: session.schema(), computations };
     record.restate(revision, Some(mask.reason(given, printable(&reason)).await));
 }
+
+/// Takes the request `discarded` of an application, without the secrets in its text. The alarm is then durable.
+pub(crate) async fn note_discarded(
+    session: &ClientSession,
+    record: &ApplicationRecord,
+    text: &str,
+) {
+    let mut given = GivenData::default();
+    given.trees.push(session.service.agent.view().running.clone());
+
+    let computations = &session.service.computations;
+    let mask = ReasonMask { record, schema: session.schema(), computations };
+    record.note_discarded(&mask.reason(given, printable(text)).await);
+    session.service.store_applications().await;
+}

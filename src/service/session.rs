@@ -2,6 +2,7 @@
 
 use super::SessionService;
 use super::revocation::AccessWatch;
+use crate::device::link::ApplicationLink;
 use crate::device::progress::Progress;
 use crate::limits::{DRAIN_TIMEOUT_S, SESSION_END_TIMEOUT_S, SHORT_UPDATE_STEPS};
 use crate::runtime::admission::{MemoryAccount, MemoryReservation};
@@ -53,6 +54,8 @@ pub(crate) struct ClientSession {
     /// True for an application with subscriptions. Its requests may come from its hooks, so they never
     /// wait for the hooks of other members.
     pub(crate) follows_changes: bool,
+    /// The connection of the application that is the client.
+    pub(crate) application: Option<ApplicationLink>,
     /// True if it serves a configured subscription.
     pub(super) is_configured: bool,
     /// False for the sessions of HTTP, which come and go with its requests, and for internal ones.
@@ -94,6 +97,7 @@ impl ClientSession {
             is_relayed: false,
             is_probe: false,
             follows_changes: false,
+            application: None,
             is_configured: false,
             ends_with_logout: AtomicBool::new(false),
             logged_failures: AtomicU32::new(0),

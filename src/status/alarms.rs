@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const FAILED: &str = "participant-failed";
 
 /// The alarms whose resources are names that mean something else on each member.
-const OF_OWN_RESOURCES: [&str; 17] = [
+const OF_OWN_RESOURCES: [&str; 18] = [
     "application-awaited",
     "application-missing",
     "application-late",
@@ -19,6 +19,7 @@ const OF_OWN_RESOURCES: [&str; 17] = [
     "application-on-trial",
     "application-behind",
     "deletions-missed",
+    "change-discarded",
     FAILED,
     "set-aside",
     "transport-failed",

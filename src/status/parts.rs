@@ -89,6 +89,7 @@ pub(crate) struct ApplicationStatus {
     pub(crate) name: String,
     pub(crate) required: bool,
     pub(crate) presence: String,
+    pub(crate) released: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) proven: bool,
     pub(crate) since: String,
@@ -125,6 +126,7 @@ impl ApplicationStatus {
             name: text("name").unwrap_or_default(),
             required: entry.get("required").unwrap_or(false),
             presence: text("presence").unwrap_or_default(),
+            released: entry.child("released").is_some(),
             proven: entry.child("proven").is_some(),
             since: text("since").unwrap_or_default(),
             process: entry.get("process"),

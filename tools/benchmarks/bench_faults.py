@@ -30,7 +30,7 @@ LARGE_BYTES = 256 * 1024
 DRIVER = f"""
 import sys, threading, time
 import quorate
-app = quorate.Application("driver", wait=True, deadline_ms={1000 * DEADLINE_S})
+app = quorate.Application("driver", deadline_ms={1000 * DEADLINE_S})
 @app.commit("/bench-routes:routes/route")
 def apply(before, after):
     if int(after["id"]) == {HANGING_KEY} and sys.argv[1] == "sick":
@@ -55,7 +55,12 @@ class FaultsBench(Rows):
 
     def run(self) -> None:
         self.versions = itertools.count()
-        for fault in ("full disk", "hung driver", "failing entry"):
+        for fault in (
+            "full disk",
+            "hung driver",
+            "hung driver of the same member",
+            "failing entry",
+        ):
             with contextlib.ExitStack() as self.running:
                 self.attempt(None, fault, partial(self.measure, fault))
 
@@ -64,8 +69,8 @@ class FaultsBench(Rows):
         directory.mkdir()
         if fault == "full disk":
             self.mount_small_disk(directory / "disk", directory / f"node-{MEMBERS}")
-        leader = self.start(directory)
-        managers = [self.session(leader) for _ in range(WRITERS)]
+        member = self.start(directory, is_on_sick_member=fault.endswith("same member"))
+        managers = [self.session(member) for _ in range(WRITERS)]
 
         healthy = self.write_together(managers, self.options.seconds)
         if not all(write.is_applied for write in healthy):
@@ -76,7 +81,7 @@ class FaultsBench(Rows):
             fill(directory / "disk")
             self.use_up_reserve(managers[0])
         else:
-            key = HANGING_KEY if fault == "hung driver" else FAILING_KEY
+            key = HANGING_KEY if fault.startswith("hung driver") else FAILING_KEY
             if self.write(managers[0], key).is_applied:
                 raise Failed("the fault has no effect")
 
@@ -143,8 +148,8 @@ class FaultsBench(Rows):
         member.mkdir()
         (member / "data").symlink_to(disk / "data")
 
-    def start(self, directory: pathlib.Path) -> Node:
-        """Starts the members and their drivers, and returns the leader. The last one gets sick."""
+    def start(self, directory: pathlib.Path, *, is_on_sick_member: bool) -> Node:
+        """Starts the members and their drivers. The last one gets sick. Returns it, or the leader."""
         nodes = Nodes(self.options.agent, directory)
         self.running.callback(lambda: [member.stop() for member in nodes.members])
         nodes.start()
@@ -154,7 +159,7 @@ class FaultsBench(Rows):
             nodes.transfer()
         for member in nodes.members:
             self.attach_driver(member, "sick" if member is sick else "healthy")
-        return nodes.leader(but=sick)
+        return sick if is_on_sick_member else nodes.leader(but=sick)
 
     def attach_driver(self, member: Node, role: str) -> None:
         environment = os.environ | {

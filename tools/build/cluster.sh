@@ -165,6 +165,10 @@ Attach a hook to n1. While both run, it vetoes this commit on n2. To end it: kil
   export PYTHONPATH=$(quoted "$root/tools/clients/python") QUORATE_SOCKET=$(quoted "$data/n1/applications.sock")
   python3 -B $(quoted "$root/tools/examples/hook.py") &
   ssh -p $((port + 2)) $login 'configure; set interfaces interface eth0 enabled false; commit'
+
+After its end, changes of eth0 are refused. To allow them again:
+
+  $(quoted "$binary") applications --release guard --socket $(quoted "$data/n2/netconf.sock")
 HINTS
 }
 

@@ -36,7 +36,7 @@ class Link:
 # Providers and operations run in threads of their own.
 links, unplugged_since, lock = {}, {}, threading.Lock()
 # With `wait`, a client reads ok only when the link has its new setting. The links start empty.
-app = quorate.Application("device", wait=True, leftovers="none")
+app = quorate.Application("device", leftovers="none")
 
 
 @app.validate(INTERFACE)

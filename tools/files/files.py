@@ -82,7 +82,7 @@ def main() -> None:
         directory = Directory(parser.parse_args().directory)
     except OSError as error:
         parser.exit(1, f"{parser.prog}: {error}\n")
-    app = quorate.Application("files", wait=True)
+    app = quorate.Application("files")
 
     @app.commit(FILE)
     def apply(before: Any, after: Any) -> None:

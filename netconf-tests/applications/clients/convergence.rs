@@ -40,10 +40,12 @@ struct Plant {
     network: Network,
     hardware: tempfile::TempDir,
     random: RandomNumbers,
+    /// True if the drivers name no option, and have no sweep.
+    is_plain: bool,
 }
 
 impl Plant {
-    fn start(seed: u64) -> Self {
+    fn start(seed: u64, is_plain: bool) -> Self {
         let network = Network::new(MEMBERS);
         let hardware = tempfile::tempdir().unwrap();
         let mut cluster = Cluster::start_at([]);
@@ -61,8 +63,14 @@ impl Plant {
         }
 
         let drivers = (0..MEMBERS).map(|_| [None, None]).collect();
-        let mut plant =
-            Self { drivers, cluster, network, hardware, random: RandomNumbers::new(seed) };
+        let mut plant = Self {
+            drivers,
+            cluster,
+            network,
+            hardware,
+            random: RandomNumbers::new(seed),
+            is_plain,
+        };
         plant.cure_hooks();
         plant
     }
@@ -91,6 +99,7 @@ impl Plant {
         for (at, list) in LISTS.into_iter().enumerate() {
             let mut driver = Language::ALL[(node + at) % 3].driver();
             driver.env("DRIVER", list).env("HARDWARE", self.directory(node));
+            driver.envs(self.is_plain.then_some(("PLAIN", "1")));
             let socket = self.cluster.nodes[node].agent.path("applications.sock");
             self.drivers[node][at].get_or_insert_with(|| Program::start(driver, &socket));
         }
@@ -104,6 +113,8 @@ impl Plant {
             if !bridges.is_empty() && self.pick(3) > 0 {
                 let (bridge, letter) =
                     (bridges[self.pick(bridges.len())], ["a", "b"][self.pick(2)]);
+                // A new process gets no `before`, so only a sweep finds a port that has left its bridge.
+                let letter = if self.is_plain { bridge.split_at(1).0 } else { letter };
                 words += &format!(" {bridge}/{letter}{slot}");
             }
         }
@@ -323,7 +334,7 @@ impl Plant {
 }
 
 fn check(seed: u64, faults: usize) {
-    let mut plant = Plant::start(seed);
+    let mut plant = Plant::start(seed, false);
     let mut next = Vec::new();
     for number in 1..=faults {
         // Each kind of fault has its turn before any comes again.
@@ -356,6 +367,21 @@ fn each_device_returns_to_running_after_a_few_faults() {
     if !panel::run_if_asked() {
         check(7, FAULTS.len());
     }
+}
+
+/// Without a sweep, nothing helps after the loss of a disk, or if a missed deletion meets another fault.
+#[test]
+#[ignore = "slow, needs namespaces"]
+fn drivers_without_options_return_to_running_after_each_fault() {
+    let mut plant = Plant::start(7, true);
+    plant.await_devices(Duration::from_secs(120), |is_equal, has_alarm| is_equal && !has_alarm);
+
+    for fault in ["fail", "restart", "restart", "kill", "restart", "restart", "expire", "restart"] {
+        plant.inject_fault(fault);
+        plant.cure_hooks();
+        plant.await_devices(Duration::from_secs(120), |is_equal, has_alarm| is_equal && !has_alarm);
+    }
+    plant.check_other_entries();
 }
 
 #[test]

@@ -123,13 +123,13 @@ int main(void)
     snprintf(path, sizeof path, "/plant:plant/%s", list);
 
     quorate *agent = quorate_open(NULL, list);
-    quorate_configure(agent, &(quorate_settings){.wait = 1, .deadline_ms = 1000});
+    quorate_configure(agent, &(quorate_settings){.deadline_ms = 1000});
     if (!is_bridge)
         quorate_after(agent, "bridge");
     quorate_entries(agent, path, getenv("VOTES") ? prepare : NULL, apply, &(quorate_options){.abort = release});
     if (getenv("SEND"))                                   /* NEWER */
         quorate_leftovers(agent, QUORATE_LEFTOVERS_SEND); /* NEWER */
-    else                                                  /* NEWER */
+    else if (!getenv("PLAIN"))                            /* NEWER */
         quorate_sweep(agent, sweep, NULL);                /* NEWER */
     while (quorate_dispatch(agent) == 0) {                /* NEWER */
         struct pollfd input = {.fd = quorate_fd(agent), .events = POLLIN}; /* NEWER */

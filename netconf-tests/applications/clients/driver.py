@@ -14,7 +14,7 @@ PATH = f"/plant:plant/{LIST}"
 os.chdir(os.environ["HARDWARE"])
 options = {"after": ["bridge"] if LIST == "port" else None}
 options["leftovers"] = os.environ.get("SEND") and "send"  # NEWER
-app = Application(LIST, wait=True, deadline_ms=1000, **options)
+app = Application(LIST, deadline_ms=1000, **options)
 
 
 def place(entry):
@@ -70,7 +70,7 @@ def sweep():
             remove(path)
 
 
-if "SEND" not in os.environ:  # NEWER
+if "SEND" not in os.environ and "PLAIN" not in os.environ:  # NEWER
     app.sweep(sweep)  # NEWER
 
 

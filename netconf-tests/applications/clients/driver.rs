@@ -120,10 +120,10 @@ pub(crate) fn main() {
     std::env::set_current_dir(std::env::var("HARDWARE").unwrap()).unwrap();
     let path = &*format!("/plant:plant/{}", list());
 
-    let mut driver =
-        Application::new(list()).awaited().deadline(Duration::from_secs(1)).commit(path, apply);
-    let send = std::env::var_os("SEND").map(|_| quorate_client::Leftovers::Send); // NEWER
-    driver = if let Some(it) = send { driver.leftovers(it) } else { driver.sweep(sweep) }; // NEWER
+    let mut driver = Application::new(list()).deadline(Duration::from_secs(1)).commit(path, apply);
+    let has = |name| std::env::var_os(name).is_some(); // NEWER
+    driver = if has("SEND") { driver.leftovers(quorate_client::Leftovers::Send) } else { driver }; // NEWER
+    driver = if has("SEND") || has("PLAIN") { driver } else { driver.sweep(sweep) }; // NEWER
     if list() == "port" {
         driver = driver.after("bridge");
     }

@@ -4,6 +4,7 @@ use super::edit_when_voting;
 use super::program::{Language, Program, python};
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, Ssh, root};
 use crate::support::session::{REPLACE, edit_config};
+use crate::support::socket;
 use std::process::Command;
 
 const REQUIRED: &str =
@@ -53,6 +54,7 @@ fn check(command: Command, removed: &str) -> String {
     let elsewhere = format!("[applications]\npath = {:?}\n", agent.path("elsewhere.sock"));
     agent.settings().file = elsewhere;
     agent.crash();
+    assert_eq!(socket::command(&agent, &["applications", "--release", "interfaces"]).0, 0);
     agent.session().ok(&edit_config("running", REPLACE, &interfaces("eth0 !eth2")));
     agent.settings().file = REQUIRED.to_owned();
     agent.crash();

@@ -99,6 +99,8 @@ pub(crate) enum Event {
     DeadlineMissed(Revision),
     /// An operator has corrected the device.
     Forgotten,
+    /// The request `discarded`, with its text.
+    Discarded(String),
 
     /// The results of the inquiries.
     Recalled(Recalled),

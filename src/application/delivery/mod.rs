@@ -92,12 +92,8 @@ impl Delivery {
             Event::HistoryLost => device.lose_history(),
             Event::Connected { sequence, terms, instance, running } => {
                 self.role.is_active_only = terms.is_active_only;
-                self.role.forget_orders();
                 device.connected(now, terms, instance);
-                self.sequence = Some(sequence);
-                self.running.clone_from(&running);
-                self.follow_role();
-                running.into_iter().for_each(|content| self.replace_content(content, None, true));
+                self.begin_sequence(sequence, running);
             }
             Event::Misfit(reason) => device.refuse(&reason),
             Event::Disconnected => {
@@ -113,6 +109,7 @@ impl Delivery {
                 return device.miss_deadline(revision).then_some(Remark::Overdue);
             }
             Event::Forgotten => device.forget(),
+            Event::Discarded(text) => device.note_discarded(text),
 
             Event::Recalled(recalled) => device.recalled(recalled),
             Event::Outlined(outline) => device.set_outline(outline),
@@ -192,6 +189,15 @@ impl Delivery {
     #[cfg(test)]
     fn is_settling(&self) -> bool {
         self.sequence.as_ref().is_some_and(|sequence| sequence.unsettled.is_some())
+    }
+
+    /// Lets new hooks begin with the whole content.
+    fn begin_sequence(&mut self, sequence: Box<Sequence>, running: Option<WholeContent>) {
+        self.role.forget_orders();
+        self.sequence = Some(sequence);
+        self.running.clone_from(&running);
+        self.follow_role();
+        running.into_iter().for_each(|content| self.replace_content(content, None, true));
     }
 
     /// Returns the sequence, if the hooks get changes.

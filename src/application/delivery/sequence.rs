@@ -163,6 +163,7 @@ impl Sequence {
             Event::Closed => (self.is_closed, self.pause_end) = (true, None),
             Event::Lost(losses) => self.lost.add(losses),
             Event::Answered(answer) => self.answered(now, answer, device),
+            Event::Found(paths) if self.unsettled.is_none() => device.record_attempts(paths),
             Event::Found(paths) => self.settle(now, paths, device),
             Event::Voted { answer, reservation } => {
                 self.voted(now, answer, reservation);
@@ -377,7 +378,12 @@ impl Sequence {
         let occasion = WholeOccasion { purpose, freshness, lost: lost.unwrap_or_default() };
         let additions = device.begin_whole(now, &self.schema, content.version(), occasion);
         let is_repair = purpose == WholePurpose::Repair;
-        Action::Request(HookRequest::Whole(WholeRequest { content, is_repair, additions }))
+        let request =
+            Action::Request(HookRequest::Whole(WholeRequest { content, is_repair, additions }));
+
+        let Some(query) = device.attempts_needed() else { return request };
+        self.ready.push_front(request);
+        Action::FindPaths(query)
     }
 
     fn take_reservation(&mut self, call: CallId) -> Option<Reservation> {

@@ -137,14 +137,13 @@ fn random_world(schema: &Arc<Schema>, dice: &mut Dice) -> World {
         return World::new(schema, terms, Driver::default());
     }
 
-    let leftovers = ["report", "send", "sweep"][dice.below(3)];
+    // Half of the drivers name no option.
+    let leftovers = ["report", "send", "sweep"].get(dice.below(6));
     let driver = Driver::new(dice.below(2) == 0, dice.below(2) == 0);
     let (pipeline, protocol) = (dice.below(2) == 0, 2 + dice.below(2));
-    World::new(
-        schema,
-        json!({ "leftovers": leftovers, "pipeline": pipeline, "protocol": protocol }),
-        driver,
-    )
+    let mut terms = json!({ "pipeline": pipeline, "protocol": protocol });
+    leftovers.into_iter().for_each(|leftovers| terms["leftovers"] = json!(leftovers));
+    World::new(schema, terms, driver)
 }
 
 /// Returns the first violation of the rules.
@@ -171,13 +170,14 @@ fn run(schema: &Arc<Schema>, seed: u64) -> Result<(), String> {
     world.run_for(120);
     world.check_named()?;
 
-    // Only a program that has not opted in may keep leftovers, and only a sweep works without the history.
+    // A leftover may stay only after its attempt, or if the program has opted out. Only a sweep works without the history.
     let shown = world.shown();
     let has_gap = shown.unapplied.iter().any(|it| it.change == UnappliedChange::Unknown);
     let is_excused = |it: &UnappliedPath| match (world.attach.leftovers, it.change) {
         (Leftovers::Report, UnappliedChange::Delete) => true,
+        (Leftovers::Try, UnappliedChange::Delete) => has_gap || world.tried.contains_key(&it.path),
         (Leftovers::Send, UnappliedChange::Delete) => has_gap,
-        (Leftovers::Report | Leftovers::Send, UnappliedChange::Unknown) => {
+        (Leftovers::Try | Leftovers::Report | Leftovers::Send, UnappliedChange::Unknown) => {
             it.cause == UnappliedCause::Missed
         }
         _ => false,
@@ -185,6 +185,9 @@ fn run(schema: &Arc<Schema>, seed: u64) -> Result<(), String> {
     let is_equal = shown.unapplied.iter().all(is_excused);
     if !is_equal || shown.alarm.is_some() && shown.unapplied.is_empty() {
         return Err(format!("the hooks work, but the state is {shown:?}"));
+    }
+    if let Some(path) = world.tried_twice.first() {
+        return Err(format!("the missed deletion of {path} has come twice"));
     }
     if !world.reserved.is_empty() {
         return Err(format!("the prepared changes {:?} have not ended", world.reserved));
@@ -216,6 +219,7 @@ fn each_planted_bug_is_found() {
         Bug::StartEndsFailure,
         Bug::FailureTaintsAll,
         Bug::LossUnmarked,
+        Bug::AttemptUnrecorded,
     ] {
         assert!(violations(Some(bug)).next().is_some(), "{bug:?}");
     }

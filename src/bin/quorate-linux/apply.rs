@@ -69,7 +69,6 @@ impl Job for Applier {
         let paths = [HOSTNAME, INTERFACE, IPV4_ROUTE, IPV6_ROUTE];
         Attach {
             subscriptions: paths.map(Subscription::from).into(),
-            wait: true,
             pipeline: true,
             deadline_ms: Some(30_000),
             ..Attach::new("linux")

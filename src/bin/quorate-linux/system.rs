@@ -42,7 +42,6 @@ impl Job for SystemKeeper {
         Attach {
             subscriptions: vec![Subscription::entries(SYSTEM)],
             operations: [SET_CLOCK, RESTART].map(Offer::new).into(),
-            wait: true,
             deadline_ms: Some(30_000),
             ..Attach::new("linux-system")
         }

@@ -22,6 +22,8 @@ Each member has its own applications. STATE is one of:
   absent    not connected; PROCESS and ACCOUNT are those of its last connection
   linked    Rust code in the process of the agent
 
+The word released is added while changes go on without the application, because of --release.
+
 BEHIND counts the revisions that concern the application and that it has not answered.
 MISSED counts its missed deadlines.
 
@@ -52,6 +54,9 @@ pub(in crate::cli) struct ApplicationsArguments {
     /// End the alarms of an application that no retry can end. If it is absent, remove it from the list.
     #[arg(long, value_name = "NAME", group = "action", conflicts_with_all = ["coverage", "trace", "json"])]
     forget: Option<String>,
+    /// Let changes go on without a validator or a required application that does not work, on all members.
+    #[arg(long, value_name = "NAME", group = "action", conflicts_with_all = ["coverage", "trace", "json", "member"])]
+    release: Option<String>,
     /// The member for --retry or --forget.
     #[arg(long, value_name = "NAME", requires = "action", allow_hyphen_values = true)]
     member: Option<String>,
@@ -77,17 +82,28 @@ impl ApplicationsArguments {
         }
 
         let mut client = NetconfClient::connect(&self.socket)?;
-        let text = match (&self.retry, &self.forget) {
-            (Some(name), _) => {
+        let text = match (&self.retry, &self.forget, &self.release) {
+            (Some(name), ..) => {
                 self.act(&mut client, "retry-application", name)?;
                 let members = self.member.as_deref().unwrap_or("the connected members");
                 format!("No failure of {name} is left on {members}.\n")
             }
-            (None, Some(name)) => {
+            (_, Some(name), _) => {
                 self.act(&mut client, "forget-application", name)?;
-                format!("{name} has no alarm left that only an operator can end.\n")
+                let member = self.member.as_deref().unwrap_or("this member");
+                format!(
+                    "On {member}, {name} has no alarm left that only an operator can end.\n\
+                     If it is absent there and not required, changes no longer need it.\n"
+                )
             }
-            (None, None) => self.list(&mut client)?,
+            (.., Some(name)) => {
+                self.act(&mut client, "release-application", name)?;
+                format!(
+                    "Released each copy of {name} that does not work now, until it works again.\n\
+                     A copy that works is not released, so changes still need it if it fails later.\n"
+                )
+            }
+            (None, None, None) => self.list(&mut client)?,
         };
         client.close()?;
         io::stdout().write_all(text.as_bytes())?;
@@ -136,7 +152,7 @@ fn table(applications: &[ApplicationStatus]) -> String {
         let error = it.last_error_time.as_ref().zip(it.last_error.as_ref());
         table.line([
             format!("{}{}", it.name, if it.required { " (required)" } else { "" }),
-            it.presence.clone(),
+            format!("{}{}", it.presence, if it.released { ", released" } else { "" }),
             it.since.clone(),
             it.process.map(|process| process.to_string()).unwrap_or_default(),
             it.account.clone().unwrap_or_default(),

@@ -4,8 +4,13 @@ use super::recovery::wait_for;
 use super::{call, state};
 use crate::cli::client::NetconfClient;
 use crate::runtime::progress_line;
+use crate::status::element::XmlElement;
+use quorate_cluster::level::KNOWN_VALIDATORS;
+use quorate_model::management::alarms::VALIDATOR_MISSING;
 use std::path::Path;
+use std::time::Duration;
 
+const VALIDATORS_PAUSE: Duration = Duration::from_secs(1);
 const SWITCHED: &str = "The cluster uses the new YANG modules.";
 const NOT_SWITCHED: &str =
     "the cluster has not switched to the new YANG modules yet: see `quorate cluster status`";
@@ -18,6 +23,30 @@ fn value(client: &mut NetconfClient, leaf: &str) -> anyhow::Result<String> {
 
 /// Raises the feature level. If members offer new models, also switches to these.
 pub(super) fn finish(client: &mut NetconfClient, socket: &Path) -> anyhow::Result<String> {
+    let level = value(client, "feature-level")?;
+    let mut text = raise_and_switch(client, socket)?;
+
+    // The members enter their validators into the log after the raise.
+    if level.parse().is_ok_and(|level: u32| level < KNOWN_VALIDATORS.0) {
+        #[expect(clippy::disallowed_methods, reason = "a command has nothing else to do")]
+        std::thread::sleep(VALIDATORS_PAUSE);
+        text.extend(missing_validators(socket).unwrap_or_default());
+    }
+    Ok(text)
+}
+
+/// Returns a paragraph for each validator whose absence stops changes.
+fn missing_validators(socket: &Path) -> anyhow::Result<Vec<String>> {
+    let state = state::read(&mut NetconfClient::connect(socket)?, "alarm")?;
+    let alarms = state.iter().flat_map(|state| state.all("alarm"));
+    let missing = alarms.filter(|alarm| alarm.value("id") == Some(VALIDATOR_MISSING));
+    let paragraph = |alarm: &XmlElement| {
+        Some(format!("\n{}\n{}", alarm.value("cause")?, alarm.value("remedy")?))
+    };
+    Ok(missing.filter_map(paragraph).collect())
+}
+
+fn raise_and_switch(client: &mut NetconfClient, socket: &Path) -> anyhow::Result<String> {
     progress_line::step("Finishing the upgrade");
     let (level, members) = (value(client, "feature-level")?, state::read(client, "member")?);
     let offered =

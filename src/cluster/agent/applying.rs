@@ -203,6 +203,14 @@ impl Agent {
         self.look_after_seats(&entry.body);
         self.pass_on();
 
+        if let Body::Validators { .. }
+        | Body::Level { .. }
+        | Body::NodeUp { .. }
+        | Body::Seat { .. } = entry.body
+        {
+            self.validators_changed();
+        }
+
         self.member.prepare_early(&mut self.around);
         self.leader.next_work(&mut self.around);
         self.pass_on();
@@ -252,6 +260,7 @@ impl Agent {
             | Body::CandidateUpdate { .. }
             | Body::HostKeys { .. }
             | Body::Logins { .. }
+            | Body::Validators { .. }
             | Body::Site { .. }
             | Body::Partial { .. }
             | Body::Policy { .. }

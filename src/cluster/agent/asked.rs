@@ -12,6 +12,7 @@ use crate::replication::message::{
     Age, CandidateChange, Control, RequestBody, StatedNodes, TxRequest,
 };
 use crate::replication::state::{LockTarget, State};
+use crate::replication::validators::ValidatorChange;
 use crate::replication::web_logins::WebLoginChange;
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, LogIndex, Revision, SessionKey, Term, TxId};
@@ -99,6 +100,16 @@ impl RequestContent {
     /// Returns whether this is the end of logins, or a new key for cookies.
     pub(super) fn changes_logins(&self) -> bool {
         matches!(self, Self::Control(body) if matches!(**body, Control::Logins(_)))
+    }
+
+    /// Returns the change of the known validators, if this is one.
+    pub(super) fn validator_change(&self) -> Option<&ValidatorChange> {
+        let Self::Control(body) = self else { return None };
+        if let Control::Validators(change) = &**body { Some(change) } else { None }
+    }
+
+    pub(super) fn updates_validators(&self) -> bool {
+        matches!(self.validator_change(), Some(ValidatorChange::Update(_)))
     }
 
     /// Returns the requested change of running, if there is one.

@@ -70,6 +70,11 @@ impl Agent {
                 self.around.parameters.common.insert(name, value);
                 self.around.answer(reply, Answer::Ok);
             }
+            SessionEvent::Validator(name, terms) => {
+                self.around.set_validator(name, terms);
+                self.validators_changed();
+                self.around.answer(reply, Answer::Ok);
+            }
             SessionEvent::Share(request) => self.share(ShareEvent::Request(reply, request)),
             SessionEvent::Logins(change) => {
                 self.session.change_logins(&mut self.around, reply, change)
@@ -94,7 +99,7 @@ impl Agent {
                 self.session.forget_session(&mut self.around, session.id);
                 Answer::Ok
             }
-            SessionEvent::Setting { .. } => Answer::Ok,
+            SessionEvent::Setting { .. } | SessionEvent::Validator(..) => Answer::Ok,
             SessionEvent::Attend(report) => {
                 return self.around.peers.attend(
                     &mut self.around.context,
@@ -194,6 +199,10 @@ impl Agent {
             VoterEvent::Applied => self.member.application_has_applied(now, connection),
             VoterEvent::Ready(tenure) => self.member.application_is_ready(connection, tenure),
             VoterEvent::Released => self.member.application_has_released(connection),
+            VoterEvent::Proved => {
+                self.member.application_has_proved(connection);
+                self.register_validators();
+            }
         }
         self.member.go_on_asking(&mut self.around);
     }

@@ -18,7 +18,7 @@ use crate::agent::views::Indexes;
 use crate::level::{ONE_CANDIDATE, ONE_DEVICE};
 use crate::raft::{RaftNode, RaftStartError};
 use crate::replication::entry::Entry;
-use crate::replication::message::{Room, Verdict};
+use crate::replication::message::{Room, ValidatorNews, Verdict};
 use crate::replication::state::State;
 use crate::rules::Rule;
 use crate::rules::Rules;
@@ -68,6 +68,8 @@ pub(super) struct Context {
     pub(super) origin: Origin,
     /// The answers of the participants of this leader that are not counted yet.
     pub(super) own_votes: VecDeque<(QuestionId, Verdict)>,
+    /// The same for the news of its validators.
+    pub(super) own_news: Vec<ValidatorNews>,
     /// The log index of the last commit that started or extended the pending confirmed commit, and
     /// the time at which this node applied it.
     pub(super) confirmed_since: Option<(LogIndex, Timestamp)>,
@@ -158,6 +160,7 @@ impl Context {
             evaluations: Evaluations::default(),
             origin: Origin::new(),
             own_votes: VecDeque::new(),
+            own_news: Vec::new(),
             confirmed_since: None,
             is_diverged: false,
             rights: KnownRights::default(),

@@ -5,6 +5,7 @@ use crate::replication::confirmed::NotYours;
 use crate::replication::lost_edits::LossCause;
 use crate::replication::state::State;
 use quorate_model::base::ids::{SessionId, SessionKey, TxId};
+use quorate_model::base::validators::release_command;
 use quorate_model::management::access::operation_denied;
 use quorate_model::management::app_tag::AppTag;
 use quorate_model::management::editors::CandidateChanges;
@@ -370,6 +371,42 @@ pub(super) fn refused(member: &str, participant: &str, reason: &str) -> RequestE
         .with(quorate("member", member))
         .with(quorate("participant", participant))
         .with(quorate("reason", reason))
+}
+
+/// Returns the sentence that follows a refusal which the agent has made in the name of a participant.
+pub(super) fn release_advice(participant: &str) -> String {
+    format!(". To go on without it: {}", release_command(participant))
+}
+
+/// Returns the error for a change that these validators must see, but cannot.
+pub(super) fn validators_missing<'a>(names: impl Iterator<Item = &'a String>) -> RequestError {
+    let names = Vec::from_iter(names.map(String::as_str));
+    let commands = Vec::from_iter(names.iter().map(|name| release_command(name))).join("; ");
+    let message = match &*names {
+        [name] => format!(
+            "the application {name} must check this change, but cannot do so now: try again when it \
+             works, or go on without it, with the rpc release-application or with: {commands}"
+        ),
+        _ => format!(
+            "the applications {} must check this change, but cannot do so now: try again when they \
+             work, or go on without them, with the rpc release-application or with: {commands}",
+            names.join(", ")
+        ),
+    };
+
+    let participant = ErrorInfo::Quorate { element: "participant".into(), text: names.join(" ") };
+    RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, message)
+        .tagged(AppTag::ValidatorMissing)
+        .with(participant)
+}
+
+pub(super) fn nothing_to_release(name: &str) -> RequestError {
+    invalid_value(format!("no member has a validator or a required application named {name:?}"))
+}
+
+pub(super) fn release_of_required(rpc: Option<NodeId>) -> RequestError {
+    let reason = "only a user with unlimited rights, or a recovery session, may release a required application";
+    operation_denied(rpc, reason)
 }
 
 /// Returns whether an error says nothing about the change itself, so that it may succeed later.

@@ -189,6 +189,7 @@ impl AgentStart {
                 fed_line: 0,
                 participants: Vec::new(),
                 required: Vec::new(),
+                validators: Arc::default(),
                 steps_at_once: quorate_model::base::limits::EVALUATION_STEPS_AT_ONCE,
             },
             raft: RaftConfig {

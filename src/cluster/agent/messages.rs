@@ -14,10 +14,12 @@ use crate::agent::{Agent, fault};
 use crate::limits::ACK_TIMEOUT_MS;
 use crate::logging;
 use crate::raft::Delivery;
+use crate::replication::message::TxRequest;
 use crate::replication::message::{Keepalive, PeerMessage};
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Now;
+use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::management::view::JoinProgress;
 
 const RESTORED: &str = "the log contains a later boot of this member, so its disk is an older copy";
@@ -100,12 +102,15 @@ impl Agent {
             PeerMessage::RequestFor(member, request) => {
                 self.leader.take_request(around, from, *request, Some(member))
             }
-            PeerMessage::RequestIf(conditions, view, request) => self.leader.take_request(
-                around,
-                from,
-                crate::replication::message::TxRequest { conditions, ..*request },
-                view,
-            ),
+            PeerMessage::RequestIf((etags, contents), view, request) => {
+                let conditions = ChangeConditions { etags, contents, exemption: None };
+                self.leader.take_request(around, from, TxRequest { conditions, ..*request }, view)
+            }
+            PeerMessage::ExemptRequest(conditions, view, request) => {
+                let request = TxRequest { conditions: *conditions, ..*request };
+                self.leader.take_request(around, from, request, view)
+            }
+            PeerMessage::Validator(news) => self.leader.hear_of_validator(around, news),
             PeerMessage::Abort { txid, term, errors } => {
                 let conclusion = Conclusion::Abort(fault::decode(&errors));
                 self.session.concluded(around, txid, term, conclusion);

@@ -51,6 +51,7 @@ mod status;
 mod surroundings;
 mod switchover;
 pub mod takeover;
+mod validators;
 mod views;
 mod witness;
 
@@ -78,6 +79,7 @@ use quorate_model::base::ids::{Incarnation, Term};
 use quorate_model::base::steps::Stopped;
 use quorate_model::base::time::{Now, Timestamp};
 use std::sync::Arc;
+pub use validators::OwnValidators;
 
 /// The agent. It passes each input to the roles that it concerns, in a fixed order. After a step of a
 /// role that can leave a notice, it calls `pass_on`.
@@ -169,6 +171,7 @@ impl Agent {
 
         self.member.fall_back_when_due(&mut self.around);
         self.probe_slow_disk();
+        self.register_validators();
         self.share(ShareEvent::Tick);
         self.duties();
     }
@@ -184,6 +187,7 @@ impl Agent {
             rollback_due(&self.around, now),
             self.leader.vote_deadline(),
             self.member.participants_deadline(),
+            self.member.release_due(&self.around, now.monotonic),
             self.session.pending_due(&self.around),
             self.ack_due(now),
             self.around.peers.deferred_commit_due(),
@@ -281,8 +285,13 @@ impl Agent {
             }
             self.leader.go_on_with_shared(&mut self.around);
             self.pass_on();
-            if self.around.own_votes.is_empty() {
+            if self.around.own_votes.is_empty() && self.around.own_news.is_empty() {
                 break;
+            }
+
+            for news in std::mem::take(&mut self.around.own_news) {
+                self.leader.hear_of_validator(&mut self.around, news);
+                self.pass_on();
             }
 
             // The answers of this member have waited until now, so that the end of one vote never runs

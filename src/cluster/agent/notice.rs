@@ -32,6 +32,8 @@ pub(super) enum Notice {
     RejoinAsked { reply: ReplyTo, is_test: bool },
     /// The request for the provisional change has its outcome.
     ProvisionalDecided(Result<(), Vec<RequestError>>),
+    /// An operator has released an application without a log entry.
+    ReleasedUnlogged,
     /// A session has changed the data that a provisional change can have.
     OwnDataChanged,
 
@@ -52,6 +54,8 @@ pub(super) enum Notice {
     // From the member.
     /// A participant has begun or finished its start, or its registration has ended.
     ParticipantsChanged,
+    /// A linked participant answers in time again.
+    LinkedRecovered,
     /// There is a leader again, which must decide on the provisional change.
     ProvisionalDue(Box<Order>),
     /// This member cannot apply the entry at this index, nor the later ones.

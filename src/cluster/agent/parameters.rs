@@ -74,6 +74,7 @@ pub struct Parameters {
     pub participants: Vec<LocalParticipant>,
     /// The applications without which some data must not change.
     pub required: Vec<RequiredApplication>,
+    pub validators: Arc<super::OwnValidators>,
     /// The number of computation steps that an evaluation may take on the agent's thread. A longer
     /// evaluation runs on a thread of its own.
     pub steps_at_once: u64,

@@ -46,6 +46,7 @@ impl Agent {
             Notice::ProvisionalDecided(outcome) => {
                 self.member.provisional_was_decided(around, outcome)
             }
+            Notice::ReleasedUnlogged => self.validators_changed(),
             Notice::OwnDataChanged => self.member.forget_refusal(around),
 
             Notice::Proposed(txid) => self.session.logged(around, txid),
@@ -60,6 +61,7 @@ impl Agent {
             Notice::JoinRepeated(earlier) => self.session.order_removal(around, earlier),
 
             Notice::ParticipantsChanged => self.register_participants(),
+            Notice::LinkedRecovered => self.register_validators(),
             Notice::ProvisionalDue(order) => self.session.order(around, *order),
             Notice::Diverged(index) => {
                 self.stop_leading();

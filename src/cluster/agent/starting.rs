@@ -12,6 +12,7 @@ use crate::agent::{Agent, asked};
 use crate::replication::entry::{Body, Task};
 use crate::replication::message::Control;
 use crate::replication::state::RegisteredParticipant;
+use crate::replication::validators::ValidatorChange;
 use quorate_model::base::ids::{Revision, TxId};
 use quorate_model::base::time::Now;
 use quorate_model::datastore::apply::tree_of;
@@ -75,6 +76,8 @@ impl Agent {
     /// Requests a log entry that lists the participants and states which have started, unless the
     /// log states it already or such a request is pending.
     pub(super) fn register_participants(&mut self) {
+        self.register_validators();
+
         let is_up = matches!(self.around.phase, Phase::Starting | Phase::Ready);
         let is_announced = self.session.has_pending(RequestContent::announces_boot);
         let own = self.member.registered_participants(&self.around);
@@ -98,6 +101,31 @@ impl Agent {
             self.session.give_all(&mut self.around);
             self.pass_on();
         }
+    }
+
+    /// Requests a log entry with the validators of this node and the ends of their releases, unless the
+    /// log has them already or such a request is pending.
+    pub(super) fn register_validators(&mut self) {
+        if !matches!(self.around.phase, Phase::Starting | Phase::Ready) {
+            return;
+        }
+
+        self.member.end_unlogged_releases(&mut self.around);
+        if let Some(update) = self.member.validator_update(&self.around)
+            && !self.session.has_pending(RequestContent::updates_validators)
+        {
+            let body = Control::Validators(ValidatorChange::Update(update));
+            self.session.order_control(&mut self.around, body);
+            self.pass_on();
+        }
+    }
+
+    /// Handles a validator that is new, withdrawn or released, on any member.
+    pub(super) fn validators_changed(&mut self) {
+        self.around.view_is_stale = true;
+        self.register_validators();
+        self.leader.retry_waiting_changes(&mut self.around);
+        self.pass_on();
     }
 
     /// Requests that running gets the content of startup (RFC 6241, 8.7).
@@ -164,6 +192,7 @@ impl Agent {
             | Body::CandidateUpdate { .. }
             | Body::HostKeys { .. }
             | Body::Logins { .. }
+            | Body::Validators { .. }
             | Body::Site { .. }
             | Body::Partial { .. }
             | Body::Policy { .. }

@@ -108,6 +108,7 @@ impl Agent {
             shares_candidate,
             host_keys: self.around.state.shared_host_keys(),
             web_logins: self.around.state.web_logins.clone(),
+            unlogged_releases: self.around.parameters.validators.unlogged_releases.clone(),
             startup: None,
             web_origin: None,
             is_open: self.around.is_open,

@@ -11,6 +11,7 @@ use super::entry::{Author, Body, Decision, Entry, RequestHead};
 use super::history_marks::marked;
 use super::models::change_models;
 use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
+use super::validators::change_validators;
 use super::voting_site::VotingSite;
 use super::web_logins::change_logins;
 use crate::level::{ACCESS_RULES, FeatureLevel, HOLDERS, ONE_CANDIDATE, PARTIAL_LOCKS};
@@ -195,6 +196,7 @@ fn apply_body(
         }
         Body::HostKeys { request, keys } => set_host_keys(state, request, keys),
         Body::Logins { request, change } => change_logins(state, request, change),
+        Body::Validators { request, change } => change_validators(state, request, change),
         Body::Site { request, site, left_addresses } => {
             set_site(state, request, VotingSite::new(site.clone(), left_addresses.clone()))
         }

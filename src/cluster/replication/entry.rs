@@ -4,6 +4,7 @@ use super::candidate::{CandidateAtRaise, CandidateUpdate};
 use super::candidate_step::CandidateStep;
 use super::limits::LONG_UNDO_BYTES;
 use super::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use super::validators::ValidatorChange;
 use super::web_logins::WebLoginChange;
 use crate::level::{self, FeatureLevel};
 use crate::raft::EntryPayload;
@@ -174,6 +175,11 @@ pub enum Body {
         request: RequestHead,
         update: CandidateUpdate,
     },
+    /// From the feature level `KNOWN_VALIDATORS` on.
+    Validators {
+        request: RequestHead,
+        change: ValidatorChange,
+    },
 }
 
 /// Something that is switched on or off.
@@ -258,6 +264,7 @@ impl Body {
             | Self::CandidateUpdate { request, .. }
             | Self::HostKeys { request, .. }
             | Self::Logins { request, .. }
+            | Self::Validators { request, .. }
             | Self::Site { request, .. }
             | Self::Partial { request, .. }
             | Self::Policy { request, .. }

@@ -15,6 +15,7 @@ use crate::replication::entry::{LayoutChange, RequestHead};
 use crate::replication::pair::PairReport;
 use crate::replication::shared::SharedMessage;
 use crate::replication::state::{ClusterIdentity, LockTarget, RegisteredParticipant, Token};
+use crate::replication::validators::ValidatorChange;
 use crate::replication::web_logins::WebLoginChange;
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::identity::Identity;
@@ -24,6 +25,7 @@ use quorate_model::base::ids::{
 use quorate_model::base::models::{DryRunOrder, ModelOffer, OnLoss, ServedModels, SwitchProspect};
 use quorate_model::base::policy::Policy;
 use quorate_model::base::time::Timestamp;
+use quorate_model::datastore::ages::ClientEtags;
 use quorate_model::datastore::conditions::ChangeConditions;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::datastore::footprint::Footprint;
@@ -131,7 +133,7 @@ pub enum PeerMessage {
     /// Something that members share outside the log. From the feature level `ONE_DEVICE` on.
     Shared(Box<SharedMessage>),
     /// A `Request` or `RequestFor` with conditions. From the feature level `PARTIAL_LOCKS` on.
-    RequestIf(ChangeConditions, Option<SmolStr>, Box<TxRequest>),
+    RequestIf((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
     /// Replaces `Offer` between programs that support the feature level `SAFE_UPDATES` (PROTOCOL K5).
     TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
     /// From the leader to the senders of `TriedOffer`.
@@ -154,6 +156,17 @@ pub enum PeerMessage {
     /// From the leader to a voter: this entry of its term is on its disk (PROTOCOL ST). From the feature level
     /// `DEVICE_HEALTH` on.
     Stored(LogPosition),
+    /// Replaces `RequestIf` if the conditions have an exemption. From the feature level `KNOWN_VALIDATORS` on.
+    ExemptRequest(Box<ChangeConditions>, Option<SmolStr>, Box<TxRequest>),
+    /// To the leader. From the feature level `KNOWN_VALIDATORS` on.
+    Validator(ValidatorNews),
+}
+
+/// A known validator can vote again, or has just missed a deadline (PROTOCOL L19).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ValidatorNews {
+    pub(crate) name: String,
+    pub(crate) is_back: bool,
 }
 
 /// The last message of a leader before the members start again with other models.
@@ -354,6 +367,8 @@ pub enum Control {
     Logins(WebLoginChange),
     /// The site of a flip, and the addresses that it leaves. From the feature level `CONVERGENCE` on.
     Site(String, Option<String>),
+    /// From the feature level `KNOWN_VALIDATORS` on.
+    Validators(ValidatorChange),
 }
 
 impl Control {
@@ -496,6 +511,14 @@ impl PeerMessage {
         matches!(self, Self::Shared(shared) if shared.is_report())
     }
 
+    /// Returns whether it has a `TxRequest`.
+    pub(crate) fn is_request(&self) -> bool {
+        matches!(
+            self,
+            Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..) | Self::ExemptRequest(..)
+        )
+    }
+
     /// Returns the connection on which the message is sent.
     pub fn lane(&self) -> Lane {
         match self {
@@ -534,6 +557,8 @@ impl PeerMessage {
             | Self::ScopedPrepare(..)
             | Self::RequestFor(..)
             | Self::RequestIf(..)
+            | Self::ExemptRequest(..)
+            | Self::Validator(_)
             | Self::PrepareFor(..)
             | Self::Vote { .. }
             | Self::SlotAbort { .. }

@@ -29,6 +29,7 @@ pub mod snapshot;
 pub mod state;
 pub mod takeover;
 pub(crate) mod turnout;
+pub mod validators;
 pub mod voting_site;
 pub mod web_logins;
 pub(crate) mod window;

@@ -17,6 +17,7 @@ use super::candidate_step::StoredFooting;
 use super::names::Names;
 use super::revisions::{RevisionsBuilder, WayBack};
 use super::state::State;
+use super::validators::Validators;
 use super::voting_site::VotingSite;
 use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
 use crate::replication::confirmed::ConfirmedCommit;
@@ -173,6 +174,7 @@ pub struct SnapshotDecoder<'a> {
     event_time: EventTime,
     footing: StoredFooting,
     candidate: CandidateHead,
+    validators: Arc<Validators>,
     voting_site: Option<Arc<VotingSite>>,
     is_read_only: bool,
     part: Part<'a>,
@@ -226,6 +228,7 @@ impl<'a> SnapshotDecoder<'a> {
             event_time,
             footing: StoredFooting::Common,
             candidate: CandidateHead::default(),
+            validators: Arc::default(),
             voting_site: None,
             is_read_only: false,
             part,
@@ -296,6 +299,7 @@ impl<'a> SnapshotDecoder<'a> {
             lost_edits,
             host_keys: self.device.host_keys,
             web_logins: self.web_logins,
+            validators: self.validators,
             level: head.level,
             schema_id: head.schema_id,
             former: self.former,
@@ -412,7 +416,7 @@ impl<'a> SnapshotDecoder<'a> {
             (self.voting_site, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         if level >= level::ONE_CANDIDATE {
-            self.candidate = postcard::from_bytes(rest).map_err(error)?;
+            (self.candidate, self.validators) = postcard::from_bytes(rest).map_err(error)?;
         }
         if let Some(former) = self.earlier.iter().find(|former| former.schema_id == head.schema_id)
         {

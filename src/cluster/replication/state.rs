@@ -5,6 +5,7 @@ use super::lost_edits::LostEdits;
 use super::names::Names;
 use super::outcomes::Outcomes;
 use super::revisions::{EarlierRevisions, Recall};
+use super::validators::Validators;
 use super::voting_site::VotingSite;
 use super::window::Window;
 use crate::level::{FeatureLevel, HOLDERS};
@@ -269,6 +270,7 @@ pub struct State {
     /// The SSH host keys of all members.
     pub host_keys: Option<Arc<HostKeys>>,
     pub web_logins: WebLogins,
+    pub validators: Arc<Validators>,
 }
 
 /// The first of the reserved session-ids, which the log does not assign (`early_session_ids`).
@@ -387,6 +389,7 @@ impl State {
             lost_edits: LostEdits::None,
             host_keys: None,
             web_logins: WebLogins::default(),
+            validators: Arc::default(),
         }
     }
 

@@ -259,6 +259,7 @@ impl World {
             fed_line: self.oracle.events.fed_line(self.nodes[n].incarnation),
             participants: participants.iter().map(Scripted::registration).collect(),
             required: self.required(n),
+            validators: self.remembered_validators(n),
             steps_at_once: self.habits.steps_at_once,
         }
     }

@@ -57,6 +57,7 @@ mod stored;
 mod successors;
 mod trace;
 mod upgrade;
+mod validators;
 mod views;
 mod watch;
 mod web_logins;

@@ -189,7 +189,10 @@ impl World {
         );
         let is_request = matches!(
             message,
-            PeerMessage::Request(_) | PeerMessage::RequestFor(..) | PeerMessage::RequestIf(..)
+            PeerMessage::Request(_)
+                | PeerMessage::RequestFor(..)
+                | PeerMessage::RequestIf(..)
+                | PeerMessage::ExemptRequest(..)
         );
         if may_stray
             && self.network.pair(from, to).connected

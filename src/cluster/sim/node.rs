@@ -122,6 +122,7 @@ pub(super) struct Node {
     pub(super) is_gone: bool,
     /// The content of the file with its provisional change.
     pub(super) provisional: Vec<u8>,
+    pub(super) guard: super::validators::SimGuard,
     /// The task that its agent has left for the next start.
     pub(super) next_start: Option<NextStart>,
     pub(super) models: super::upgrade::SimModels,

@@ -558,6 +558,7 @@ fn difference(a: &State, b: &State, whole: bool) -> Option<&'static str> {
         ("candidate", a.candidate == b.candidate),
         ("lost edits", a.lost_edits == b.lost_edits),
         ("host keys", a.host_keys == b.host_keys),
+        ("validators", a.validators == b.validators),
         ("web logins", a.web_logins == b.web_logins),
         ("tokens", a.tokens == b.tokens),
         ("cluster identity", a.cluster_identity == b.cluster_identity),

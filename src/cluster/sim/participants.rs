@@ -6,6 +6,7 @@ use super::history::History;
 use super::node::Life;
 use super::oracle::{Violation, ensure};
 use super::pair::DRIVER;
+use super::validators::FIRST_GUARD;
 use super::world::{MS, World, WorldEvent};
 use crate::agent::effects::Effects;
 use crate::agent::member::participants::LocalParticipant;
@@ -239,6 +240,10 @@ impl World {
     pub(super) fn call(&mut self, n: usize, call: HookCall) -> Result<(), Violation> {
         if call.participant == DRIVER {
             self.call_driver(n, &call.call);
+            return Ok(());
+        }
+        if (FIRST_GUARD..ParticipantId::APPLICATIONS).contains(&call.participant) {
+            self.call_guard(n, call.call);
             return Ok(());
         }
         if call.participant >= ParticipantId::FIRST_CONNECTION {

@@ -61,6 +61,8 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario { rule: Rule::EditStaysLocal, nodes: 3, script: World::manage_everywhere },
     Scenario { rule: Rule::LossIsReported, nodes: 3, script: World::outgrow_candidate },
     Scenario { rule: Rule::OldBaseIsEvicted, nodes: 3, script: World::outgrow_candidate },
+    Scenario { rule: Rule::ValidatorIsAwaited, nodes: 3, script: World::lose_validators },
+    Scenario { rule: Rule::ReleaseEnds, nodes: 3, script: World::lose_validators },
     Scenario { rule: Rule::ArmedByPaired, nodes: 2, script: World::vote_ahead_of_log },
     Scenario { rule: Rule::SplitKeepsLogs, nodes: 2, script: World::split_by_lie },
     Scenario { rule: Rule::HookReturnsFirst, nodes: 2, script: World::move_during_hook },

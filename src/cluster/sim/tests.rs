@@ -181,6 +181,8 @@ fn planted_bugs_that_need_a_scenario_are_detected() {
         ("edit-stays-local", "S34"),
         ("loss-is-reported", "S34"),
         ("old-base-is-evicted", "S56"),
+        ("validator-is-awaited", "S57"),
+        ("release-ends", "S57"),
         ("armed-by-paired", "S46"),
         ("split-keeps-logs", "S48"),
         ("hook-returns-first", "S54"),
@@ -215,6 +217,22 @@ fn one_serial_candidate_explains_every_reply_of_every_member() {
         sum += report.counts;
     }
     assert!(sum.acknowledged > 1000 && sum.refused > 1000 && sum.crashes > 10, "{sum}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_change_passes_a_validator_unless_it_is_released() {
+    let model = Model::new();
+    let options = Options::scenario("validator-is-awaited").expect("the scenario exists");
+    let end = if std::env::var_os("QUORATE_TEST_LONG").is_some() { 500 } else { 12 };
+
+    let mut sum = Counts::default();
+    for seed in 0..end {
+        let report = simulate(seed, options, &model, None);
+        assert!(report.violation.is_none(), "seed {seed}: {report:?}");
+        sum += report.counts;
+    }
+    assert!(sum.acknowledged > 100 && sum.refused > 50 && sum.crashes > 10, "{sum}");
 }
 
 fn attended() -> Options {

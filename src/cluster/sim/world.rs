@@ -496,6 +496,7 @@ pub(super) fn new_node(incarnation: Incarnation, name: String, chance: &mut Spli
         name,
         is_gone: false,
         provisional: Vec::new(),
+        guard: Default::default(),
         next_start: None,
         models: Default::default(),
         card: SimCard::default(),

@@ -21,6 +21,8 @@ pub(crate) struct ApplicationSettings {
     pub(crate) first_configuration: bool,
     /// The name of the application that checks logins.
     pub(crate) logins: Option<String>,
+    /// The former validators, whose absence stops no change.
+    pub(crate) retired: Vec<String>,
     /// Invariant: the names differ.
     pub(crate) required: Vec<RequiredTable>,
     /// The entries of `required` on a witness. They only reserve their names.
@@ -34,8 +36,15 @@ impl ApplicationSettings {
         file: ApplicationsTable,
         netconf: &UnixListen,
     ) -> Result<Self, String> {
-        let ApplicationsTable { path, group, accounts, first_configuration, logins, required } =
-            file;
+        let ApplicationsTable {
+            path,
+            group,
+            accounts,
+            first_configuration,
+            logins,
+            retired,
+            required,
+        } = file;
         let path = flag.or(path).unwrap_or_else(|| beside(netconf));
         if first_configuration && path == UnixListen::Off {
             return Err(
@@ -47,12 +56,17 @@ impl ApplicationSettings {
             .map(check_name)
             .transpose()
             .map_err(|fault| format!("applications.logins: {fault}"))?;
+        for name in &retired {
+            check_name(name).map_err(|fault| format!("applications.retired: {fault}"))?;
+        }
         let mut names = BTreeSet::new();
         for RequiredTable { name, paths, .. } in &required {
             let fault = if let Err(fault) = check_name(name) {
                 fault
             } else if !names.insert(name) {
                 format!("`{name}` is required twice")
+            } else if retired.contains(name) {
+                format!("`{name}` is also in applications.retired")
             } else if names.len() > APPLICATION_CONNECTIONS_MAX {
                 format!("at most {APPLICATION_CONNECTIONS_MAX} applications can be required")
             } else if paths.is_empty() {
@@ -70,6 +84,7 @@ impl ApplicationSettings {
             accounts,
             first_configuration,
             logins,
+            retired,
             required,
             waived: Vec::new(),
         })

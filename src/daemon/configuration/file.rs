@@ -179,6 +179,8 @@ pub(super) struct ApplicationsTable {
     pub(super) first_configuration: bool,
     pub(super) logins: Option<String>,
     #[serde(default)]
+    pub(super) retired: Vec<String>,
+    #[serde(default)]
     pub(super) required: Vec<RequiredTable>,
 }
 

@@ -162,13 +162,14 @@ fn session_keys(sessions: &file::SessionsTable) -> [&'static str; 5] {
     ]
 }
 
-fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8] {
+fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 9] {
     let file::ApplicationsTable {
         path: _,
         group: _,
         accounts: _,
         first_configuration: _,
         logins: _,
+        retired: _,
         required: _,
     } = applications;
     [
@@ -177,6 +178,7 @@ fn application_keys(applications: &file::ApplicationsTable) -> [&'static str; 8]
         "applications.accounts",
         "applications.first-configuration",
         "applications.logins",
+        "applications.retired",
         "applications.required.name",
         "applications.required.paths",
         "applications.required.user",

@@ -11,6 +11,7 @@ use crate::daemon::configuration::value::LogLevel;
 use crate::daemon::logging;
 use crate::daemon::migration::former;
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
+use crate::device::delivery::remembered::remembered_validators;
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
@@ -18,6 +19,7 @@ use anyhow::{anyhow, ensure};
 use quorate_cluster::level::{self, FeatureLevel};
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::storage::{Disk, IDENTITY_FILE};
+use quorate_model::base::validators::release_command;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::Tree;
@@ -73,6 +75,9 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
         UpdateNeed::of(settings, &schema, facts)
     });
 
+    if update.is_some() {
+        warn_of_validators(settings);
+    }
     warn_of_memory("running", report.running_bytes, report.level);
     match check_initial(settings, &schema) {
         Err(error) if report.revision > Some(0) => {
@@ -94,6 +99,25 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
         }
     }
     Ok(StartCheck { problems, update })
+}
+
+/// Warns that the validators of this node may be on trial until the switch of models.
+fn warn_of_validators(settings: &Settings) {
+    let remembered = || {
+        let disk =
+            settings.storage_keys.unlock(ReadOnlyDisk::without_lock(&settings.data_dir).ok()?);
+        Some(remembered_validators(&disk.ok()?))
+    };
+    let mut names = remembered().unwrap_or_default();
+    names.retain(|name| !settings.applications.retired.contains(name));
+
+    for name in names {
+        tracing::warn!(
+            "if the generated code of the validator {name} reads renamed nodes, it is on trial until \
+             the switch of models, and changes of its paths are refused. To allow them: {}",
+            release_command(&name)
+        );
+    }
 }
 
 /// Warns if a configuration leaves less than an eighth of its share. The agent starts all the same.

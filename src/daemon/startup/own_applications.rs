@@ -48,6 +48,7 @@ pub(super) fn registry(
         schema,
         (identity.lineage.0, identity.incarnation.0),
     );
+    applications.retire(&settings.applications.retired);
     applications
 }
 
@@ -60,7 +61,8 @@ fn expect(schema: &Schema, applications: &Registry) {
     for (name, paths) in APPLIERS {
         let attach = |paths: &[&str]| {
             let subscriptions = Vec::from_iter(paths.iter().map(|path| json!({ "path": path })));
-            let parameters = json!({ "protocol": 1, "application": name, "subscriptions": subscriptions, "wait": true });
+            let parameters =
+                json!({ "protocol": 1, "application": name, "subscriptions": subscriptions });
             Attach::parse(schema, &parameters.to_string()).ok()
         };
 

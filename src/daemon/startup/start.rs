@@ -206,6 +206,9 @@ pub(crate) fn start(
         seeds.partner_wait_ms = lone_start::read_wait(&settings.data_dir).filter(|_| is_cold);
         seeds.started_without = lone_start::read_alarm(&*disk).map(Into::into);
     }
+    let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
+    let applications =
+        super::own_applications::registry(settings, schema, answers.clone(), &disk, &identity);
     let parameters = Parameters {
         incarnation: identity.incarnation,
         boot: identity.boot,
@@ -236,6 +239,7 @@ pub(crate) fn start(
         fed_line: writer.fed_line(),
         participants: registrations,
         required,
+        validators: Arc::new(applications.validators()),
         steps_at_once: EVALUATION_STEPS_AT_ONCE,
         common: settings.common(),
         seeds,
@@ -271,9 +275,6 @@ pub(crate) fn start(
         disk: Arc::clone(&disk),
         schema: Arc::clone(schema),
     });
-    let (answers, hook_answers) = mpsc::channel(PARTICIPANTS_MAX);
-    let applications =
-        super::own_applications::registry(settings, schema, answers.clone(), &disk, &identity);
     let dry_runner = models.offered.clone().map(|offered| {
         Arc::new(DryRunner {
             settings: settings.clone(),
@@ -494,6 +495,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         shares_candidate: false,
         host_keys: None,
         web_logins: state.web_logins.clone(),
+        unlogged_releases: Default::default(),
         startup: None,
         web_origin: None,
         versions: None,

@@ -8,6 +8,7 @@ use crate::application::attach::Attach;
 use crate::application::delivery::{Event, HookKind, Sequence, Terms};
 use crate::application::losses::Losses;
 use crate::application::message::{invalid, parameters};
+use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::tasks::spawn;
 use crate::runtime::{lock, memory};
 use quorate_cluster::agent::input::Input;
@@ -132,6 +133,17 @@ impl RegistryState {
             let message =
                 format!("the application {name} is already attached, as process {process}");
             return Err(RequestError::new(ErrorType::Protocol, ErrorTag::InUse, message));
+        }
+
+        let validators = &self.validators.known;
+        if validators.len() >= APPLICATION_RECORDS_MAX
+            && !validators.contains_key(name)
+            && attach.validator_terms().is_some()
+        {
+            let message = format!(
+                "this node knows {APPLICATION_RECORDS_MAX} validators: remove one with `quorate applications --forget`"
+            );
+            return Err(RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message));
         }
 
         if self.closes_circle(attach) {

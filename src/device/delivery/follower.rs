@@ -40,6 +40,8 @@ pub(crate) struct Follower<'a, A> {
     /// True while the agent knows that a commit holds up the votes, so that this time does not count
     /// against their deadlines.
     is_applying: AtomicBool,
+    /// True from its admission until it has answered a change, which ends a release.
+    is_on_probation: AtomicBool,
 }
 
 /// Reads amendments. They can contain passwords, whose rules are those of a session.
@@ -69,7 +71,15 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     ) -> Self {
         let roles =
             enrolment.attach.is_active_only.then(|| RoleTeller::new(&enrolment.record, link));
-        Self { enrolment, link, history, amendments, roles, is_applying: AtomicBool::new(false) }
+        Self {
+            enrolment,
+            link,
+            history,
+            amendments,
+            roles,
+            is_applying: AtomicBool::new(false),
+            is_on_probation: AtomicBool::new(false),
+        }
     }
 
     /// Carries out the actions until the mailbox is closed.
@@ -165,6 +175,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         let SentChange { subject, asking, printed, given } = request;
         if let ChangeSubject::Vote(phase, _) = subject {
             let answer = self.unless_standby(response_to(asking).await?);
+            self.end_probation(&answer).await?;
             return Ok(self.vote_of(phase, answer, printed, given).await);
         }
 
@@ -175,6 +186,9 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
         }
 
         self.resume_votes().await?;
+        if let ChangeSubject::Revision(_) = subject {
+            self.end_probation(&answer).await?;
+        }
         self.note_outcome(subject, &answer);
         Ok(Event::Answered(match answer {
             ChangeAnswer::NotAsked => CommitAnswer::Skipped,
@@ -183,6 +197,15 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
                 CommitAnswer::Failed { reason, named }
             }
         }))
+    }
+
+    /// Tells the agent of the first answer to a change.
+    async fn end_probation(&self, answer: &ChangeAnswer) -> Result<(), Disconnected> {
+        let has_answered = !matches!(answer, ChangeAnswer::NotAsked);
+        if has_answered && self.is_on_probation.swap(false, Ordering::Relaxed) {
+            self.tell_of_voter(VoterEvent::Proved).await?;
+        }
+        Ok(())
     }
 
     fn mask(&self) -> ReasonMask<'_> {
@@ -335,6 +358,7 @@ impl<'a, A: AmendmentReader> Follower<'a, A> {
     }
 
     async fn admit(&self) -> Result<(), Disconnected> {
+        self.is_on_probation.store(true, Ordering::Relaxed);
         self.enrolment.record.becomes(ApplicationPresence::Present);
         self.link.send(message::notification("voting", "{}")).await
     }

@@ -19,4 +19,5 @@ mod reporting;
 mod requests;
 mod roles;
 pub(crate) mod trial;
+mod validators;
 pub(crate) mod watch;

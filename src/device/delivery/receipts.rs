@@ -22,12 +22,13 @@ pub(crate) struct Receipt {
     deadline: Duration,
 }
 
-/// The member of the client whose ok waits.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asker {
-    Own,
-    /// Its client does not wait for an application here that has missed a deadline before.
-    Other,
+/// The limits of one client's wait, beside the deadlines of the applications.
+#[derive(Clone, Default)]
+pub(crate) struct WaitLimit {
+    /// The end of the wait. An application that is still busy then has missed no deadline.
+    pub(crate) until: Option<Instant>,
+    /// The application that is the client. Its hooks may be waiting for the ok.
+    pub(crate) author: Option<String>,
 }
 
 /// A request of a session whose ok may have to wait for applications.
@@ -51,6 +52,17 @@ impl Receipt {
         deadline: Duration,
     ) -> Self {
         Self { record: Arc::clone(record), revision, deadline }
+    }
+}
+
+impl WaitLimit {
+    /// Returns the end of a wait with this deadline.
+    pub(crate) fn cut(&self, deadline: Instant) -> Instant {
+        self.until.map_or(deadline, |until| until.min(deadline))
+    }
+
+    fn is_author(&self, record: &ApplicationRecord) -> bool {
+        self.author.as_ref() == Some(&record.name)
     }
 }
 
@@ -89,23 +101,31 @@ impl Registry {
     }
 
     /// Waits for each receipt up to its deadline. Returns the applications that have not kept theirs.
+    /// Nobody waits for one that has missed a deadline, until it has caught up.
     pub(crate) async fn await_receipts(
         &self,
         receipts: Vec<Receipt>,
-        asker: Asker,
+        limit: &WaitLimit,
     ) -> Vec<Laggard> {
         let (began, mut laggards) = (Instant::now(), Vec::new());
         for Receipt { record, revision, deadline } in receipts {
+            if limit.is_author(&record) {
+                continue;
+            }
+
             let outcome = || {
                 let known = record.device(|it, now| it.outcome(now, revision));
-                let is_given_up = || asker == Asker::Other && record.is_late();
                 known.or_else(|| {
-                    is_given_up().then(|| record.device(|it, _| it.has_applied(revision)))
+                    record.is_late().then(|| record.device(|it, _| it.has_applied(revision)))
                 })
             };
-            let is_applied = match self.await_progress(began + deadline, outcome).await {
+            let is_overdue = || {
+                began.elapsed() >= deadline
+                    && record.handle(Event::DeadlineMissed(revision)) == Some(Remark::Overdue)
+            };
+            let is_applied = match self.await_progress(limit.cut(began + deadline), outcome).await {
                 Some(is_applied) => is_applied,
-                None if record.handle(Event::DeadlineMissed(revision)) == Some(Remark::Overdue) => {
+                None if is_overdue() => {
                     record.note_missed_deadline();
                     record.note_error("did not apply a change within its deadline");
                     false
@@ -122,6 +142,7 @@ impl Registry {
     pub(crate) async fn await_revision(
         &self,
         revision: Revision,
+        limit: &WaitLimit,
         lacks_room: impl Fn() -> bool,
     ) -> Vec<Laggard> {
         if !self.await_arrival(revision, &lacks_room).await {
@@ -142,7 +163,7 @@ impl Registry {
                 receipts.push(Receipt { record, revision, deadline });
             }
         }
-        self.await_receipts(receipts, Asker::Other).await
+        self.await_receipts(receipts, limit).await
     }
 
     /// Returns whether a revision arrives in time. After one has not, nobody waits until it is here.
@@ -165,6 +186,11 @@ impl Registry {
         })
     }
 
+    /// Returns whether an ok waits for the application with this name.
+    pub(crate) fn is_awaited(&self, name: &str) -> bool {
+        lock(&self.state).with_waits().any(|(record, wait)| wait.is_some() && record.name == name)
+    }
+
     pub(crate) fn has_awaited(&self) -> bool {
         lock(&self.state).with_waits().any(|(_, wait)| wait.is_some())
     }
@@ -180,7 +206,7 @@ impl Registry {
 
     /// Starts a repair of each application that has failed, because a client has repeated a change.
     /// Returns those that an ok waits for, and that do not have running.
-    pub(crate) async fn repeat(&self, asker: Asker) -> Vec<Laggard> {
+    pub(crate) async fn repeat(&self, limit: &WaitLimit) -> Vec<Laggard> {
         let records: Vec<_> = lock(&self.state).records().cloned().collect();
         for record in records.iter().filter(|record| record.device(|it, _| it.can_be_repaired())) {
             record.handle(Event::RepairWanted(Occasion::Change));
@@ -188,8 +214,8 @@ impl Registry {
 
         let (began, mut laggards) = (Instant::now(), Vec::new());
         for (record, deadline) in self.awaited() {
-            let is_given_up = asker == Asker::Other && record.is_late();
-            let until = if is_given_up { began } else { began + deadline };
+            let is_given_up = record.is_late() || limit.is_author(&record);
+            let until = if is_given_up { began } else { limit.cut(began + deadline) };
             laggards.extend(self.await_repair(&record, until).await);
         }
         laggards

@@ -187,6 +187,12 @@ impl ApplicationRecord {
         self.handle(Event::Restated(revision, error));
     }
 
+    /// Takes the request `discarded`.
+    pub(crate) fn note_discarded(&self, text: &str) {
+        self.note_error(text);
+        self.handle(Event::Discarded(printable(text)));
+    }
+
     /// Notes why the hooks could not apply a revision.
     pub(super) fn note_failure(&self, revision: Revision, reason: &str) {
         self.note_error(&format!("could not apply revision {revision}: {reason}"));

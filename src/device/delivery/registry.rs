@@ -10,6 +10,7 @@ use crate::application::delivery::{Delivery, Event, StoredConvergence, Terms, Wh
 use crate::device::awaited::ProviderPaths;
 use crate::limits::APPLICATION_RECORDS_MAX;
 use crate::runtime::lock;
+use quorate_cluster::agent::OwnValidators;
 use quorate_cluster::agent::input::Input;
 use quorate_model::api::hook::{CallId, HookAnswer, ParticipantId};
 use quorate_model::base::ids::{Revision, SessionId};
@@ -45,6 +46,7 @@ pub(super) struct RegistryState {
     pub(super) linked_failures: BTreeMap<String, StoredConvergence>,
     /// The providers of state, for the next start.
     pub(super) providers: ProviderPaths,
+    pub(super) validators: OwnValidators,
     /// The nodes that linked participants follow. `None` is the root.
     followed_by_linked: BTreeSet<Option<NodeId>>,
     pub(super) connections_so_far: u32,
@@ -278,10 +280,12 @@ impl RegistryState {
     }
 
     /// Forgets the optional application that has been absent for the longest time, if there are
-    /// too many.
+    /// too many. Only an operator or a program may withdraw a validator.
     pub(super) fn make_room(&mut self) {
         if self.known.len() >= APPLICATION_RECORDS_MAX {
             let removable = self.known.values().filter(|known| known.is_removable());
+            let removable =
+                removable.filter(|it| !self.validators.known.contains_key(&it.record.name));
             let oldest = removable.min_by_key(|known| known.record.update(|it| it.since));
             if let Some(name) = oldest.map(|known| known.record.name.clone()) {
                 self.known.remove(&name);

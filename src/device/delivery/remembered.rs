@@ -9,9 +9,10 @@ use crate::device::awaited::ProviderPaths;
 use crate::runtime::lock;
 use quorate_cluster::storage::{Disk, DiskError, read_file, replace_file};
 use quorate_model::base::ids::{Lineage, Revision};
+use quorate_model::base::validators::KnownValidators;
 use quorate_model::yang::schema::Schema;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 const FILE: &str = "applications.json";
@@ -46,6 +47,12 @@ struct FileContent {
     linked: BTreeMap<String, StoredConvergence>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     providers: ProviderPaths,
+    /// The applications that changes must not pass while they are away.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    validators: KnownValidators,
+    /// The released applications, until the log can hold them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    released: BTreeSet<String>,
     /// True if the directory replaces other data. Nobody knows what an application that is not listed has applied.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_replaced_data: bool,
@@ -92,6 +99,11 @@ pub(crate) fn note_replacement(disk: &dyn Disk, replacement: Replacement) -> Res
     replace_file(disk, FILE, &serde_json::to_vec(&content).unwrap_or_default())
 }
 
+/// Returns the names of the validators in the file, if it can be read.
+pub(crate) fn remembered_validators(disk: &dyn Disk) -> Vec<String> {
+    read(disk).ok().flatten().unwrap_or_default().validators.into_keys().collect()
+}
+
 impl Registry {
     /// Lists the applications in the file as absent, and lets `store` keep the file current.
     pub(crate) fn remember_on(
@@ -129,10 +141,12 @@ impl Registry {
         lock(&self.state).linked_failures.clone_from(&content.linked);
 
         // A listed application can be forgotten.
-        for name in content.providers.keys() {
+        for name in content.providers.keys().chain(content.validators.keys()) {
             lock(&self.state).know(name, &self.signals);
         }
         lock(&self.state).providers.clone_from(&content.providers);
+        lock(&self.state).validators.known.clone_from(&content.validators);
+        lock(&self.state).validators.unlogged_releases.clone_from(&content.released);
 
         let has_replaced_data = content.has_replaced_data;
         let last_write = Mutex::new(LastWrite { content, ..LastWrite::default() });
@@ -223,7 +237,10 @@ impl Registry {
             Some((record.name.clone(), record.device(|it, _| it.stored_failure())?))
         };
         let linked = records.iter().filter_map(failure).collect();
+        let validators = self.validators();
         FileContent {
+            validators: validators.known,
+            released: validators.unlogged_releases,
             lineage: file.lineage.clone(),
             incarnation: file.incarnation,
             applications,

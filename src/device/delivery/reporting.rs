@@ -9,6 +9,7 @@ use quorate_model::base::unapplied::{
 };
 use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
 use quorate_model::management::path_edit::key_path;
+use quorate_model::management::view::ApplicationPresence;
 use quorate_model::yang::origin::DeviceMark;
 use quorate_model::yang::path_text;
 use quorate_model::yang::schema::Schema;
@@ -47,8 +48,10 @@ impl Registry {
                 active_wait_ms: wait_ms.filter(|_| is_active_only),
                 has_failed: record.device(|it, _| it.can_be_repaired()),
                 fitness,
-                is_out: shown.is_required
-                    && record.device(|it, now| it.is_out(now, shown.presence)),
+                is_out: match shown.is_required {
+                    true => record.device(|it, now| it.is_out(now, shown.presence)),
+                    false => attach.as_ref().is_some_and(|it| cannot_vote(it, shown.presence)),
+                },
                 unapplied: first_paths(shown.unapplied, &mut bytes_left),
                 checks: attach.map(|it| checked_paths(&it, &mut checks_left)).unwrap_or_default(),
             };
@@ -59,9 +62,9 @@ impl Registry {
         reports
     }
 
-    /// Returns the marks of the nodes that an application could not create (RFC 8342, 5.3). A node that
-    /// the device reports exists in any case. `leader_report` finds the report of the leader's instance.
-    pub(crate) fn uncreated<'a>(
+    /// Returns the marks of the nodes that an application could not create or change (RFC 8342, 5.3). A node
+    /// that the device reports exists in any case. `leader_report` finds the report of the leader's instance.
+    pub(crate) fn unapplied_nodes<'a>(
         &self,
         schema: &Schema,
         reported: impl Iterator<Item = &'a DeviceReport>,
@@ -69,17 +72,17 @@ impl Registry {
     ) -> DeviceMarks {
         let (mut paths, mut standby) = (Vec::new(), Vec::new());
         for record in lock(&self.state).records() {
-            record.device(|it, _| paths.extend(it.uncreated().map(str::to_owned)));
+            record.device(|it, _| paths.extend(it.failed_nodes().cloned()));
             standby.extend(record.device(|it, _| it.is_standby()).then(|| record.name.clone()));
         }
 
         // The hardware of a standby application is that of the active one.
         let elsewhere =
             standby.iter().filter_map(|name| leader_report(name)).flat_map(|it| it.unapplied);
-        let is_uncreated = |it: &UnappliedPath| {
-            it.cause == UnappliedCause::Failed && it.change == UnappliedChange::Create
+        let has_failed = |it: &UnappliedPath| {
+            it.cause == UnappliedCause::Failed && it.change != UnappliedChange::Unknown
         };
-        paths.extend(elsewhere.filter(is_uncreated).map(|it| it.path));
+        paths.extend(elsewhere.filter(has_failed).map(|it| it.path));
         if paths.is_empty() {
             return DeviceMarks::new();
         }
@@ -97,6 +100,17 @@ impl Registry {
             .filter(|path| !reported.iter().any(|tree| tree.has(path)))
             .map(|path| (path, DeviceMark::NotApplied))
             .collect()
+    }
+}
+
+/// Returns whether an application is a validator that neither votes nor is about to.
+fn cannot_vote(attach: &Attach, presence: ApplicationPresence) -> bool {
+    match &attach.trial {
+        Some(trial) => !trial.checked.is_empty(),
+        None => {
+            attach.votes()
+                && !matches!(presence, ApplicationPresence::Present | ApplicationPresence::Starting)
+        }
     }
 }
 

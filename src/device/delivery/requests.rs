@@ -11,6 +11,7 @@ use crate::application::delivery::{
 use crate::application::reasons::GivenData;
 use crate::device::link::{ApplicationLink, Asking, Disconnected, OpenQuestion};
 use crate::device::output::{Printed, Printing};
+use crate::runtime::tasks::spawn_blocking;
 use quorate_model::api::hook::{CallId, Proposed};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::steps::Steps;
@@ -108,6 +109,13 @@ impl<'a> RequestSender<'a> {
         };
         if !self.enrolment.attach.has(ChangePhase::Commit) {
             return Ok(SentChange::not_asked(subject));
+        }
+
+        // The hook may crash at a missed deletion, and the agent with it. It must not get that one again.
+        if self.enrolment.record.device(|it, _| it.has_open_attempt()) {
+            let registry = self.enrolment.registry.clone();
+            // The write reports its own faults.
+            drop(spawn_blocking(move || registry.store()).await);
         }
 
         let lost = &additions.lost;

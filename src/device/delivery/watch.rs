@@ -104,6 +104,7 @@ async fn keep_file(applications: &Registry, agent: &AgentHandle) {
     let mut had_any = false;
     loop {
         if std::mem::replace(&mut had_any, applications.has_any()) || had_any {
+            applications.copy_unlogged_releases(agent);
             let (applications, oldest) = (applications.clone(), agent.view().oldest_revision);
             // The write reports its own faults.
             drop(spawn_blocking(move || applications.store_news(oldest)).await);

@@ -194,6 +194,16 @@ impl ApplicationConnection<'_> {
         }
     }
 
+    fn link(&self, name: &str, enrolment: Option<&Enrolment>) -> ApplicationLink {
+        let record = match enrolment {
+            Some(enrolment) => Arc::clone(&enrolment.record),
+            None => Arc::new(ApplicationRecord::new(name, Arc::default())),
+        };
+        let account = self.client.identity.user.to_string();
+        record.update(|it| (it.process, it.account) = (self.process, Some(account)));
+        ApplicationLink::new(name, record, self.outbox.clone())
+    }
+
     async fn admit(&self, params: &str) -> Result<AttachedApplication, RequestError> {
         let ApplicationService { sessions, rules, .. } = self.service;
         let mut session = ClientSession::new(sessions, self.client.clone());
@@ -203,7 +213,7 @@ impl ApplicationConnection<'_> {
         let params = fitted.as_deref().unwrap_or(params);
         let (mut attach, models) = Attach::with_its_models(served, params, withheld.changes)?;
         let trial_server = attach.trial.as_ref().map(|_| sessions.server().with_schema(&models));
-        let (name, account) = (attach.name.clone(), &self.client.identity.user);
+        let name = attach.name.clone();
         let (mut enrolment, mut offers, protocol) = (None, None, attach.protocol);
         session.follows_changes = !attach.subscriptions.is_empty();
         let takes_part = rules.admit(&attach, &self.client.identity).inspect_err(|error| {
@@ -229,15 +239,12 @@ impl ApplicationConnection<'_> {
                 self.process.and_then(process_name),
             )?);
         }
-        let record = match &enrolment {
-            Some(enrolment) => Arc::clone(&enrolment.record),
-            None => Arc::new(ApplicationRecord::new(&name, Arc::default())),
-        };
-        record.update(|it| (it.process, it.account) = (self.process, Some(account.to_string())));
+        let link = self.link(&name, enrolment.as_ref());
+        session.application = Some(link.clone());
         let user = ApplicationUser {
             session,
             rules: Arc::clone(rules),
-            link: ApplicationLink::new(&name, record, self.outbox.clone()),
+            link,
             mailbox: enrolment.as_ref().map(|enrolment| Arc::clone(&enrolment.mailbox)),
             awaited_vote: 0.into(),
             trial_server,
@@ -250,7 +257,8 @@ impl ApplicationConnection<'_> {
         if let Some(enrolment) = &enrolment {
             enrolment.confirm();
             sessions.applications().remember_providers(sessions.device());
-            let (account, process) = (account.as_str(), self.process);
+            sessions.set_validator(&name, enrolment.attach.validator_terms()).await;
+            let (account, process) = (self.client.identity.user.as_str(), self.process);
             tracing::info!(application = name, account, process, "application attached");
         }
         user.session.note_login();
@@ -349,7 +357,7 @@ impl ApplicationConnection<'_> {
                 } else if !response.await {
                     return Parting::Closed;
                 }
-            } else if matches!(&*request.method, "applied" | "lost") {
+            } else if matches!(&*request.method, "applied" | "lost" | "discarded") {
                 let response = Box::pin(report_of_device(user, enrolment.as_ref(), &request)).await;
                 if self.outbox.send(QueuedMessage::Line(response)).await.is_err() {
                     return Parting::Closed;

@@ -5,7 +5,7 @@ use crate::application::attach::has_node;
 use crate::application::calls::{call_of, notification_of};
 use crate::application::changes::PieceSink;
 use crate::application::home_target::HomeTarget;
-use crate::application::message::{self, ApplicationRequest, invalid, parameters};
+use crate::application::message::{self, ApplicationRequest, invalid, parameters, printable};
 use crate::application::requests;
 use crate::application::requests::{CallParameters, Get};
 use crate::device::delivery::enrolment::Enrolment;
@@ -18,13 +18,14 @@ use crate::policy::startup::Save;
 use crate::runtime::clock;
 use crate::service::ClientSession;
 use crate::service::read::reads::{Answered, ReadOptions};
-use crate::service::secrets::restate;
+use crate::service::secrets::{note_discarded, restate};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use portable_atomic::{AtomicU64, Ordering};
 use quorate_cluster::limits::OWN_QUESTION_WAIT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::limits::SHORT_MESSAGE_BYTES;
 use quorate_model::base::steps::Steps;
+use quorate_model::base::validators::Exemption;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::input::decoded::Invocation;
 use quorate_model::management::read::ReadOutput;
@@ -97,7 +98,13 @@ struct LaterOutcome {
     error: Option<String>,
 }
 
-/// Takes the requests `applied` and `lost`, which tell of the device. Returns the response.
+/// The parameters of `discarded`.
+#[derive(Deserialize)]
+struct DiscardedChange {
+    message: String,
+}
+
+/// Takes the requests `applied`, `lost` and `discarded`, which tell of the device. Returns the response.
 pub(super) async fn report_of_device(
     user: &ApplicationUser,
     enrolment: Option<&Enrolment>,
@@ -108,6 +115,13 @@ pub(super) async fn report_of_device(
         Some(enrolment) if method == "lost" => {
             enrolment.note_loss(&user.server_of_changes().schema, params)
         }
+        Some(enrolment) if method == "discarded" => match parameters(params) {
+            Ok(DiscardedChange { message }) => {
+                note_discarded(&user.session, &enrolment.record, &message).await;
+                Ok(())
+            }
+            Err(error) => Err(error),
+        },
         Some(enrolment) => match parameters(params) {
             Ok(LaterOutcome { revision, error }) => {
                 restate(&user.session, &enrolment.record, Revision(revision), error).await;
@@ -142,6 +156,7 @@ impl ApplicationUser {
             "has-node" => has_node(&self.server_of_changes().schema, &params).map(response),
             "await-reply" => self.await_reply(&params).await.map(response),
             "call-home" => self.call_home(&params).map(response),
+            "withdraw" => self.withdraw(&params).await.map(response),
             "coverage" => self.coverage().await.map(response),
             "state" => Err(invalid("this application has attached without states")),
             "attach" => Err(invalid("this connection is already attached")),
@@ -271,6 +286,35 @@ impl ApplicationUser {
         Ok(json!({ "targets": targets }).to_string())
     }
 
+    async fn withdraw(&self, params: &str) -> Result<String, RequestError> {
+        #[derive(Deserialize)]
+        struct WithdrawParameters {
+            application: Option<String>,
+        }
+        self.session.trusted(&self.rules, "withdraw a validator")?;
+        let WithdrawParameters { application } = parameters(params)?;
+
+        let name = application.as_deref().unwrap_or(self.link.name());
+        self.session.service().withdraw_validator(name).await;
+        tracing::info!(application = printable(name), by = self.link.name(), "validator withdrawn");
+        Ok("{}".to_owned())
+    }
+
+    /// Returns the options of a change. The application need not be present to see its own edit.
+    fn options_of(
+        &self,
+        name: Option<ClientName>,
+        save: Save,
+        edits_running: bool,
+    ) -> RequestOptions {
+        let mut options = RequestOptions { transaction: name, ..RequestOptions::new(save) };
+        // Every other account can attach with any name.
+        if edits_running && self.rules.trusts(&self.session.client().identity) {
+            options.conditions.exemption = Some(Exemption::Author(self.link.name().to_owned()));
+        }
+        options
+    }
+
     async fn coverage(&self) -> Result<String, RequestError> {
         let trusted = self.session.trusted(&self.rules, "see the coverage")?;
         Ok(json!(trusted.gaps().await).to_string())
@@ -356,7 +400,7 @@ impl ApplicationUser {
             self.wait_for_own_vote().await?;
         }
         let session = self.session.open().await?;
-        let options = RequestOptions { transaction: name, ..RequestOptions::new(save) };
+        let options = self.options_of(name, save, edits_running);
         // A commit is not the application's own change, because others can edit the candidate.
         let mailbox = self.mailbox.as_ref().filter(|_| edits_running);
         mailbox.inspect(|mailbox| mailbox.set_editing(Some(session.id)));
@@ -375,12 +419,10 @@ impl ApplicationUser {
     /// vote waited for its deadline, the application would be late, and later changes would pass it by.
     async fn refuse_stuck_votes(&self) -> Infallible {
         let questions = self.link.questions();
-        let open_commit =
-            || questions.borrow().front().filter(|it| it.vote.is_none()).map(|it| it.id);
         loop {
-            let before = open_commit();
+            let before = self.link.open_commit();
             tokio::time::sleep(Duration::from_millis(OWN_QUESTION_WAIT_MS)).await;
-            if before.is_none() || before != open_commit() {
+            if before.is_none() || before != self.link.open_commit() {
                 continue;
             }
             let sent: Vec<_> = questions.borrow().iter().filter_map(|it| it.vote).collect();

@@ -24,6 +24,7 @@ const LIBRARY: &[(&str, &str)] = library![
     "python/quorate_typed/__init__.py",
     "rust/Cargo.toml",
     "rust/src/application.rs",
+    "rust/src/application/options.rs",
     "rust/src/applied.rs",
     "rust/src/attach.rs",
     "rust/src/client.rs",

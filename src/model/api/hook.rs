@@ -129,6 +129,8 @@ pub enum VoterEvent {
     Ready(u64),
     /// Its last hook has returned, after its member has become standby.
     Released,
+    /// It has answered a change since it began to take part.
+    Proved,
 }
 
 /// The registration of an application.

@@ -164,7 +164,7 @@ impl Registration {
             priority: 0,
             deadline: Duration::from_millis(crate::base::limits::PARTICIPANT_DEADLINE_MS),
             rewrites: false,
-            is_awaited: false,
+            is_awaited: true,
         }
     }
 
@@ -190,10 +190,17 @@ impl Registration {
         self
     }
 
-    /// Lets the ok of clients wait for `commit`.
+    /// Lets the ok of clients wait for `commit`, which is the default.
     #[must_use]
     pub fn awaited(mut self) -> Self {
         self.is_awaited = true;
+        self
+    }
+
+    /// Lets no ok wait for `commit`, as for a participant that only logs changes.
+    #[must_use]
+    pub fn unawaited(mut self) -> Self {
+        self.is_awaited = false;
         self
     }
 

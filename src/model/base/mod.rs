@@ -21,6 +21,7 @@ pub mod time;
 pub mod timing;
 pub mod token;
 pub mod unapplied;
+pub mod validators;
 pub mod web_logins;
 pub mod zones;
 

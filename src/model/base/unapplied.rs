@@ -51,7 +51,8 @@ pub struct ApplicationReport {
     pub unapplied: Vec<UnappliedPath>,
     /// The paths of its subscriptions, if it validates or prepares changes.
     pub checks: Vec<String>,
-    /// True if it is required, and is absent, starts, hangs or keeps restarting.
+    /// True if it is required, and is absent, starts, hangs or keeps restarting. Also true if
+    /// it is an optional validator that cannot vote, and is not about to.
     pub is_out: bool,
     /// If it is active only: the time for which the ok of a client waits for it on the active member.
     pub active_wait_ms: Option<u64>,

@@ -2,6 +2,7 @@
 
 use super::ages::ClientEtags;
 use crate::base::ids::Digest;
+use crate::base::validators::Exemption;
 use crate::yang::schema::Schema;
 use crate::yang::tree::{
     Child, ChildRef, Entries, EntriesRef, Key, KeyPath, Seed, Tree, TreeValue,
@@ -14,9 +15,11 @@ pub struct ChangeConditions {
     pub etags: ClientEtags,
     /// Subtrees in the view that the change is for, with the results that `digest_at` must have.
     pub contents: Vec<(KeyPath, Digest)>,
+    pub exemption: Option<Exemption>,
 }
 
 impl ChangeConditions {
+    /// Returns true if the change does not depend on the data.
     pub fn is_empty(&self) -> bool {
         self.etags.is_empty() && self.contents.is_empty()
     }

@@ -19,6 +19,7 @@ pub mod syslog;
 mod tests;
 pub mod tracker;
 pub mod transports;
+mod validators;
 
 use super::view::{ApplicationState, ClusterState};
 
@@ -58,6 +59,8 @@ pub const POLICY_NEEDS_MEMBER: &str = "policy-needs-member";
 
 /// The id of the alarm about an application that is needed and does not work.
 pub const APPLICATION_MISSING: &str = "application-missing";
+/// The id of the alarm about a validator that no member can ask.
+pub const VALIDATOR_MISSING: &str = "validator-missing";
 /// The id of the alarm for an application that follows a converted copy.
 pub const APPLICATION_ON_TRIAL: &str = "application-on-trial";
 
@@ -108,9 +111,12 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "disk-full",
     "memory-full",
     "application-missing",
+    "validator-missing",
+    "application-released",
     "application-awaited",
     "application-late",
     "participant-failed",
+    "change-discarded",
     "application-behind",
     "application-absent",
     "application-on-trial",
@@ -152,6 +158,7 @@ pub fn alarms(cluster: &ClusterState, applications: &[ApplicationState]) -> Vec<
     all.extend(pair::alarms(cluster));
     all.extend(seeds::alarms(cluster));
     all.extend(applications::alarms(cluster, applications));
+    all.extend(validators::alarms(cluster, applications));
     all.sort_by(|one, other| (rank(one.id), &one.resource).cmp(&(rank(other.id), &other.resource)));
     all.dedup_by(|one, other| one.id == other.id && one.resource == other.resource);
     all

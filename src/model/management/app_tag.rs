@@ -54,6 +54,7 @@ app_tags! {
     ReadOnly = "quorate:read-only", Retry;
     MemberUnreachable = "quorate:member-unreachable", Retry;
     MajorityNeeded = "quorate:majority-needed", Retry;
+    ValidatorMissing = "quorate:validator-missing", Retry;
 
     OutcomeUnknown = "quorate:outcome-unknown", OutcomeUnknown;
     OutcomeForgotten = "quorate:outcome-forgotten", OutcomeUnknown;

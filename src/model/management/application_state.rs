@@ -38,6 +38,8 @@ pub struct ApplicationState {
     /// The application's own words for `alarm`. They can contain configuration data.
     pub alarm_reason: Option<String>,
     pub unapplied: Vec<UnappliedPath>,
+    /// Its own words about data of the device that it has given up, because the agent has refused them.
+    pub discarded: Option<String>,
     pub last_error: Option<(WallTime, String)>,
 }
 

@@ -57,6 +57,7 @@ fn reason_of_tag(tag: AppTag) -> Option<&'static str> {
         | AppTag::StorageFull
         | AppTag::ReadOnly
         | AppTag::MajorityNeeded
+        | AppTag::ValidatorMissing
         | AppTag::OutcomeUnknown
         | AppTag::OutcomeForgotten
         | AppTag::HandlerTimeout

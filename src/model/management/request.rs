@@ -360,6 +360,8 @@ pub enum ClusterRequest {
     RetryApplication { name: String, member: Option<String> },
     /// Ends the alarms of an application that no repair can end. The default is this member.
     ForgetApplication { name: String, member: Option<String> },
+    /// Lets changes go on without an application, on all members. The session sets `may_release_required`.
+    ReleaseApplication { name: String, may_release_required: bool },
     /// The last step of a flip.
     RememberSite { site: String, left_addresses: Option<String> },
     /// Ends the alarm of a card that has started without its partner.
@@ -396,6 +398,7 @@ impl ClusterRequest {
             Self::Flip { .. } | Self::RememberSite { .. } => "flip",
             Self::RetryApplication { .. } => "retry-application",
             Self::ForgetApplication { .. } => "forget-application",
+            Self::ReleaseApplication { .. } => "release-application",
             Self::SetRole { .. } => "set-role",
             Self::SetReadOnly { .. } => "set-read-only",
             Self::SetHostKeys { .. } => "set-host-keys",

@@ -15,6 +15,7 @@ use crate::base::models::{ModelOffer, ServedModels};
 use crate::base::report::{CommitWait, ReportedAlarm};
 use crate::base::time::WallTime;
 use crate::base::unapplied::ApplicationReport;
+use crate::base::validators::ValidatorState;
 use crate::base::web_logins::WebLogins;
 use crate::datastore::ages::Versions;
 use crate::datastore::layout::{DataClass, LayoutPaths};
@@ -25,6 +26,7 @@ use crate::management::error::RequestError;
 use crate::management::request::ViewScope;
 use crate::yang::tree::Container;
 use crate::yang::tree::Tree;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
@@ -52,6 +54,8 @@ pub struct View {
     /// The SSH host keys that the members share.
     pub host_keys: Option<Arc<HostKeys>>,
     pub web_logins: WebLogins,
+    /// The released applications of this node that only its data directory can remember.
+    pub unlogged_releases: BTreeSet<String>,
     /// A session puts it here, because the agent does not know it.
     pub startup: Option<Tree>,
     /// The scheme and the host that a client of RESTCONF has used. Its session puts them here.
@@ -211,6 +215,12 @@ pub struct ClusterState {
     pub excused_applications: Vec<String>,
     /// The required applications that have not attached since the start, and run on another member.
     pub awaited_applications: Vec<String>,
+    /// True if absent validators stop changes, and applications can be released.
+    pub knows_validators: bool,
+    /// The known and the released applications of all members.
+    pub validators: Vec<ValidatorState>,
+    /// The validators of this member as the others know them.
+    pub logged_validators: BTreeSet<String>,
     /// The number of entries in the setting `seeds`.
     pub seed_count: u64,
     /// The addresses of members of a second cluster (PROTOCOL T11).
@@ -281,6 +291,11 @@ impl ClusterState {
     pub fn publisher_id(&self) -> u32 {
         let sum = self.lineage.wrapping_add(self.incarnation.into());
         u32::try_from(sum & u128::from(u32::MAX)).unwrap_or_default()
+    }
+
+    /// Returns the record of an application of this member, if it is a known validator or is released.
+    pub fn own_validator(&self, name: &str) -> Option<&ValidatorState> {
+        self.validators.iter().find(|copy| copy.member == self.node_name && copy.name == name)
     }
 
     /// Returns the state of the pair, if its rules apply.

@@ -42,6 +42,7 @@ fn code_of_own_tag(tag: AppTag, error_tag: ErrorTag) -> Option<Code> {
         | AppTag::NotConfirmed
         | AppTag::NotReady
         | AppTag::QueueFull
+        | AppTag::ValidatorMissing
         | AppTag::MemberUnreachable
         | AppTag::ProviderFailed => Some(Code::Unavailable),
         AppTag::OutcomeUnknown

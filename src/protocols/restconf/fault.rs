@@ -267,6 +267,7 @@ fn status_of_own_tag(tag: AppTag) -> Option<u16> {
         | AppTag::NotConfirmed
         | AppTag::NotReady
         | AppTag::QueueFull
+        | AppTag::ValidatorMissing
         | AppTag::MemberUnreachable => Some(503),
         AppTag::OutcomeUnknown
         | AppTag::OutcomeForgotten

@@ -1,7 +1,7 @@
 //! Lets an ok wait for the active-only applications, on whichever member becomes active (PROTOCOL AO6).
 
 use super::members::{Question, Standing};
-use crate::device::delivery::receipts::Laggard;
+use crate::device::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{ACTIVE_AGAIN_MS, OUTCOME_REPORT_MS};
 use crate::service::SessionService;
 use quorate_model::management::operational::device::{DeviceMarks, DeviceReport};
@@ -30,11 +30,11 @@ impl SessionService {
     }
 
     /// Returns the marks of the nodes that the hardware lacks, whichever member programs it.
-    pub(in crate::service) fn uncreated<'a>(
+    pub(in crate::service) fn unapplied_nodes<'a>(
         &self,
         reported: impl Iterator<Item = &'a DeviceReport>,
     ) -> DeviceMarks {
-        self.applications.uncreated(&self.server.schema, reported, |name| {
+        self.applications.unapplied_nodes(&self.server.schema, reported, |name| {
             let cluster = self.cluster();
             let mut all = cluster.member_applications.iter();
             let found =
@@ -49,6 +49,7 @@ impl SessionService {
         question: &Question,
         awaited: &AwaitedActiveOnly,
         began: Instant,
+        limit: &WaitLimit,
     ) -> (String, Vec<Laggard>) {
         let wait = Duration::from_millis(awaited.values().copied().max().unwrap_or_default());
         let last_answer = began + wait + Duration::from_millis(OUTCOME_REPORT_MS);
@@ -59,6 +60,7 @@ impl SessionService {
 
             // A question that comes after the deadline still gets the time for its way.
             let until = last_answer.max(Instant::now() + Duration::from_millis(OUTCOME_REPORT_MS));
+            let until = limit.cut(until);
             if let Some(leader) = &leader {
                 let answer = tokio::select! {
                     biased;
@@ -71,7 +73,7 @@ impl SessionService {
                 }
             }
 
-            if began.elapsed() >= wait {
+            if Instant::now() >= limit.cut(began + wait) {
                 let reason = || Some("no active member has answered".to_owned());
                 let silent =
                     |name: &String| Laggard { application: name.clone(), reason: reason() };

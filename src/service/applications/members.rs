@@ -1,6 +1,6 @@
 //! Asks another member about its applications, and answers such questions (PROTOCOL E5).
 
-use crate::device::delivery::receipts::{Asker, Laggard};
+use crate::device::delivery::receipts::{Laggard, WaitLimit};
 use crate::limits::{OUTCOME_QUESTIONS_MAX, OUTCOME_TURN_MS};
 use crate::runtime::lock;
 use crate::service::SessionService;
@@ -113,7 +113,15 @@ impl SessionService {
     /// Waits until the applications of this member have applied a revision that the client of another
     /// member has made. Returns those that have not.
     pub(crate) async fn await_revision(&self, revision: Revision) -> Vec<Laggard> {
-        self.applications.await_revision(revision, || self.agent.view().misses_commits).await
+        self.await_revision_within(revision, &WaitLimit::default()).await
+    }
+
+    pub(super) async fn await_revision_within(
+        &self,
+        revision: Revision,
+        limit: &WaitLimit,
+    ) -> Vec<Laggard> {
+        self.applications.await_revision(revision, limit, || self.agent.view().misses_commits).await
     }
 
     async fn repeat_after(&self, made: Option<Revision>) -> Vec<Laggard> {
@@ -121,17 +129,22 @@ impl SessionService {
             Some(revision) => self.await_revision(revision).await,
             None => Vec::new(),
         };
-        if laggards.is_empty() { self.applications.repeat(Asker::Other).await } else { laggards }
+        if laggards.is_empty() {
+            self.applications.repeat(&WaitLimit::default()).await
+        } else {
+            laggards
+        }
     }
 
     async fn forget_application(&self, name: &str) -> Result<(), RequestError> {
         self.device.forget_providers(name);
         self.applications.remember_providers(&self.device);
         self.applications.forget(name)?;
+        if !self.applications.lists(name) {
+            self.withdraw_validator(name).await;
+        }
 
-        let applications = self.applications.clone();
-        // The write reports its own faults.
-        drop(crate::runtime::tasks::spawn_blocking(move || applications.store()).await);
+        self.store_applications().await;
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 mod active;
 pub(crate) mod members;
 pub(crate) mod outcome;
+mod validators;
 
 use super::ClientSession;
 use crate::application::edits::amendment;

@@ -3,7 +3,7 @@
 use super::active::AwaitedActiveOnly;
 use super::members::{Question, Standing};
 use crate::application::message::{invalid, printable};
-use crate::device::delivery::receipts::{Asker, Laggard, Receipt};
+use crate::device::delivery::receipts::{Laggard, Receipt, WaitLimit};
 use crate::limits::{CONFIRMED_REVISIONS_MAX, OUTCOME_REPORT_MS, OUTCOME_WATCH_MS, RETRY_WAIT_MS};
 use crate::runtime::tasks::spawn;
 use crate::service::SessionService;
@@ -14,7 +14,7 @@ use quorate_model::management::view::ClusterView;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// The applications that have not applied a change, although the ok has waited for them.
 ///
@@ -37,11 +37,10 @@ pub(in crate::service) enum ChangeEffect {
     Confirmation,
 }
 
-/// The members whose applications a request waits for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::service) enum AwaitedMembers {
-    Own,
-    All,
+/// The applications that a request waits for, and for how long.
+pub(in crate::service) struct Wait {
+    pub(in crate::service) is_for_all_members: bool,
+    pub(in crate::service) limit: WaitLimit,
 }
 
 /// The applications of another member that a question concerns.
@@ -140,26 +139,26 @@ impl SessionService {
     pub(in crate::service) async fn await_applications(
         &self,
         effect: ChangeEffect,
-        members: AwaitedMembers,
+        wait: &Wait,
     ) -> Option<Unapplied> {
         match effect {
             ChangeEffect::Revision(revision, receipts) => {
-                let own = self.applications.await_receipts(receipts, Asker::Own);
-                self.gather(revision.map(Question::Outcome), members, own).await
+                let own = self.applications.await_receipts(receipts, &wait.limit);
+                self.gather(revision.map(Question::Outcome), wait, own).await
             }
-            ChangeEffect::Repetition(made) => self.repeat(made, members).await,
+            ChangeEffect::Repetition(made) => self.repeat(made, wait).await,
             ChangeEffect::Confirmation
-                if self.may_wait() && self.has_applied_confirmed(members).await =>
+                if self.may_wait() && self.has_applied_confirmed(wait).await =>
             {
                 None
             }
-            ChangeEffect::Confirmation => self.repeat(None, members).await,
+            ChangeEffect::Confirmation => self.repeat(None, wait).await,
         }
     }
 
-    async fn repeat(&self, made: Option<Revision>, members: AwaitedMembers) -> Option<Unapplied> {
-        let own = self.applications.repeat(Asker::Own);
-        self.gather(Some(Question::Repetition(made)), members, own).await
+    async fn repeat(&self, made: Option<Revision>, wait: &Wait) -> Option<Unapplied> {
+        let own = self.applications.repeat(&wait.limit);
+        self.gather(Some(Question::Repetition(made)), wait, own).await
     }
 
     /// Returns false if no ok waits for an application of any member.
@@ -168,7 +167,7 @@ impl SessionService {
     }
 
     /// Returns whether each change of the last confirmed commit is known to be applied.
-    async fn has_applied_confirmed(&self, members: AwaitedMembers) -> bool {
+    async fn has_applied_confirmed(&self, wait: &Wait) -> bool {
         let cluster = self.cluster();
         let starts = cluster.history.iter().filter(|it| it.confirmed == Some("started"));
         let Some(first) = starts.map(|it| it.revision).max() else { return false };
@@ -177,8 +176,9 @@ impl SessionService {
         }
 
         for revision in (first..=cluster.revision).map(Revision) {
-            let (question, own) = (Question::Outcome(revision), self.await_revision(revision));
-            if self.gather(Some(question), members, own).await.is_some() {
+            let (question, own) =
+                (Question::Outcome(revision), self.await_revision_within(revision, &wait.limit));
+            if self.gather(Some(question), wait, own).await.is_some() {
                 return false;
             }
         }
@@ -189,10 +189,10 @@ impl SessionService {
     async fn gather(
         &self,
         question: Option<Question>,
-        members: AwaitedMembers,
+        wait: &Wait,
         own: impl Future<Output = Vec<Laggard>>,
     ) -> Option<Unapplied> {
-        let Some(question) = question.filter(|_| members == AwaitedMembers::All) else {
+        let Some(question) = question.filter(|_| wait.is_for_all_members) else {
             return self.unapplied(own.await, Vec::new());
         };
 
@@ -204,7 +204,12 @@ impl SessionService {
 
         let mut others = JoinSet::new();
         for (member, asked) in self.members_to_ask(&question, &active_only) {
-            others.spawn(self.clone().laggards_of(member, asked, question.clone()));
+            others.spawn(self.clone().laggards_of(
+                member,
+                asked,
+                question.clone(),
+                wait.limit.clone(),
+            ));
         }
         let (mut own, mut others) = (own.await, others.join_all().await);
         if active_only.is_empty() {
@@ -215,7 +220,9 @@ impl SessionService {
         for laggards in others.iter_mut().map(|(_, it)| it).chain([&mut own]) {
             laggards.retain(|it| !active_only.contains_key(&it.application));
         }
-        others.push(Box::pin(self.laggards_of_active(&question, &active_only, began)).await);
+        others.push(
+            Box::pin(self.laggards_of_active(&question, &active_only, began, &wait.limit)).await,
+        );
         self.unapplied(own, others)
     }
 
@@ -249,11 +256,13 @@ impl SessionService {
         member: String,
         asked: AskedMember,
         question: Question,
+        limit: WaitLimit,
     ) -> (String, Vec<Laggard>) {
         let patience = Duration::from_millis(asked.wait_ms.saturating_add(OUTCOME_REPORT_MS));
+        let until = limit.cut(Instant::now() + patience);
         let answer = tokio::select! {
             biased;
-            answer = timeout(patience, self.ask_in_turn(&member, &question)) => answer.ok(),
+            answer = timeout_at(until, self.ask_in_turn(&member, &question)) => answer.ok(),
             Some(()) = self.sees_down(&member, patience) => None,
         };
 

@@ -189,7 +189,7 @@ impl ClientSession {
         let filter = selection.read.filter();
         state.own.root = service.own_state(&service.agent.view(), filter).root;
         let provided = state.answers.iter().map(|answer| &answer.report);
-        state.own.marks = service.uncreated(provided);
+        state.own.marks = service.unapplied_nodes(provided);
         state
     }
 

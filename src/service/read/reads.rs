@@ -307,7 +307,7 @@ impl ClientSession {
         }
 
         if reading.read.is_operational() {
-            let marks = self.service.uncreated(reading.device.iter());
+            let marks = self.service.unapplied_nodes(reading.device.iter());
             reading
                 .device
                 .extend((!marks.is_empty()).then(|| DeviceReport { marks, ..Default::default() }));

@@ -1,6 +1,7 @@
 //! Requests to the agent: each is authorized, has its passwords hashed, and is submitted.
 
-use crate::device::delivery::receipts::AwaitedRequest;
+use crate::device::delivery::receipts::{AwaitedRequest, WaitLimit};
+use crate::device::link::ApplicationLink;
 use crate::peer::authority::{self, AuthorityError};
 use crate::policy::incoming::{Admitted, Destination, Incoming};
 use crate::policy::operations::CandidateKind;
@@ -9,7 +10,8 @@ use crate::runtime::admission::MemoryReservation;
 use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
-use crate::service::applications::outcome::{AwaitedMembers, ChangeEffect, Unapplied};
+use crate::service::applications::outcome::{ChangeEffect, Unapplied, Wait};
+use crate::service::audit::confirm_timeout_s;
 use crate::service::auth::host_keys;
 use crate::service::secrets::mask_vetoes;
 use crate::service::write::commit::changes_running;
@@ -18,6 +20,7 @@ use crate::service::write::hidden::puts_hidden_at_risk;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
+use quorate_cluster::limits::OWN_QUESTION_WAIT_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::datastore::ages::{ClientEtags, Versions};
 use quorate_model::datastore::conditions::ChangeConditions;
@@ -31,6 +34,8 @@ use quorate_model::management::request::{
 use quorate_model::yang::path_text::parse_schema_path;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The value of the attribute and of the header field for `Accepted::may_delete_hidden`.
 pub(crate) const MAY_BE_DELETED: &str = "may-be-deleted";
@@ -272,6 +277,14 @@ impl ClientSession {
                 Box::pin(self.service.forget_on(name, member.as_deref())).await?;
                 Ok(Accepted::default())
             }
+            ClusterRequest::ReleaseApplication { name, .. } => {
+                let may_release_required = access.rights().is_none_or(|it| it.are_unlimited());
+                let request =
+                    ClusterRequest::ReleaseApplication { name: name.clone(), may_release_required };
+                let accepted = self.submit_to_cluster(access, request, options).await?;
+                Box::pin(self.service.store_applications()).await;
+                Ok(accepted)
+            }
             _ => self.submit_to_cluster(access, request, options).await,
         }
     }
@@ -294,7 +307,7 @@ impl ClientSession {
         self.submit(access, event, save, memory).await
     }
 
-    /// Sends a request to the agent. An ok waits for the applications that have asked for that.
+    /// Sends a request to the agent. An ok waits for the applications.
     async fn submit(
         &self,
         access: Authorized,
@@ -305,6 +318,7 @@ impl ClientSession {
         let awaiting = self.id().filter(|_| self.service.has_applications());
         let awaited = awaiting.map(|id| self.service.applications.begin_request(id));
         let changes_running = changes_running(&event);
+        let longest_wait = self.longest_wait(&event);
 
         // The empty commit of a reader must not save the changes of others. But a user may have
         // given up its rights in the commit that it confirms.
@@ -345,12 +359,31 @@ impl ClientSession {
 
         self.follow_own_password(accepted.revision).await;
         if let Some(effect) = awaited.and_then(|it| effect_of(it, &accepted, changes_running)) {
-            let members =
-                if self.follows_changes { AwaitedMembers::Own } else { AwaitedMembers::All };
-            let unapplied = Box::pin(self.service.await_applications(effect, members)).await;
+            let follower = self.application.as_ref().filter(|_| self.follows_changes);
+            let author = follower.map(|link| link.name().to_owned());
+            let limit = WaitLimit { until: longest_wait.map(|time| Instant::now() + time), author };
+            let wait = &Wait { is_for_all_members: !self.follows_changes, limit };
+            let unapplied = Box::pin(self.service.await_applications(effect, wait)).await;
             accepted.unapplied = self.as_readable(&access, unapplied);
         }
         Ok(accepted)
+    }
+
+    /// Returns for how long the ok of a request may wait for the applications, if that has a limit of its own.
+    fn longest_wait(&self, event: &SessionEvent) -> Option<Duration> {
+        // The request may come from a commit hook, for which the hooks of other applications may wait in turn.
+        // So may any request on a second connection of an application.
+        let may_be_hook = |link: &ApplicationLink| match self.follows_changes {
+            true => link.open_commit().is_some(),
+            false => self.service.applications.is_awaited(link.name()),
+        };
+        if self.application.as_ref().is_some_and(may_be_hook) {
+            return Some(Duration::from_millis(OWN_QUESTION_WAIT_MS));
+        }
+
+        // The manager needs the other half to test the change, and to confirm it.
+        let SessionEvent::Request { request, .. } = event else { return None };
+        Some(Duration::from_secs(confirm_timeout_s(request)?.into()) / 2)
     }
 
     /// Returns the applications without their reasons, unless the user may read those.

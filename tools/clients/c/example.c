@@ -24,7 +24,6 @@ static int state(quorate_call *call)
 int main(void)
 {
     quorate *agent = quorate_open(NULL, "interfaces");
-    quorate_leftovers(agent, QUORATE_LEFTOVERS_SEND);
     quorate_entries(agent, "/ietf-interfaces:interfaces/interface", NULL, apply, &(quorate_options){.validate = check});
     quorate_provide(agent, "/ietf-interfaces:interfaces-state/interface", state, NULL);
     return quorate_run(agent);

@@ -506,7 +506,8 @@ struct quorate {
     quorate_call change; /* The request about a change that has begun to arrive. */
     commit_progress commit;
     unsigned long long change_count, failure_count;
-    int accepts_retries, has_repairs;
+    const char *retry, *wait; /* JSON, or NULL for the default of the agent. */
+    int is_advisory, has_repairs, has_leftovers_policy;
     int repeats_failures; /* An earlier agent relies on each commit to repeat the failed entries. */
     quorate_leftovers_policy leftovers;
     quorate_callback *sweep;
@@ -1819,18 +1820,19 @@ static void send_attach(quorate *agent)
     }
     buffer line = begin_message(agent->last_id = ATTACH_ID, "attach");
     add(&line, ",\"params\":{\"protocol\":3,\"pipeline\":true");
-    static const char *const leftovers[] = {NULL, "send", "sweep", "none"};
-    add_text_if_set(&line, "leftovers", leftovers[agent->leftovers]);
+    static const char *const leftovers[] = {"report", "send", "sweep", "none"};
+    add_text_if_set(&line, "leftovers", agent->has_leftovers_policy ? leftovers[agent->leftovers] : NULL);
     add_text_if_set(&line, "instance", agent->instance);
     if (agent->losses)
         add_losses(&line, "lost", agent, 1);
-    add_json_if_set(&line, "retry", agent->accepts_retries ? "true" : NULL);
+    add_json_if_set(&line, "retry", agent->retry);
     add_text_if_set(&line, "application", agent->name);
     add_number_if_set(&line, "priority", agent->settings.priority);
     add_number_if_set(&line, "deadline-ms", agent->settings.deadline_ms);
     add_number_if_set(&line, "linger-ms", agent->settings.linger_ms);
     add_number_if_set(&line, "merge-ms", agent->merge_ms);
-    add_json_if_set(&line, "wait", agent->settings.wait ? "true" : NULL);
+    add_json_if_set(&line, "wait", agent->settings.wait ? "true" : agent->wait);
+    add_json_if_set(&line, "advisory", agent->is_advisory ? "true" : NULL);
     add_json_if_set(&line, "serial", agent->is_serial ? "true" : NULL);
     add(&line, ",\"phases\":[");
     add_text_if_set(&line, NULL, amend);
@@ -2280,6 +2282,15 @@ const quorate_value *quorate_call_home(quorate *agent, const char *json_targets)
     return quorate_member(request(agent, "call-home", &parameters), "targets");
 }
 
+int quorate_withdraw(quorate *agent, const char *application)
+{
+    buffer parameters = {0};
+    add(&parameters, "{");
+    add_text_if_set(&parameters, "application", application);
+    add(&parameters, "}");
+    return request(agent, "withdraw", &parameters) ? 0 : -1;
+}
+
 int quorate_push(quorate *agent, const char *path, const char *json)
 {
     return send_edit(agent, "state", path, json ? "replace" : "remove", json) ? 0 : -1;
@@ -2528,13 +2539,33 @@ void quorate_serial(quorate *agent)
 void quorate_retry(quorate *agent)
 {
     if (agent)
-        agent->accepts_retries = 1;
+        agent->retry = "true";
+}
+
+void quorate_no_retry(quorate *agent)
+{
+    if (agent)
+        agent->retry = "false";
+}
+
+void quorate_no_wait(quorate *agent)
+{
+    if (agent)
+        agent->wait = "false";
+}
+
+void quorate_advisory(quorate *agent)
+{
+    if (agent)
+        agent->is_advisory = 1;
 }
 
 void quorate_leftovers(quorate *agent, quorate_leftovers_policy policy)
 {
-    if (agent && (unsigned)policy <= QUORATE_LEFTOVERS_NONE)
-        agent->leftovers = policy;
+    if (!agent || (unsigned)policy > QUORATE_LEFTOVERS_NONE)
+        return;
+    agent->leftovers = policy;
+    agent->has_leftovers_policy = 1;
 }
 
 void quorate_sweep(quorate *agent, quorate_callback *sweep, const quorate_options *options)
@@ -2543,7 +2574,7 @@ void quorate_sweep(quorate *agent, quorate_callback *sweep, const quorate_option
         return;
     agent->sweep = sweep;
     agent->sweep_data = options ? options->data : NULL;
-    agent->leftovers = QUORATE_LEFTOVERS_SWEEP;
+    quorate_leftovers(agent, QUORATE_LEFTOVERS_SWEEP);
 }
 
 void quorate_active_only(quorate *agent, quorate_callback *role, const quorate_options *options)

@@ -41,7 +41,7 @@ typedef int quorate_change(quorate_call *call, const quorate_value *before,
 typedef struct {
     int priority;    /* Participants with a lower number are asked first. */
     int deadline_ms; /* The time for an answer about a change. */
-    int wait;        /* If not 0, the ok of a client waits for the commit callbacks. */
+    int wait;        /* The ok of a client waits for the commit callbacks in any case: see quorate_no_wait. */
     int linger_ms;   /* The time by which pushed state outlives the connection. */
     /* Runs after each connect. Push the whole state here, because the agent has lost it. */
     quorate_callback *connected;
@@ -96,16 +96,21 @@ void quorate_items(quorate *agent, const char *path, quorate_change *prepare,
  * and the member "first" of quorate_parameters is true. */
 void quorate_changes(quorate *agent, const quorate_change_callbacks *callbacks);
 void quorate_follow(quorate *agent, const char *path);
-/* After a failed commit, lets the agent send the whole content periodically until it is applied,
- * although all items come again then. Without items, that is the default. */
+/* Lets no ok wait for the commit callbacks, as for a program that only logs changes. */
+void quorate_no_wait(quorate *agent);
+/* Lets changes go on without the vote of this program while it is away. By default, they are refused. */
+void quorate_advisory(quorate *agent);
+/* After a failed commit, the agent sends the whole content periodically until it is applied. A program with
+ * items gets it six times, unless it calls quorate_retry. After quorate_no_retry, it comes only on demand. */
 void quorate_retry(quorate *agent);
-/* Says what becomes of the nodes that were deleted while the program did not run. By default, an alarm
- * names them. */
+void quorate_no_retry(quorate *agent);
+/* Says what becomes of the nodes that were deleted while the program did not run. By default, `commit` gets each
+ * deletion once, perhaps also of a node that the device never had, and an alarm names those that fail. */
 typedef enum {
-    QUORATE_LEFTOVERS_REPORT,
-    QUORATE_LEFTOVERS_SEND,  /* `commit` gets their deletions, perhaps also of a node that the device never had. */
-    QUORATE_LEFTOVERS_SWEEP, /* The program removes them with each whole content that is not stale. */
-    QUORATE_LEFTOVERS_NONE   /* The device is empty whenever the program starts. */
+    QUORATE_LEFTOVERS_REPORT, /* Only the alarm names them. */
+    QUORATE_LEFTOVERS_SEND,   /* `commit` gets their deletions until they succeed. */
+    QUORATE_LEFTOVERS_SWEEP,  /* The program removes them with each whole content that is not stale. */
+    QUORATE_LEFTOVERS_NONE    /* The device is empty whenever the program starts. */
 } quorate_leftovers_policy;
 void quorate_leftovers(quorate *agent, quorate_leftovers_policy policy);
 /* Lets `sweep` remove all that this program has created, and that is not configured. It runs with each
@@ -281,6 +286,9 @@ int quorate_notify_session(quorate *agent, long long session, const char *path, 
 /* Replaces this application's targets by an array such as [{"address":"192.0.2.1"}], unless that is NULL.
  * Returns an array with their status. */
 const quorate_value *quorate_call_home(quorate *agent, const char *json_targets);
+/* Lets changes pass a validator of this member until it attaches again, as for the process of a pulled card.
+ * NULL stands for this program, which should then end. Returns 0 after success. */
+int quorate_withdraw(quorate *agent, const char *application);
 /* Replaces the state at `path`. NULL removes it. */
 int quorate_push(quorate *agent, const char *path, const char *json);
 /* These do the same with the element of the notification, or with the elements of the container or

@@ -1,5 +1,5 @@
 import quorate
-app = quorate.Application("interfaces", leftovers="send")  # also gets the deletions that it has missed
+app = quorate.Application("interfaces")
 
 # Called once for each changed list entry. `before` is None for a new entry, `after` is None for a deleted one.
 @app.validate("/ietf-interfaces:interfaces/interface")

@@ -144,7 +144,8 @@ class Application:
     """One participant, provider and user of the agent.
 
     Participants with a lower `priority` are asked first, and must answer within `deadline_ms`.
-    With `wait`, the ok of a client waits for the `commit` functions. `states` are the paths for
+    While an application that checks changes is away, those of its paths are refused, unless it is `advisory`.
+    The ok of a client waits for the `commit` functions, unless `wait` is False. `states` are the paths for
     `push`; pushed state outlives the connection by `linger_ms`. The default `socket` is
     $QUORATE_SOCKET, or else /run/quorate/applications.sock. `after` lists the applications that get
     each commit before this one. All paths can have keys: /chassis:cards/card[slot='1']/port.
@@ -153,9 +154,11 @@ class Application:
     With `serial`, no change is prepared before the last one has ended with a commit or an abort.
 
     After a failed commit, the agent sends the whole content again until it is applied. If a subscription
-    has items, all of them come again then, so the agent does that periodically only with `retry`.
-    `leftovers` says what becomes of nodes that were deleted while the program did not run. By default, an alarm
-    names them. With "send", `commit` gets their deletions, perhaps also of a node that the device never had.
+    has items, all of them come again then, so it gets six such repairs. `retry=True` lifts that limit, and with
+    `retry=False`, repairs come only on demand.
+    `leftovers` says what becomes of nodes that were deleted while the program did not run. By default, `commit` gets
+    each deletion once, perhaps also of a node that the device never had, and an alarm names those that fail.
+    With "send", it gets them until they succeed. With "report", only the alarm names them.
     With "sweep", the program removes them itself: see `sweep`. With "none", the device starts empty.
 
     With `active_only`, the functions for changes run only on the active member, for hardware that the members
@@ -168,14 +171,14 @@ class Application:
 
     def __init__(self, name, *, socket=None, priority=None, deadline_ms=None, wait=None,
                  states=None, linger_ms=None, after=None, replicated_states=None, merge_ms=None,
-                 serial=None, retry=None, leftovers=None, active_only=False):
+                 serial=None, retry=None, leftovers=None, active_only=False, advisory=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
         self._settings = _members(protocol=3, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
                                   after=after, replicated_states=replicated_states, pipeline=True,
                                   merge_ms=merge_ms, serial=serial, retry=retry, leftovers=leftovers,
-                                  instance=os.urandom(8).hex())
+                                  advisory=advisory, instance=os.urandom(8).hex())
         self._subscriptions, self._providers, self._operations, self._hooks = [], {}, {}, {}
         self._notifications, self._logins, self._wholes = {}, {}, {}
         self._connection, self._connecting = None, threading.Lock()
@@ -312,6 +315,13 @@ class Application:
     def call_home(self, targets=None):
         """Replaces this application's targets, such as [{"address": "192.0.2.1"}], and returns their status."""
         return self.request("call-home", targets=targets)["targets"]
+
+    def withdraw(self, application: "str | None" = None) -> None:
+        """Lets changes pass a validator of this member until it attaches again, as for the process of a pulled card.
+
+        Without a name, it is this application, which should then stop.
+        """
+        self.request("withdraw", application=application)
 
     def password(self, function):
         """Registers `function(user, password)`, which returns a list with the groups of the user, or

@@ -3,7 +3,7 @@
 //! It refuses to disable eth0, applies all other changes of interfaces, and provides their state.
 #![allow(clippy::print_stdout, reason = "it prints instead of driving hardware")]
 
-use quorate_client::{Application, Entry, Failure, Leftovers, Transaction};
+use quorate_client::{Application, Entry, Failure, Transaction};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -52,8 +52,6 @@ pub(crate) fn main() -> Result<(), String> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
 
     Application::new("interfaces")
-        // These ports start empty. Real hardware outlives its program, and needs `Send` or a sweep.
-        .leftovers(Leftovers::None)
         .validate(INTERFACE, check)
         .commit(INTERFACE, apply)
         .provide("/ietf-interfaces:interfaces-state/interface", state)

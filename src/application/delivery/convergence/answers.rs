@@ -22,6 +22,7 @@ impl Convergence {
         outcome: CommitOutcome<'_>,
     ) -> Option<PathQuery> {
         let unapplied = self.unapplied_paths_needed(outcome);
+        let unapplied = self.with_changed_nodes(outcome, unapplied);
         let OpenCommit { after, kind: CommitKind::Change { before }, .. } = self.open.front()?
         else {
             return unapplied;
@@ -33,6 +34,33 @@ impl Convergence {
         let sides = [before.clone(), after.tree.clone()];
         let listed = self.unapplied.paths().cloned().collect();
         Some(PathQuery::Touched { sides, listed, other: unapplied.map(Box::new) })
+    }
+
+    /// Adds the question for the changed nodes inside the entries with which the hooks have failed.
+    fn with_changed_nodes(
+        &self,
+        outcome: CommitOutcome<'_>,
+        other: Option<PathQuery>,
+    ) -> Option<PathQuery> {
+        let Some((error, OpenCommit { after, kind, .. })) = outcome.error().zip(self.open.front())
+        else {
+            return other;
+        };
+        let versions = match kind {
+            CommitKind::Change { before } => vec![before.clone()],
+            CommitKind::Whole { .. } => self.versions.other_than(&after.tree),
+        };
+        if versions.is_empty() {
+            return other;
+        }
+
+        let only = error.named.map(|named| named.paths.keys().cloned().collect());
+        Some(PathQuery::Nodes {
+            versions,
+            after: after.tree.clone(),
+            only,
+            other: other.map(Box::new),
+        })
     }
 
     fn unapplied_paths_needed(&self, outcome: CommitOutcome<'_>) -> Option<PathQuery> {
@@ -52,13 +80,14 @@ impl Convergence {
                 Some(PathQuery::Deleted { versions: vec![before.clone()], after, only })
             }
             CommitKind::Whole { is_stale, .. } => {
-                let versions = self.versions.other_than(&after);
+                let versions = self.missed_versions(&after);
                 if versions.is_empty() || *is_stale && self.terms.removes_leftovers() {
                     return None;
                 }
-                let knows_entries = self.terms.remembers_entries && !self.versions.is_inherited();
-                if !knows_entries && self.terms.may_keep_leftovers() {
-                    return Some(PathQuery::Missed { versions, after });
+                if self.terms.tries_deletions()
+                    || !self.knows_its_entries() && self.terms.may_keep_leftovers()
+                {
+                    return Some(self.deletions_between(versions, after));
                 }
 
                 let is_moot = self.terms.removes_leftovers() && error.is_none();
@@ -69,6 +98,46 @@ impl Convergence {
 
     /// Takes the answer to the oldest open commit.
     pub(in crate::application::delivery) fn answered(
+        &mut self,
+        now: Timestamp,
+        schema: &Schema,
+        outcome: CommitOutcome<'_>,
+        mut paths: ChangedPaths,
+    ) {
+        let is_whole =
+            self.open.front().is_some_and(|it| matches!(it.kind, CommitKind::Whole { .. }));
+        let has_attempts = is_whole && self.has_open_attempt();
+        let rest = outcome.error().and_then(|it| it.named).map(|it| self.unexcused(it, is_whole));
+        if is_whole {
+            self.settle_attempts(outcome.error());
+        }
+
+        let outcome = match (outcome.error(), &rest) {
+            (Some(CommitError { named: Some(all), .. }), Some(rest))
+                if rest.paths.is_empty() && !rest.has_more && !all.paths.is_empty() =>
+            {
+                CommitOutcome::Applied
+            }
+            (Some(error), named) => {
+                CommitOutcome::Failed(CommitError { named: named.as_ref(), ..error })
+            }
+            (None, _) => outcome,
+        };
+
+        let nodes = paths.nodes.take().map(|nodes| (nodes, self.unapplied.modified()));
+        self.take_outcome(now, schema, outcome, paths);
+        nodes
+            .into_iter()
+            .for_each(|(nodes, earlier)| self.unapplied.add_changed_nodes(nodes, &earlier));
+
+        // Only a content without these deletions shows whether anything else has failed.
+        if has_attempts && outcome.error().is_some_and(|it| it.named.is_none()) {
+            self.repairs.plan(now, Occasion::Pause);
+        }
+        self.plan_attempts(now);
+    }
+
+    fn take_outcome(
         &mut self,
         now: Timestamp,
         schema: &Schema,
@@ -124,7 +193,7 @@ impl Convergence {
                 self.repairs.rest(since, now);
             }
             if self.terms.repairs == Repairs::Periodic {
-                self.repairs.plan_after_pause(now, is_new);
+                self.repairs.plan_after_pause(now, is_new, &self.terms);
             }
         }
 
@@ -214,10 +283,15 @@ impl Convergence {
     fn whole_answered(&mut self, outcome: WholeOutcome<'_>, paths: ChangedPaths) {
         let WholeOutcome { is_stale, error, .. } = outcome;
         self.link = Link::Following;
-        self.owes_removal = is_stale && self.terms.applies && self.terms.removes_leftovers();
+        let has_deletions = !paths.deletions.is_empty() || self.has_untried_deletions();
+        let is_owed =
+            self.terms.removes_leftovers() || self.terms.tries_deletions() && has_deletions;
+        self.owes_removal = is_stale && self.terms.applies && is_owed;
 
         let mut found = FoundDeletions { paths, has_gap: false, is_inherited: false };
-        if !self.owes_removal {
+        if self.owes_removal {
+            found.paths = ChangedPaths::default();
+        } else {
             let versions = std::mem::take(&mut self.versions);
             found.has_gap = versions.has_gap() && self.terms.applies;
             found.is_inherited = versions.is_inherited();

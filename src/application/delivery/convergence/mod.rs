@@ -5,6 +5,8 @@
 //! for a client that waits, and the list of unapplied paths with its alarm.
 
 mod answers;
+mod attempts;
+mod deletion;
 mod fitness;
 mod restarts;
 mod schedule;
@@ -69,6 +71,8 @@ pub(crate) struct Convergence {
     /// A later outcome of a revision, which has overtaken the first one on its way here.
     restated: Option<(Revision, Option<String>)>,
     unapplied: UnappliedList,
+    /// The application's words about data of the device that it has given up, until an operator ends the alarm.
+    discarded: Option<String>,
     spared: SparedRevisions,
     /// The paths between the device and running, while the application is away or hangs.
     pending: Option<(PendingMark, ChangedPaths)>,
@@ -197,6 +201,7 @@ impl Convergence {
         self.instance = instance;
         self.link = Link::Starting;
         self.restarts.connected(now);
+        self.repairs.renew();
         self.misfit = None;
     }
 
@@ -214,6 +219,7 @@ impl Convergence {
             fitness: last.fitness,
             restarts: last.restarts,
             misfit: last.misfit,
+            discarded: last.discarded,
             unconverted: last.unconverted,
             ..Self::default()
         };
@@ -352,12 +358,16 @@ impl Convergence {
 
         let loss = lost.extent();
         let mut missed = WholeAdditions { lost, ..WholeAdditions::default() };
+        self.unapplied.end_attempts();
         if !is_stale {
             let repeated = self.unapplied.to_repeat(&self.terms);
             missed.repeated =
                 repeated.filter(|it| !has(schema, &after, &it.path)).cloned().collect();
-            if self.terms.leftovers == Leftovers::Send {
-                missed.of_versions = self.versions.other_than(&after.tree);
+            self.unapplied.begin_attempts(&self.terms, |path| has(schema, &after, path));
+
+            if matches!(self.terms.leftovers, Leftovers::Send | Leftovers::Try) {
+                missed.of_versions = self.missed_versions(&after.tree);
+                missed.lacks_entries = self.terms.tries_deletions() && self.knows_its_entries();
             }
         }
 
@@ -445,9 +455,20 @@ impl Convergence {
         is_missed
     }
 
+    /// Takes the request `discarded`.
+    pub(super) fn note_discarded(&mut self, text: String) {
+        self.discarded = Some(text);
+    }
+
+    /// Returns whether the process remembers the entries of the versions that the device may hold.
+    fn knows_its_entries(&self) -> bool {
+        self.terms.remembers_entries && !self.versions.is_inherited()
+    }
+
     /// Ends the alarms that no repair can end, because an operator has corrected the device.
     pub(super) fn forget(&mut self) {
         self.unapplied.clear_missed();
+        self.discarded = None;
         self.misfit.take_if(|it| matches!(it, Misfit::Refused(_)));
         if !self.can_be_repaired() {
             self.end_failure();

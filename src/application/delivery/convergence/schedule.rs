@@ -1,5 +1,6 @@
 //! The time of the next repair.
 
+use super::terms::Terms;
 use crate::limits::{REPAIR_PAUSE_MS, REPAIR_REST_FACTOR, REPAIR_REST_MS_MAX};
 use quorate_model::base::time::Timestamp;
 
@@ -9,6 +10,8 @@ pub(super) struct RepairSchedule {
     next: Option<(Timestamp, Occasion)>,
     /// The last pause before a periodic repair.
     pause_ms: u64,
+    /// The periodic repairs that were wanted since the last new failure, also those beyond their limit.
+    periodic_count: u32,
     /// The end of the rest after the last repair.
     rested_at: Timestamp,
     /// True if the last change has failed.
@@ -46,13 +49,31 @@ impl RepairSchedule {
         self.next = Some((planned_at.min(at), planned_for.max(occasion)));
     }
 
-    /// Plans a periodic repair. A new kind of failure begins with the shortest pause again.
-    pub(super) fn plan_after_pause(&mut self, now: Timestamp, is_new_failure: bool) {
-        let doubled = if is_new_failure { 0 } else { self.pause_ms.saturating_mul(2) };
-        if is_new_failure || self.next.is_none() {
+    /// Plans a periodic repair, unless these are used up. A new kind of failure begins with the shortest
+    /// pause again.
+    pub(super) fn plan_after_pause(&mut self, now: Timestamp, is_new_failure: bool, terms: &Terms) {
+        if is_new_failure {
+            (self.pause_ms, self.periodic_count) = (0, 0);
+        } else if self.next.is_some() {
+            return;
+        }
+
+        self.periodic_count = self.periodic_count.saturating_add(1);
+        if !self.is_used_up(terms) {
+            let doubled = self.pause_ms.saturating_mul(2);
             self.pause_ms = doubled.clamp(*REPAIR_PAUSE_MS.start(), *REPAIR_PAUSE_MS.end());
             self.plan(now.plus_ms(self.pause_ms), Occasion::Pause);
         }
+    }
+
+    /// Returns whether further repairs come only on demand.
+    pub(super) fn is_used_up(&self, terms: &Terms) -> bool {
+        terms.periodic_repairs_max.is_some_and(|max| self.periodic_count > max)
+    }
+
+    /// Gives a new connection its own periodic repairs.
+    pub(super) fn renew(&mut self) {
+        self.periodic_count = 0;
     }
 
     /// Ends the plan, because a whole content is on its way. Returns the occasion.

@@ -29,6 +29,8 @@ pub(crate) struct StoredConvergence {
     unapplied: UnappliedList,
     /// The revision that it has not answered in time.
     overdue: Option<Revision>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    discarded: Option<String>,
 }
 
 impl StoredConvergence {
@@ -41,9 +43,10 @@ impl StoredConvergence {
 impl Convergence {
     /// Returns the state after a restart.
     pub(in crate::application::delivery) fn of_stored(stored: StoredConvergence) -> Self {
-        let StoredConvergence { instance, versions, failure, unapplied, overdue } = stored;
+        let StoredConvergence { instance, versions, failure, unapplied, overdue, discarded } =
+            stored;
         let versions = DeviceVersions::of_stored(versions);
-        Self { instance, versions, failure, unapplied, overdue, ..Self::default() }
+        Self { instance, versions, failure, unapplied, overdue, discarded, ..Self::default() }
     }
 
     /// Returns the state for the disk. `newest` is the revision of running.
@@ -54,6 +57,7 @@ impl Convergence {
             failure: self.failure.clone(),
             unapplied: self.unapplied.clone(),
             overdue: self.overdue.or(self.hanging(now)),
+            discarded: self.discarded.clone(),
         }
     }
 
@@ -71,6 +75,7 @@ impl Convergence {
             failure: Some(self.failure.clone()?),
             unapplied: self.unapplied.clone(),
             overdue: None,
+            discarded: None,
         })
     }
 
@@ -130,7 +135,9 @@ impl Convergence {
     pub(crate) fn has_applied(&self, revision: Revision) -> bool {
         let has_failed = |it: &Failure| (it.first..=it.through).contains(&revision);
         self.spared.contains(revision)
-            || self.has_passed(revision) && !self.failure.as_ref().is_some_and(has_failed)
+            || self.has_passed(revision)
+                && !self.failure.as_ref().is_some_and(has_failed)
+                && !self.unapplied.has_missed(revision)
     }
 
     /// Returns whether the application has missed the deadline of an ok, and has not caught up since.
@@ -166,9 +173,9 @@ impl Convergence {
         }
     }
 
-    /// Returns the paths that the application has named as not created.
-    pub(crate) fn uncreated(&self) -> impl Iterator<Item = &str> {
-        self.unapplied.uncreated()
+    /// Returns the nodes whose configuration may not be in use, because the hooks have failed with them.
+    pub(crate) fn failed_nodes(&self) -> impl Iterator<Item = &String> {
+        self.unapplied.failed_nodes()
     }
 
     /// Returns whether the hooks have failed with something that the device still lacks.
@@ -289,6 +296,7 @@ impl Convergence {
         };
         shown.alarm_reason = self.reason().filter(|_| hanging.is_none()).map(str::to_owned);
 
+        shown.discarded.clone_from(&self.discarded);
         shown.revisions_behind = self.behind;
         shown.is_proven = self.is_standby && self.is_proven;
         shown.is_taking_over =
@@ -296,6 +304,7 @@ impl Convergence {
         shown.keeps_restarting = self.restarts.are_loop(now);
         shown.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,
+            Some(_) if self.repairs.is_used_up(&self.terms) => Repairs::OnDemand,
             Some(_) => self.terms.repairs,
             None => Repairs::Never,
         };

@@ -2,7 +2,7 @@
 
 use crate::application::attach::{Attach, ChangeForm, ChangePhase, Leftovers};
 use crate::application::changed_paths::Deletion;
-use crate::limits::COMMIT_HANGS_MS;
+use crate::limits::{COMMIT_HANGS_MS, ITEM_REPAIRS_MAX};
 use quorate_model::management::view::Repairs;
 
 /// The terms of the last connection.
@@ -11,6 +11,8 @@ pub(crate) struct Terms {
     /// False if the application gets no `commit`.
     pub(super) applies: bool,
     pub(super) repairs: Repairs,
+    /// The number of periodic repairs for one failure, if it is limited.
+    pub(super) periodic_repairs_max: Option<u32>,
     pub(super) leftovers: Leftovers,
     /// True if it remembers the applied entries, and deletes those that a whole content lacks.
     pub(super) remembers_entries: bool,
@@ -37,15 +39,14 @@ impl Terms {
         let roots: Vec<_> = roots.collect();
 
         // Every item comes again with a repair, so a hook could restart its daemon each minute.
-        let is_periodic = attach.accepts_retries || roots.iter().all(|it| !it.is_item);
-        // The libraries of the first protocol can only be recognized by their pipeline.
-        let is_earlier_library =
-            attach.protocol == 1 && attach.has_pipeline && attach.leftovers == Leftovers::Report;
+        let is_limited = attach.wants_retries.is_none() && roots.iter().any(|it| it.is_item);
+        let is_periodic = attach.wants_retries != Some(false);
         Self {
             applies: attach.has(ChangePhase::Commit),
             repairs: if is_periodic { Repairs::Periodic } else { Repairs::OnDemand },
+            periodic_repairs_max: is_limited.then_some(ITEM_REPAIRS_MAX),
             leftovers: attach.leftovers,
-            remembers_entries: attach.instance.is_some() || is_earlier_library,
+            remembers_entries: attach.instance.is_some(),
             lets_failures_wait: attach.lets_failures_wait(),
             needs_repair: false,
             hang_ms: COMMIT_HANGS_MS.max(attach.deadline_ms),
@@ -62,6 +63,7 @@ impl Terms {
         Self {
             applies: true,
             repairs: if can_repair { Repairs::Periodic } else { Repairs::Never },
+            periodic_repairs_max: None,
             leftovers: Leftovers::Sweep,
             remembers_entries: false,
             lets_failures_wait: false,
@@ -81,15 +83,21 @@ impl Terms {
 
     /// Returns whether a new process can leave parts of earlier entries in the device.
     pub(super) fn may_keep_leftovers(&self) -> bool {
-        matches!(self.leftovers, Leftovers::Report | Leftovers::Send)
+        matches!(self.leftovers, Leftovers::Try | Leftovers::Report | Leftovers::Send)
     }
 
     /// Returns whether its hook does not get the deletion of an entry that this process has never applied.
     pub(super) fn skips_unknown_deletions(&self) -> bool {
-        self.remembers_entries && matches!(self.leftovers, Leftovers::Report | Leftovers::Sweep)
+        self.remembers_entries
+            && matches!(self.leftovers, Leftovers::Try | Leftovers::Report | Leftovers::Sweep)
     }
 
-    /// Returns whether the application removes leftovers itself, or gets their deletions.
+    /// Returns whether it gets each missed deletion once.
+    pub(super) fn tries_deletions(&self) -> bool {
+        self.leftovers == Leftovers::Try
+    }
+
+    /// Returns whether the application removes leftovers itself, or gets their deletions until they succeed.
     pub(super) fn removes_leftovers(&self) -> bool {
         matches!(self.leftovers, Leftovers::Send | Leftovers::Sweep)
     }

@@ -1,12 +1,12 @@
 //! The list of the paths that an application has not applied.
 
+use super::deletion::{Attempt, OpenDeletion};
 use super::terms::Terms;
 use crate::application::attach::Leftovers;
-use crate::application::changed_paths::{ChangedPaths, Deletion, TouchedPaths};
+use crate::application::changed_paths::{ChangedNodes, ChangedPaths, Deletion, TouchedPaths};
 use crate::application::losses::LossExtent;
 use crate::application::message::NamedFailures;
-use crate::application::planted::{Bug, is_planted};
-use crate::limits::{RESENT_BYTES_MAX, UNAPPLIED_PATHS_MAX};
+use crate::limits::{CHANGED_NODES_MAX, RESENT_BYTES_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct UnappliedList {
     failed: BTreeMap<String, FailedPath>,
-    deletions: Vec<OpenDeletion>,
+    pub(super) deletions: Vec<OpenDeletion>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,22 +27,9 @@ struct FailedPath {
     reason: Option<String>,
     /// True if an earlier process may have applied the entry, and the present one would skip its deletion.
     may_exist: bool,
-}
-
-/// A deletion that nobody has confirmed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct OpenDeletion {
-    deletion: Deletion,
-    /// True if it stands for unknown deletions in its subscription.
-    is_unknown: bool,
-    revision: Revision,
-    /// The reason of the commit in which it has failed. `None` if the application has missed it.
-    failure: Option<String>,
-    /// True if the application has named it in that failure.
-    is_named: bool,
-    /// True if the node was applied by another process than the present one.
-    is_inherited: bool,
+    /// The nodes inside a modified entry that have changed since it was last applied, if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    changed: Option<BTreeSet<String>>,
 }
 
 /// An error in answer to a commit.
@@ -72,63 +59,11 @@ pub(super) struct FoundDeletions {
 
 impl FailedPath {
     fn unnamed(change: UnappliedChange, revision: Revision) -> Self {
-        Self { change, revision, reason: None, may_exist: false }
+        Self { change, revision, reason: None, may_exist: false, changed: None }
     }
 
     fn is_uncreated(&self) -> bool {
         self.change == UnappliedChange::Create && self.reason.is_some()
-    }
-}
-
-impl OpenDeletion {
-    fn new(deletion: Deletion, revision: Revision) -> Self {
-        let (is_unknown, is_named, is_inherited) = (false, false, false);
-        Self { deletion, is_unknown, revision, failure: None, is_named, is_inherited }
-    }
-
-    /// Returns one deletion for each subscription.
-    fn unknown(terms: &Terms, revision: Revision) -> impl Iterator<Item = Self> {
-        terms
-            .roots
-            .iter()
-            .map(move |it| Self { is_unknown: true, ..Self::new(it.clone(), revision) })
-    }
-
-    /// Returns whether a whole content that is not stale repeats it. Without the application's consent,
-    /// that is safe only for a node that this process has failed to delete.
-    fn is_repeated(&self, terms: &Terms) -> bool {
-        let is_own_failure = self.deletion.is_item && self.is_named && !self.is_inherited;
-        !self.deletion.text.is_empty()
-            && match terms.leftovers {
-                Leftovers::Send => true,
-                Leftovers::Sweep => false,
-                Leftovers::Report | Leftovers::None => is_own_failure,
-            }
-    }
-
-    /// Returns whether the node is gone if the application has applied the whole content.
-    fn is_covered(&self, WholeOutcome { terms, is_stale, .. }: WholeOutcome<'_>) -> bool {
-        let is_remembered = terms.remembers_entries && !self.deletion.is_item && !self.is_inherited;
-        is_remembered
-            || terms.leftovers == Leftovers::None && self.is_inherited
-            || !is_stale && (terms.leftovers == Leftovers::Sweep || self.is_repeated(terms))
-            || is_planted(Bug::DeletionsForgotten)
-    }
-
-    /// Takes the answer to a request that has included this deletion. Returns whether it stays open.
-    fn fails_with(&mut self, error: Option<CommitError<'_>>) -> bool {
-        let Some(CommitError { reason, named }) = error else { return false };
-        match named.map(|it| (it.paths.get(&self.deletion.path), it.has_more)) {
-            Some((Some((_, own_reason)), _)) => {
-                self.failure = Some(own_reason.clone());
-                self.is_named = true;
-            }
-            Some((None, false)) => return false,
-            Some((None, true)) | None => {
-                self.failure.get_or_insert_with(|| reason.to_owned());
-            }
-        }
-        true
     }
 }
 
@@ -239,6 +174,12 @@ impl UnappliedList {
         self.failed.contains_key(path) || self.deletions.iter().any(|it| it.deletion.path == path)
     }
 
+    /// Returns whether a deletion that came with this revision is listed as missed.
+    pub(super) fn has_missed(&self, revision: Revision) -> bool {
+        let mut known = self.deletions.iter().filter(|it| !it.is_unknown);
+        known.any(|it| it.revision == revision && it.failure.is_none())
+    }
+
     /// Returns whether no row stands for failures that are not known one by one.
     pub(super) fn knows_each_failure(&self) -> bool {
         self.failed.values().all(|it| it.change != UnappliedChange::Unknown)
@@ -263,7 +204,8 @@ impl UnappliedList {
             }
             Some(None) => self.add_unknown_failures(terms, revision),
         }
-        self.deletions.retain_mut(|it| !it.is_covered(outcome) || it.fails_with(error));
+        self.deletions
+            .retain_mut(|it| it.is_excused() || !it.is_covered(outcome) || it.fails_with(error));
 
         let FoundDeletions { paths, has_gap, is_inherited } = found;
         if (is_inherited || outcome.loss == LossExtent::Parts) && terms.skips_unknown_deletions() {
@@ -334,11 +276,12 @@ impl UnappliedList {
         }
     }
 
-    fn add_deletion(&mut self, terms: &Terms, mut new: OpenDeletion) {
+    pub(super) fn add_deletion(&mut self, terms: &Terms, mut new: OpenDeletion) {
         if self.deletions.len() >= UNAPPLIED_PATHS_MAX && !new.is_unknown {
             for root in OpenDeletion::unknown(terms, new.revision) {
                 let (failure, is_inherited) = (new.failure.clone(), new.is_inherited);
-                self.add_deletion(terms, OpenDeletion { failure, is_inherited, ..root });
+                let attempt = new.attempt;
+                self.add_deletion(terms, OpenDeletion { failure, is_inherited, attempt, ..root });
             }
             return;
         }
@@ -351,12 +294,22 @@ impl UnappliedList {
             known.failure = new.failure.or(known.failure.take());
             known.is_named |= new.is_named;
             known.is_inherited |= new.is_inherited;
+            // Unknown deletions that were never sent must outlast the success of later ones.
+            if !known.is_unknown && new.attempt == Attempt::Open {
+                known.attempt = Attempt::Open;
+            } else if known.is_unknown && new.attempt == Attempt::None {
+                known.attempt = Attempt::None;
+            }
             return;
         }
 
         let kept_bytes: usize = self.deletions.iter().map(|it| it.deletion.text.len()).sum();
-        let may_be_repeated = new.deletion.is_item || terms.leftovers == Leftovers::Send;
-        if !may_be_repeated || kept_bytes + new.deletion.text.len() > RESENT_BYTES_MAX {
+        let may_be_repeated =
+            new.deletion.is_item || matches!(terms.leftovers, Leftovers::Send | Leftovers::Try);
+        if !may_be_repeated
+            || new.is_excused()
+            || kept_bytes + new.deletion.text.len() > RESENT_BYTES_MAX
+        {
             new.deletion.text = String::new();
         }
         self.deletions.push(new);
@@ -379,7 +332,20 @@ impl UnappliedList {
 
     /// Returns the deletions that come again with a whole content that is not stale.
     pub(super) fn to_repeat(&self, terms: &Terms) -> impl Iterator<Item = &Deletion> {
-        self.deletions.iter().filter(move |it| it.is_repeated(terms)).map(|it| &it.deletion)
+        let is_due = move |it: &&OpenDeletion| it.is_repeated(terms) || it.awaits_attempt(terms);
+        self.deletions.iter().filter(is_due).map(|it| &it.deletion)
+    }
+
+    /// Notes that these deletions are on their way, unless their nodes are configured again.
+    pub(super) fn begin_attempts(&mut self, terms: &Terms, exists: impl Fn(&str) -> bool) {
+        let due = self.deletions.iter_mut().filter(|it| it.awaits_attempt(terms));
+        due.filter(|it| !exists(&it.deletion.path)).for_each(|it| it.attempt = Attempt::Open);
+    }
+
+    /// Counts the attempts that have got no answer as failed.
+    pub(super) fn end_attempts(&mut self) {
+        let open = self.deletions.iter_mut().filter(|it| it.attempt == Attempt::Open);
+        open.for_each(|it| it.attempt = Attempt::Made);
     }
 
     /// Notes that a new process has taken over the device.
@@ -402,9 +368,45 @@ impl UnappliedList {
         self.deletions.retain(|it| it.failure.is_some());
     }
 
-    /// Returns the paths that the application has named as not created.
-    pub(super) fn uncreated(&self) -> impl Iterator<Item = &str> {
-        self.failed.iter().filter(|(_, it)| it.is_uncreated()).map(|(path, _)| &**path)
+    /// Returns the failed paths, with those whose modification has failed replaced by their changed nodes.
+    pub(super) fn failed_nodes(&self) -> impl Iterator<Item = &String> {
+        let known = self.failed.iter().filter(|(_, it)| it.change != UnappliedChange::Unknown);
+        let changed = known.flat_map(|(path, it)| {
+            it.changed.iter().flatten().chain(it.changed.is_none().then_some(path))
+        });
+
+        // The default of such a leaf is not in use.
+        let kept = self.deletions.iter().filter(|it| it.deletion.is_item && !it.is_unknown);
+        changed.chain(kept.filter(|it| it.failure.is_some()).map(|it| &it.deletion.path))
+    }
+
+    /// Returns the failed modifications.
+    pub(super) fn modified(&self) -> BTreeSet<String> {
+        let modified = self.failed.iter().filter(|(_, it)| it.change == UnappliedChange::Modify);
+        modified.map(|(path, _)| path.clone()).collect()
+    }
+
+    /// Adds the changed nodes of a request to the entries that have failed with it. `earlier` had failed before.
+    pub(super) fn add_changed_nodes(
+        &mut self,
+        mut nodes: ChangedNodes,
+        earlier: &BTreeSet<String>,
+    ) {
+        let is_modified = |(_, it): &(_, &mut FailedPath)| it.change == UnappliedChange::Modify;
+        for (path, failed) in self.failed.iter_mut().filter(is_modified) {
+            match (nodes.by_entry.remove(path), &mut failed.changed) {
+                (None, _) if nodes.has_more => failed.changed = None,
+                (Some(new), Some(known)) => known.extend(new),
+                (Some(new), None) if !earlier.contains(path) => failed.changed = Some(new),
+                (Some(_), None) | (None, _) => {}
+            }
+        }
+
+        let count =
+            self.failed.values().flat_map(|it| &it.changed).map(BTreeSet::len).sum::<usize>();
+        if count > CHANGED_NODES_MAX {
+            self.failed.values_mut().for_each(|it| it.changed = None);
+        }
     }
 
     /// Returns the list for operators. A path can occur twice.

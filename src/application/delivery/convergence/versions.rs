@@ -30,6 +30,9 @@ pub(super) struct DeviceVersions {
     has_gap: bool,
     /// True if another process has applied them.
     is_inherited: bool,
+    /// The deletions of the revisions before this one have been tried. So many of `earlier` are among them.
+    tried_before: Option<Revision>,
+    tried_count: usize,
     /// The memory of the versions: the changes during the absence of the application.
     outlasted_bytes: u64,
     /// The outline of the only version, if the application was away while a switch of models was near.
@@ -54,6 +57,8 @@ pub(super) struct StoredVersions {
     is_inherited: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     outline: Option<Outline>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tried_before: Option<Revision>,
 }
 
 impl Version {
@@ -73,8 +78,8 @@ impl StoredVersions {
 
 impl DeviceVersions {
     pub(super) fn of_stored(stored: StoredVersions) -> Self {
-        let StoredVersions { revisions, has_gap, is_inherited, outline } = stored;
-        Self { stored: revisions, has_gap, is_inherited, outline, ..Self::default() }
+        let StoredVersions { revisions, has_gap, is_inherited, outline, tried_before } = stored;
+        Self { stored: revisions, has_gap, is_inherited, outline, tried_before, ..Self::default() }
     }
 
     /// Returns the form for the disk. Without versions of its own, the device has `newest`.
@@ -93,6 +98,7 @@ impl DeviceVersions {
             has_gap: self.has_gap,
             is_inherited: self.is_inherited,
             outline: self.outline,
+            tried_before: self.tried_before,
         }
     }
 
@@ -120,7 +126,14 @@ impl DeviceVersions {
         self.is_released = false;
         self.outlasted_bytes = self.outlasted_bytes.saturating_add(bytes);
         let later = std::mem::take(&mut self.earlier);
-        versions.into_iter().chain(later).for_each(|version| self.keep(version));
+        self.tried_count = 0;
+        for version in versions.into_iter().chain(later) {
+            let is_tried = Some(version.revision) < self.tried_before;
+            self.keep(version);
+            if is_tried {
+                self.tried_count = self.earlier.len();
+            }
+        }
         true
     }
 
@@ -134,7 +147,8 @@ impl DeviceVersions {
 
     /// Keeps a version that the application may have applied.
     pub(super) fn keep(&mut self, version: Version) {
-        if self.earlier.iter().any(|it| it.tree.root.known_equal(&version.tree.root)) {
+        let mut untried = self.earlier.iter().skip(self.tried_count);
+        if untried.any(|it| it.tree.root.known_equal(&version.tree.root)) {
             return;
         }
         if self.earlier.len() >= DEVICE_VERSIONS_MAX {
@@ -142,6 +156,11 @@ impl DeviceVersions {
             return;
         }
         self.earlier.push(version);
+    }
+
+    /// Notes that the deletions of all earlier versions are listed, and come with this revision.
+    pub(super) fn note_attempt(&mut self, revision: Revision) {
+        (self.tried_before, self.tried_count) = (Some(revision), self.earlier.len());
     }
 
     /// Ends the series of commits, because the connection has ended or a whole content comes.
@@ -168,6 +187,7 @@ impl DeviceVersions {
                 ..span
             });
             (self.earlier, self.outlasted_bytes, self.is_released) = (Vec::new(), 0, true);
+            self.tried_count = 0;
         }
     }
 
@@ -187,8 +207,12 @@ impl DeviceVersions {
 
     /// Returns the earlier versions that can differ from `tree`.
     pub(super) fn other_than(&self, tree: &Tree) -> Vec<Tree> {
-        let trees = self.earlier.iter().map(|it| &it.tree);
-        trees.filter(|it| !it.root.known_equal(&tree.root)).cloned().collect()
+        differing(self.earlier.iter(), tree)
+    }
+
+    /// Does the same without those whose deletions have been tried.
+    pub(super) fn untried(&self, tree: &Tree) -> Vec<Tree> {
+        differing(self.earlier.iter().skip(self.tried_count), tree)
     }
 
     pub(super) fn has_gap(&self) -> bool {
@@ -198,4 +222,8 @@ impl DeviceVersions {
     pub(super) fn is_inherited(&self) -> bool {
         self.is_inherited
     }
+}
+
+fn differing<'a>(versions: impl Iterator<Item = &'a Version>, tree: &Tree) -> Vec<Tree> {
+    versions.map(|it| &it.tree).filter(|it| !it.root.known_equal(&tree.root)).cloned().collect()
 }

@@ -110,6 +110,9 @@ impl Driver {
                 let change =
                     if after.is_null() { UnappliedChange::Delete } else { UnappliedChange::Modify };
                 failures.paths.insert(path.clone(), (change, "it has failed".to_owned()));
+                if after.is_null() {
+                    self.memory.entry(path.clone()).or_insert(before.clone());
+                }
                 self.failed.insert(path, entry);
             } else if after.is_null() {
                 // Other changes may have overtaken a deletion that was missed, or has failed.

@@ -6,7 +6,7 @@ use crate::application::delivery::{Event, Occasion, Version, WholeContent};
 use crate::limits::{DEVICE_VERSIONS_MAX, UNAPPLIED_PATHS_MAX};
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{Fitness, UnappliedCause, UnappliedChange};
-use quorate_model::management::view::ApplicationPresence;
+use quorate_model::management::view::{ApplicationPresence, Repairs};
 use serde_json::{Value, json};
 
 fn world(terms: Value, driver: Driver) -> World {
@@ -73,13 +73,34 @@ fn the_first_success_after_a_failed_change_ends_the_rest() {
 }
 
 #[test]
-fn items_are_repaired_periodically_only_with_consent() {
+fn items_get_six_periodic_repairs_unless_the_program_says_otherwise() {
+    for (form, retry, expected) in [
+        ("items", None, 6..=6),
+        ("items", Some(true), 20..=30),
+        ("items", Some(false), 0..=0),
+        ("entries", None, 20..=30),
+        ("entries", Some(false), 0..=0),
+    ] {
+        let subscriptions =
+            json!([{ "path": "/m:c/port" }, { "path": "/m:c/bridge", "form": form }]);
+        let mut world =
+            failing(json!({ "subscriptions": subscriptions, "retry": retry }), Driver::default());
+        world.run_for(1200);
+
+        assert!(expected.contains(&world.repairs), "{form} {retry:?}: {}", world.repairs);
+        assert_eq!(world.shown().repairs == Repairs::Periodic, *expected.end() > 6);
+        world.handle(Event::RepairWanted(Occasion::Command));
+        assert_eq!(world.machine.due(world.now), Some(world.now));
+    }
+}
+
+#[test]
+fn a_later_success_brings_a_repair_of_items() {
     for retry in [false, true] {
         let subscriptions =
             json!([{ "path": "/m:c/port" }, { "path": "/m:c/bridge", "form": "items" }]);
         let mut world =
             failing(json!({ "subscriptions": subscriptions, "retry": retry }), Driver::default());
-        assert_eq!(world.machine.due(world.now).is_some(), retry);
 
         world.driver.fails = false;
         world.commit(json!({ "port": [{ "name": "a1", "speed": 1 }] }));
@@ -328,4 +349,135 @@ fn an_absent_application_leaves_large_versions_to_the_history() {
     world.connect();
     world.run_for(0);
     assert_eq!((world.driver.differences(&ports([0])), listed(&world)), (vec![], vec![]));
+}
+
+/// Returns a driver without options, which is away while its port `a1` is deleted.
+fn missing_a_deletion(driver: Driver) -> World {
+    let mut world = world(json!({ "protocol": 3 }), driver);
+    world.commit(ports([1, 2]));
+    world.run_for(0);
+    world.disconnect(false);
+    world.driver.restart();
+    world.commit(ports([2]));
+    world
+}
+
+#[test]
+fn a_missed_deletion_arrives_without_an_option_and_after_stale_content() {
+    for is_stale in [false, true] {
+        let mut world = missing_a_deletion(Driver::new(true, true));
+        world.connect_with(WholeContent { is_stale, ..world.running() });
+        world.run_for(10);
+        assert_eq!(world.driver.differences(&ports([2])).len(), usize::from(is_stale));
+
+        world.handle(Event::BecameCurrent);
+        world.run_for(0);
+        assert_eq!((world.driver.differences(&ports([2])), listed(&world)), (vec![], vec![]));
+    }
+}
+
+#[test]
+fn stale_content_without_missed_deletions_is_not_repeated() {
+    let mut world = world(json!({}), Driver::default());
+    world.disconnect(false);
+    world.commit(ports([1]));
+    world.connect_with(WholeContent { is_stale: true, ..world.running() });
+    world.run_for(0);
+
+    world.handle(Event::BecameCurrent);
+    world.run_for(10);
+    assert_eq!(world.repairs, 0);
+}
+
+#[test]
+fn a_missed_deletion_that_fails_is_only_named_also_if_the_library_repeats_it() {
+    for (has_memory, names_paths) in [(true, true), (false, true), (false, false)] {
+        let mut world = missing_a_deletion(Driver::new(has_memory, names_paths));
+        world.driver.bad_slot = Some("1".to_owned());
+
+        for _ in 0..2 {
+            world.connect();
+            world.run_for(100);
+            assert_eq!(listed(&world), [(UnappliedCause::Missed, UnappliedChange::Delete)]);
+            assert_eq!(world.shown().alarm, None);
+            world.disconnect(false);
+        }
+        assert!(world.repairs <= 1 && world.tried_twice.is_empty());
+    }
+}
+
+#[test]
+fn the_ok_tells_whether_an_entry_of_an_earlier_process_is_deleted() {
+    for is_cured in [false, true] {
+        let mut world = world(json!({ "protocol": 3 }), Driver::new(true, true));
+        world.commit(ports([1]));
+        world.run_for(0);
+        world.restart_agent();
+        world.driver.restart();
+        world.driver.bad_slot = Some("1".to_owned());
+        world.connect();
+        world.run_for(0);
+
+        world.driver.bad_slot.take_if(|_| is_cured);
+        world.commit(ports([]));
+        world.run_for(0);
+        assert_eq!(outcome(&world), Some(is_cured));
+        assert_eq!(world.driver.differences(&ports([])).is_empty(), is_cured);
+    }
+}
+
+#[test]
+fn a_crash_at_a_missed_deletion_counts_as_its_failure() {
+    let mut world = missing_a_deletion(Driver::new(true, true));
+    world.connect();
+    world.step();
+    world.driver.hangs = true;
+    world.restart_agent();
+    world.driver.restart();
+
+    world.connect();
+    world.run_for(100);
+    assert_eq!(listed(&world), [(UnappliedCause::Missed, UnappliedChange::Delete)]);
+    assert_eq!((world.tried.len(), world.tried_twice.len()), (1, 0));
+}
+
+#[test]
+fn a_failed_deletion_keeps_its_alarm_in_a_pipeline_of_the_first_protocol() {
+    let terms = json!({ "protocol": 1, "pipeline": true, "leftovers": "report" });
+    let mut world = world(terms, Driver::new(false, true));
+    world.commit(ports([1]));
+    world.run_for(0);
+
+    world.driver.bad_slot = Some("1".to_owned());
+    world.commit(ports([]));
+    world.run_for(100);
+    assert_eq!(listed(&world), [(UnappliedCause::Failed, UnappliedChange::Delete)]);
+}
+
+#[test]
+fn the_changed_leafs_of_a_failed_entry_are_known_until_it_is_applied() {
+    let port = |speed: Option<u8>| match speed {
+        Some(speed) => json!({ "port": [{ "name": "a1", "speed": speed }] }),
+        None => ports([1]),
+    };
+    let nodes = |world: &World| Vec::from_iter(world.machine.device().failed_nodes().cloned());
+
+    for (names_paths, speed) in [(true, Some(2)), (false, Some(2)), (true, None)] {
+        let mut world = world(json!({ "protocol": 3 }), Driver::new(true, names_paths));
+        world.commit(port(Some(1)));
+        world.run_for(0);
+        world.driver.fails = true;
+        world.commit(port(speed));
+        world.run_for(10);
+        assert_eq!(nodes(&world), ["/m:c/port[name='a1']/speed"]);
+
+        world.restart_agent();
+        world.connect();
+        world.run_for(10);
+        assert_eq!(nodes(&world), ["/m:c/port[name='a1']/speed"]);
+
+        world.driver.fails = false;
+        world.run_for(100);
+        assert_eq!(nodes(&world), [""; 0]);
+    }
 }

@@ -1,7 +1,7 @@
 //! An agent with one application or linked participant, and the loop that carries out its actions.
 
-use super::hardware::{Driver, MODULE};
-use crate::application::attach::{Attach, ChangePhase};
+use super::hardware::{Driver, MODULE, entries};
+use crate::application::attach::{Attach, ChangePhase, Leftovers};
 use crate::application::changes::{ChangeRequest, WholeAdditions, last_line};
 use crate::application::delivery::{
     Action, CommitAnswer, Delivery, Event, HookKind, HookRequest, Inquiry, NewRevision, Recall,
@@ -19,7 +19,7 @@ use quorate_model::yang::libyang::compile_for_test;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::{Seed, Tree};
 use serde_json::{Value, json};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 pub(super) struct World {
@@ -44,6 +44,10 @@ pub(super) struct World {
     /// The paths that the driver has reported as lost, and how many of them a whole content has covered.
     lost: Vec<String>,
     covered_losses: usize,
+    /// The deletions that have come with a whole content, each with its revision.
+    pub(super) tried: BTreeMap<String, usize>,
+    /// Those that have come again without a new entry, although the driver has not asked for that.
+    pub(super) tried_twice: Vec<String>,
     pub(super) driver: Driver,
 }
 
@@ -87,6 +91,8 @@ impl World {
             repairs: 0,
             lost: Vec::new(),
             covered_losses: 0,
+            tried: BTreeMap::new(),
+            tried_twice: Vec::new(),
             driver,
         };
         world.connect();
@@ -317,6 +323,7 @@ impl World {
                 let sides = [&Tree::empty(Seed(1)), &whole.content.tree];
                 let mut text = self.print(sides, Some(&whole.additions));
                 text["params"]["lost"] = json!(whole.additions.lost.number);
+                self.note_attempts(&text, whole.content.revision);
 
                 let is_linked_start = self.linked.is_some() && !whole.is_repair;
                 let hides_failure = is_linked_start && self.driver.starts_without_result;
@@ -324,6 +331,21 @@ impl World {
             }
         };
         self.open.push_back(request);
+    }
+
+    fn note_attempts(&mut self, request: &Value, revision: Revision) {
+        let revision = usize::try_from(revision.0).unwrap();
+        let changes = request["params"]["changes"].as_array().unwrap().iter();
+        for entry in changes.filter_map(|it| it["entries"].as_array()).flatten() {
+            let path = entry["path"].as_str().unwrap().to_owned();
+            if entry["after"].is_null()
+                && let Some(since) = self.tried.insert(path.clone(), revision)
+                && self.attach.leftovers == Leftovers::Try
+                && !self.history[since..].iter().any(|(it, _)| entries(it).contains_key(&path))
+            {
+                self.tried_twice.push(path);
+            }
+        }
     }
 
     fn print(&self, [before, after]: [&Tree; 2], whole: Option<&WholeAdditions>) -> Value {

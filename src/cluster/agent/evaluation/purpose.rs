@@ -5,6 +5,7 @@ use crate::agent::evaluated::Evaluated;
 use crate::agent::event::{ReplyTo, Sender};
 use crate::limits::EVALUATIONS_BESIDE_MAX;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
+use quorate_model::base::time::Timestamp;
 use std::sync::Arc;
 
 /// The use of the result of an evaluation.
@@ -96,11 +97,21 @@ pub(in crate::agent) struct Attempt {
     pub(in crate::agent) may_stack: bool,
     /// True if it has waited for its voters, so that it comes before the requests that wait now.
     pub(in crate::agent) has_waited: bool,
+    /// Set when it first misses a validator: the end of its whole wait for validators.
+    pub(in crate::agent) awaits_validators_until: Option<Timestamp>,
 }
 
 impl Attempt {
     pub(in crate::agent) fn first(asked: LeaderRequest) -> Self {
-        Self { asked, times: 0, earlier: None, overtaken: 0, may_stack: true, has_waited: false }
+        Self {
+            asked,
+            times: 0,
+            earlier: None,
+            overtaken: 0,
+            may_stack: true,
+            has_waited: false,
+            awaits_validators_until: None,
+        }
     }
 
     /// Returns whether the change needed a thread of its own.

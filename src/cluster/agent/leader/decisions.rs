@@ -11,6 +11,7 @@ use crate::agent::evaluation::purpose::EvaluationPurpose;
 use crate::agent::fault;
 use crate::agent::head::Head;
 use crate::agent::leader::LeaderRole;
+use crate::agent::leader::absences::Absences;
 use crate::agent::leader::candidate::CandidateTurns;
 use crate::agent::leader::queue::WaitingRequest;
 use crate::agent::leader::subjects::view_at;
@@ -74,6 +75,7 @@ pub(super) struct Decisions {
     /// True if the layout contains the paths that the YANG modules mark.
     pub(super) has_marks: bool,
     pub(super) shared: CandidateTurns,
+    pub(super) absences: Absences,
 }
 
 impl Decisions {

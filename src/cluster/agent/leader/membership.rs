@@ -22,6 +22,7 @@ use crate::replication::apply::first_rules;
 use crate::replication::entry::{Body, Seat, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{LockTarget, Member, RegisteredParticipant, State};
+use crate::replication::validators::ValidatorChange;
 use crate::replication::web_logins::WebLoginChange;
 use crate::rules::Rule;
 use quorate_model::base::advice::{LISTEN_LINE, TOKEN_REFUSED};
@@ -80,6 +81,15 @@ impl LeaderRole {
                 return self.abort(around, request.txid, vec![fault::too_many_ended_logins()]);
             }
             Control::Logins(change) => Body::Logins { request, change },
+            Control::Validators(change) => {
+                if let ValidatorChange::Release { name, may_release_required } = &change
+                    && let Err(error) =
+                        around.check_release(around.head.deciding(), name, *may_release_required)
+                {
+                    return self.abort(around, request.txid, vec![error]);
+                }
+                Body::Validators { request, change }
+            }
             Control::Token(token) => Body::Token { request, token },
             Control::LearnerToken(token) => Body::LearnerToken { request, token },
             Control::Invite(_, invitee) if !self.has_place(around, request.txid, &invitee) => {

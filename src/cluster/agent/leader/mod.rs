@@ -1,5 +1,6 @@
 //! The decisions of the leader. Every member keeps this state, and uses it when it is elected.
 
+mod absences;
 pub(super) mod candidate;
 mod candidate_edits;
 mod conditions;
@@ -77,8 +78,8 @@ impl LeaderRole {
         self.decisions.first_unacknowledged()
     }
 
-    /// Returns when an open vote, or the wait for a member, times out.
+    /// Returns when an open vote, or the wait for a member or a validator, times out.
     pub(super) fn vote_deadline(&self) -> Option<Timestamp> {
-        self.votes.deadline()
+        self.votes.deadline().into_iter().chain(self.decisions.absences.deadline()).min()
     }
 }

@@ -7,15 +7,16 @@ use crate::agent::evaluation::purpose::Attempt;
 use crate::agent::fault;
 use crate::agent::leader::LeaderRole;
 use crate::agent::leader::conditions::{check_partial_locks, has_space_for};
-use crate::agent::leader::votes::BlockedRequest;
+use crate::agent::leader::unchecked::missing_validators;
 use crate::agent::leader::votes::concerned::{Concern, Voters};
 use crate::agent::leader::votes::placement::Placement;
+use crate::agent::leader::votes::{BlockedRequest, Participation};
 use crate::agent::surroundings::Surroundings;
+use crate::agent::validators::ValidatorCopy;
 use crate::limits::TX_QUEUE_MAX;
 use crate::replication::confirmed::ConfirmedStep;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::base::policy::Policy;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A request that waits until the queue opens.
@@ -69,7 +70,7 @@ impl LeaderRole {
     pub(super) fn place_change(
         &mut self,
         around: &mut Surroundings,
-        attempt: Attempt,
+        mut attempt: Attempt,
         evaluated: Arc<Evaluated>,
         step: Option<ConfirmedStep>,
     ) {
@@ -102,11 +103,21 @@ impl LeaderRole {
             return self.abort(around, asked.txid(), vec![error]);
         }
 
+        // The vote shows whether the registered ones are present. It would be in vain without the others.
+        let is_registered = |copy: &ValidatorCopy<'_>| {
+            concerned.iter().any(|concern| concern.participant.name == copy.name)
+        };
+        let missing = missing_validators(around, asked, &evaluated, is_registered);
+        if !missing.is_empty() {
+            attempt.earlier = attempt.is_costly().then_some(evaluated);
+            return self.await_validators(around, attempt, missing);
+        }
+
         let voters: Voters = concerned.iter().filter_map(Concern::voter).collect();
         if !evaluated.faults.is_empty() && !voters.iter().any(|it| it.may_amend(&evaluated)) {
             self.abort(around, asked.txid(), evaluated.faults.clone());
         } else if voters.is_empty() {
-            self.decide_change(around, attempt.asked, evaluated, (step, &BTreeSet::new()));
+            self.decide_change(around, attempt.asked, evaluated, (step, &Participation::default()));
         } else {
             if asked.test_only {
                 self.decisions.prove_beside_vote(asked.txid());
@@ -165,6 +176,7 @@ impl LeaderRole {
         }
 
         let mut dropped = self.stop_changes_of(around, session);
+        dropped.extend(self.decisions.absences.drop_changes_of(session));
         let mut goes = |asked: &LeaderRequest| {
             let goes = is_its(asked);
             dropped.extend(goes.then(|| asked.txid()));

@@ -83,7 +83,8 @@ pub(super) fn evaluation_on_head(
         .members
         .iter()
         .flat_map(|it| it.participants.iter())
-        .any(|it| it.rewrites && it.number >= FIRST_APPLICATION);
+        .any(|it| it.rewrites && it.number >= FIRST_APPLICATION)
+        || around.validator_copies(head).any(|copy| copy.terms.amends);
     Some(Evaluation {
         requester,
         author: Author::of(&around.schema, head, asked),

@@ -14,6 +14,7 @@ use crate::agent::leader::named::{ByName, look_up};
 use crate::agent::leader::proposals::{propose, propose_knowing, to_decide_on};
 use crate::agent::leader::subjects::{evaluation_on_head, stands, subject, undone};
 use crate::agent::leader::unchecked::unchecked_validators;
+use crate::agent::leader::votes::Participation;
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::Surroundings;
 use crate::logging;
@@ -27,7 +28,6 @@ use quorate_model::management::error::RequestError;
 use quorate_model::nacm::write::WriteDenied;
 use quorate_model::yang::path::InstancePath;
 use smol_str::SmolStr;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The result of an attempt to propose an evaluated change.
@@ -185,7 +185,7 @@ impl LeaderRole {
         around: &mut Surroundings,
         asked: LeaderRequest,
         evaluated: Arc<Evaluated>,
-        (step, voted): (Option<ConfirmedStep>, &BTreeSet<String>),
+        (step, voted): (Option<ConfirmedStep>, &Participation),
     ) -> bool {
         let txid = asked.txid();
         if asked.test_only {
@@ -214,7 +214,7 @@ pub(super) fn decide(
     asked: &LeaderRequest,
     evaluated: Arc<Evaluated>,
     step: Option<ConfirmedStep>,
-    voted: Option<&BTreeSet<String>>,
+    voted: Option<&Participation>,
 ) -> Decided {
     assert!(evaluated.faults.is_empty(), "only valid changes are decided");
     let Some(head) = to_decide_on(around) else { return Decided::Lost };
@@ -301,7 +301,7 @@ fn marked_comment(
     around: &Surroundings,
     (head, asked): (&State, &LeaderRequest),
     evaluated: &Evaluated,
-    voted: Option<&BTreeSet<String>>,
+    voted: Option<&Participation>,
 ) -> Option<String> {
     // Nobody can refuse the end of a confirmed commit.
     let is_undone = asked.content.change().is_some_and(RequestedChange::undoes);

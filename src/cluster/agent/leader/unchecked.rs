@@ -1,7 +1,11 @@
 //! Finds the validators that a change concerns, but that no member could ask (PROTOCOL L19).
 
+use crate::agent::asked::{LeaderRequest, RequestedChange};
+use crate::agent::evaluated::Evaluated;
+use crate::agent::leader::votes::Participation;
 use crate::agent::question::concerns;
 use crate::agent::surroundings::Surroundings;
+use crate::agent::validators::ValidatorCopy;
 use crate::agent::views::ChangedPaths;
 use crate::level::DEVICE_HEALTH;
 use crate::replication::state::{Member, RegisteredParticipant, State};
@@ -11,14 +15,48 @@ use quorate_model::management::keyed_path::KeyedPath;
 use quorate_model::yang::path_text::parse_schema_path;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::KeyPath;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns their names. The applications in `asked` have taken part in the vote on some member.
+/// The names of the validators that stop a change, each with its deadline in milliseconds.
+pub(super) type MissingValidators = BTreeMap<String, u64>;
+
+/// Returns the known validators that must see a change, except those for which `has_seen` is true.
+pub(super) fn missing_validators(
+    around: &Surroundings,
+    asked: &LeaderRequest,
+    evaluated: &Evaluated,
+    has_seen: impl Fn(&ValidatorCopy<'_>) -> bool,
+) -> MissingValidators {
+    // The agent's own changes have no session: startup, provisional edits, and their like.
+    let is_free = asked.session().is_none()
+        || evaluated.is_unchecked
+        || asked
+            .content
+            .change()
+            .is_some_and(|change| change.undoes() || matches!(change, RequestedChange::Initial(_)));
+    if is_free || !around.rules.hold(Rule::ValidatorIsAwaited) {
+        return MissingValidators::new();
+    }
+
+    let head = around.head.deciding();
+    let exemption = asked.conditions.exemption.as_ref();
+    around
+        .validator_copies(head)
+        .filter(|copy| !has_seen(copy))
+        .filter(|copy| !exemption.is_some_and(|exemption| exemption.covers(copy.name)))
+        .filter(|copy| !around.is_released(head, copy.member.incarnation, copy.name))
+        .filter(|copy| is_concerned_copy(&around.schema, copy, &evaluated.difference.paths))
+        .map(|copy| (copy.name.to_owned(), copy.terms.deadline_ms))
+        .collect()
+}
+
+/// Returns the names of the validators that a change has passed: advisory and released ones, and those
+/// from which it is exempt.
 pub(super) fn unchecked_validators<'a>(
     around: &'a Surroundings,
     head: &'a State,
     changed: &ChangedPaths,
-    asked: &BTreeSet<String>,
+    participation: &Participation,
 ) -> BTreeSet<&'a str> {
     // Earlier programs do not say which of their optional applications have voted.
     let mut names = BTreeSet::new();
@@ -27,33 +65,41 @@ pub(super) fn unchecked_validators<'a>(
         return names;
     }
 
-    let (schema, devices) = (&*around.schema, &around.peers.devices);
+    let (schema, devices, asked) = (&*around.schema, &around.peers.devices, &participation.voted);
+    let skipped = around.validator_copies(head).filter(|copy| !participation.has_seen(copy));
+    names.extend(skipped.filter(|it| is_concerned_copy(schema, it, changed)).map(|it| it.name));
+
     for Member { incarnation, name: member, participants, .. } in head.members.iter() {
         let changed = changed.in_view_of(member);
-        let is_missed = |it: &&ApplicationReport| {
-            !asked.contains(&it.name) && it.checks.iter().any(|path| touches(schema, path, changed))
-        };
-
-        if around.peers.reaches(around, *incarnation) {
+        let is_reached = around.peers.reaches(around, *incarnation);
+        if is_reached {
+            let is_missed = |it: &&ApplicationReport| {
+                !asked.contains(&it.name)
+                    && it.checks.iter().any(|path| touches(schema, path, changed))
+            };
             names.extend(devices.of(*incarnation).filter(is_missed).map(|it| &*it.name));
-        } else {
-            // A member that is down has no report, but the log has the validators that it had.
-            let missed = participants.iter().filter(|it| !asked.contains(&it.name));
-            let missed = missed.filter(|it| is_concerned_validator(schema, it, changed));
-            names.extend(missed.map(|it| &*it.name));
         }
+
+        // A member that is down has no report, but the log has the validators that it had.
+        let counts = |it: &&RegisteredParticipant| match it.is_linked() || it.is_requirement() {
+            true => around.is_released(head, *incarnation, &it.name),
+            false => !is_reached,
+        };
+        let missed = participants.iter().filter(|it| !asked.contains(&it.name)).filter(counts);
+        names.extend(missed.filter(|it| is_concerned(schema, it, changed)).map(|it| &*it.name));
     }
     names
 }
 
-fn is_concerned_validator(
-    schema: &Schema,
-    it: &RegisteredParticipant,
-    changed: &[KeyPath],
-) -> bool {
+fn is_concerned_copy(schema: &Schema, copy: &ValidatorCopy<'_>, changed: &ChangedPaths) -> bool {
+    let changed = changed.in_view_of(&copy.member.name);
+    copy.terms.paths.iter().any(|path| touches(schema, path, changed))
+}
+
+fn is_concerned(schema: &Schema, it: &RegisteredParticipant, changed: &[KeyPath]) -> bool {
     let paths = Vec::from_iter(it.paths.iter().filter_map(|path| parse_schema_path(schema, path)));
     let has_known_paths = it.paths.is_empty() || !paths.is_empty();
-    !it.is_linked() && !it.is_requirement() && has_known_paths && concerns(&paths, changed)
+    has_known_paths && concerns(&paths, changed)
 }
 
 /// Returns whether a change is at, above or below the path of a subscription, which can have keys.

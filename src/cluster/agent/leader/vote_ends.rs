@@ -6,9 +6,11 @@ use crate::agent::leader::conditions::{admit, check_conditions};
 use crate::agent::leader::duties::judge_confirmed;
 use crate::agent::leader::named::{ByName, look_up};
 use crate::agent::leader::proposals::to_decide_on;
-use crate::agent::leader::votes::VoteEnd;
+use crate::agent::leader::unchecked::missing_validators;
+use crate::agent::leader::votes::{Participation, VoteEnd};
 use crate::agent::question::QuestionId;
 use crate::agent::surroundings::Surroundings;
+use crate::agent::validators::ValidatorCopy;
 use crate::replication::message::Verdict;
 use quorate_model::base::ids::{Incarnation, Revision};
 
@@ -47,6 +49,7 @@ impl LeaderRole {
         member: Incarnation,
     ) {
         self.votes.restart_waiting_for(around, member);
+        self.retry_waiting_changes(around);
         self.next_work(around);
     }
 
@@ -70,6 +73,8 @@ impl LeaderRole {
 
     /// Handles members that do not answer in time.
     pub(in crate::agent) fn slot_deadline(&mut self, around: &mut Surroundings) {
+        self.refuse_overdue_changes(around);
+
         while let Some(member) = self.votes.end_reconnect(around) {
             if !around.peers.connected().contains(&member) {
                 self.ask_again_without(around, member);
@@ -86,9 +91,39 @@ impl LeaderRole {
     pub(super) fn finish_vote(&mut self, around: &mut Surroundings, end: Option<VoteEnd>) {
         match end {
             Some(VoteEnd::Agreed(number)) => self.close_slot(around, number),
+            Some(VoteEnd::Invalid(number)) => {
+                // An absent application might have completed the change.
+                if !self.waits_for_validators(around, number, Participation::has_amended) {
+                    let errors = self.votes.change_in(number).0.faults.clone();
+                    let end = self.votes.fail_slot(around, number, errors);
+                    self.finish_vote(around, Some(end));
+                }
+            }
             Some(VoteEnd::Failed { txid, errors }) => self.abort(around, txid, errors),
             None => {}
         }
+    }
+
+    /// Closes a slot if its change needs a validator that has not seen it. Returns whether it has.
+    fn waits_for_validators(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+        has_seen: fn(&Participation, &ValidatorCopy<'_>) -> bool,
+    ) -> bool {
+        let (evaluated, participation) = self.votes.change_in(number);
+        self.decisions.absences.end(&participation.voted);
+
+        let asked = self.votes.request_in(number);
+        let missing =
+            missing_validators(around, asked, evaluated, |copy| has_seen(participation, copy));
+        if missing.is_empty() {
+            return false;
+        }
+
+        let attempt = self.votes.give_up_slot(around, number);
+        self.await_validators(around, attempt, missing);
+        true
     }
 
     /// Decides the change in the first slot of a stack, because no answer is missing.
@@ -115,8 +150,13 @@ impl LeaderRole {
             return self.finish_vote(around, end);
         }
 
+        if self.waits_for_validators(around, number, Participation::has_seen) {
+            return;
+        }
+
         let agreed = self.votes.take_agreed(number);
-        if self.decide_change(around, agreed.asked, agreed.evaluated, (step, &agreed.voted)) {
+        if self.decide_change(around, agreed.asked, agreed.evaluated, (step, &agreed.participation))
+        {
             self.votes.was_proposed(agreed.slot);
         } else {
             self.votes.was_dropped(around, agreed.slot);

@@ -47,6 +47,8 @@ pub(super) struct Application {
     awaited_since: Option<Timestamp>,
     /// True if a vote has waited for its whole deadline, so that it counts as absent.
     is_given_up: bool,
+    /// The time since which it takes part, until it has answered a change (PROTOCOL L21).
+    pub(super) on_probation_since: Option<Timestamp>,
 }
 
 /// Whether an application takes part in votes.
@@ -248,6 +250,7 @@ impl Applications {
             is_applying: false,
             awaited_since: None,
             is_given_up: false,
+            on_probation_since: None,
         };
         self.attached.insert(number, application);
     }
@@ -305,6 +308,13 @@ impl MemberRole {
         }
     }
 
+    /// Notes that an application has answered a change.
+    pub(in crate::agent) fn application_has_proved(&mut self, connection: ParticipantId) {
+        if let Some(application) = self.participants.applications.connected_as(connection) {
+            application.on_probation_since = None;
+        }
+    }
+
     /// Begins the time for the vote that has waited for this commit.
     pub(in crate::agent) fn application_has_applied(
         &mut self,
@@ -338,6 +348,7 @@ impl MemberRole {
         let participants = &self.participants;
         let waits = |number: u32| {
             !is_in_log(around, number)
+                || !around.is_logged_validator(participants.name_of(number))
                 || participants.has_begun_with(number) && around.rules.hold(Rule::NewcomersWait)
         };
         let all = participants.applications.attached.iter();
@@ -355,8 +366,12 @@ impl MemberRole {
             unseen.retain(|name| *name != it.registration.name);
             let is_on_trial = it.registration.is_on_trial;
             it.presence = if is_on_trial { Attendance::OnTrial } else { Attendance::Voting };
+            it.on_probation_since = Some(around.now.monotonic);
             around.view_is_stale = true;
             around.effects.hooks.push(HookCall { participant: it.connection, call: Hook::Voting });
+            if !is_on_trial {
+                around.report_validator(&it.registration.name, true);
+            }
         }
     }
 
@@ -374,9 +389,11 @@ impl MemberRole {
                 let reason = format!("it did not answer within {} ms", it.allowed_ms());
                 let call = HookCall { participant: it.connection, call: Hook::Late { of } };
                 around.effects.hooks.push(call);
+                around.report_validator(&it.registration.name, false);
                 self.refuse_for(around, number, &reason);
             } else if it.presence == Attendance::Standby {
                 it.is_given_up = true;
+                around.report_validator(&it.registration.name, false);
             } else {
                 attached.remove(&number);
                 around.notices.push(Notice::ParticipantsChanged);

@@ -212,6 +212,7 @@ fn author(body: &Body) -> (String, Option<quorate_model::base::ids::SessionId>) 
         | Body::CandidateUpdate { .. }
         | Body::HostKeys { .. }
         | Body::Logins { .. }
+        | Body::Validators { .. }
         | Body::Site { .. }
         | Body::Partial { .. }
         | Body::Policy { .. }

@@ -4,13 +4,14 @@
 //! A stacked change follows the one below it call by call. It does not wait for the answers to that
 //! one, because an answer takes a round through the agent's thread, which also waits for the disk.
 
-use crate::agent::fault::{AWAY, ON_TRIAL};
+use crate::agent::fault::{AWAY, ON_TRIAL, release_advice};
 use crate::agent::member::MemberRole;
 use crate::agent::member::applications::{Attendance, is_in_log};
 use crate::agent::member::participants::{
     Answering, AskingStage, CallKind, OpenCall, Pace, Participants, SlotId,
 };
 use crate::agent::member::questions::send_verdict;
+use crate::agent::notice::Notice;
 use crate::agent::surroundings::Surroundings;
 use crate::level::{DEVICE_HEALTH, SAFE_UPDATES};
 use crate::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
@@ -110,7 +111,7 @@ impl MemberRole {
         answering.progress = AskingStage::Agreed;
         answering.until = around.now.monotonic.plus_ms(PREPARE_LEASE_MS);
         let (leader, question) = (answering.leader, answering.question.id());
-        let verdict = answering.agreement();
+        let verdict = answering.agreement(around);
         if question.ask != PrepareAsk::Prepare {
             self.participants.answering.remove(&slot);
         }
@@ -123,7 +124,11 @@ impl MemberRole {
     fn may_begin(&self, around: &Surroundings, answering: &Answering) -> bool {
         let participants = &self.participants;
         let comes = |voter: &u32| match participants.applications.attached.get(voter) {
-            Some(it) => it.presence == Attendance::Waiting && is_in_log(around, *voter),
+            Some(it) => {
+                it.presence == Attendance::Waiting
+                    && is_in_log(around, *voter)
+                    && around.is_logged_validator(&it.registration.name)
+            }
             None => participants.linked(*voter).is_some_and(|it| !participants.has_started(it.id)),
         };
         participants.below(answering).is_none_or(|below| below.progress != AskingStage::NotBegun)
@@ -173,7 +178,8 @@ impl MemberRole {
         let missing: Vec<_> = participants.applications.missing().collect();
         for (name, data) in missing {
             let is_standby = *leader != around.parameters.incarnation;
-            if self.is_new_learner_without(around, name)
+            if around.is_released_here(name)
+                || self.is_new_learner_without(around, name)
                 || is_standby && self.is_active_only(around, name)
                 || !data.is_altered(&around.schema, [&question.before, &question.after])
             {
@@ -203,6 +209,10 @@ impl MemberRole {
         kind: CallKind,
         voter: u32,
     ) -> bool {
+        if self.skips_released(around, slot, voter) {
+            return false;
+        }
+
         let participants = &mut self.participants;
         let id = participants.next_call();
         let linked = participants.linked(voter).map(|it| it.id);
@@ -262,6 +272,9 @@ impl MemberRole {
         participants.applications.answered(around.now, call, asked.map(|_| call));
         if let Some((slot, open @ OpenCall { voter, .. })) = asked {
             participants.note_pace(around.now, open);
+            if participants.failures.late_linked.remove(&voter) {
+                around.notices.push(Notice::LinkedRecovered);
+            }
             let name = || participants.name_of(voter).to_owned();
             let verdict = match answer {
                 HookAnswer::Yes => None,
@@ -311,6 +324,7 @@ impl MemberRole {
                 {
                     let waited = participants.linked(voter).map_or(0, |it| it.deadline_ms);
                     self.participants.paces.remove(&voter);
+                    self.participants.failures.late_linked.insert(voter);
                     self.refuse_for(
                         around,
                         voter,
@@ -322,12 +336,21 @@ impl MemberRole {
         }
     }
 
-    /// Refuses the changes that wait for an answer of this voter, in its name.
+    /// Refuses the changes that wait for an answer of this voter, in its name, unless it is released.
     pub(super) fn refuse_for(&mut self, around: &mut Surroundings, voter: u32, reason: &str) {
+        if around.is_released_here(self.participants.name_of(voter)) {
+            return self.ask_again_without_released(around, voter);
+        }
+
+        let (name, mut reason) = (self.participants.name_of(voter).to_owned(), reason.to_owned());
+        if around.needs_release(&around.state, &name) {
+            reason += &release_advice(&name);
+        }
+
         let waits = |it: &Answering| it.asked.is_some_and(|call| call.voter == voter);
         while let Some((&slot, _)) = self.participants.answering.iter().find(|(_, it)| waits(it)) {
-            let participant = self.participants.name_of(voter).to_owned();
-            self.end_question(around, slot, Verdict::No { participant, reason: reason.to_owned() });
+            let verdict = Verdict::No { participant: name.clone(), reason: reason.clone() };
+            self.end_question(around, slot, verdict);
         }
     }
 

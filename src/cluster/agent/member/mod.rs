@@ -20,6 +20,7 @@ pub(super) mod previews;
 pub(super) mod quarantine;
 mod questions;
 mod refusal;
+mod releases;
 mod shortage;
 pub mod start;
 pub(super) mod writes;

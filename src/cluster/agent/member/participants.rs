@@ -6,6 +6,7 @@ use crate::agent::member::MemberRole;
 use crate::agent::member::applications::Applications;
 use crate::agent::member::opening::Delivered;
 use crate::agent::member::questions::send_verdict;
+use crate::agent::member::releases::Failures;
 use crate::agent::question::{ArrivedQuestion, Question, RequiredData, changed_paths, concerns};
 use crate::agent::surroundings::Surroundings;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
@@ -32,6 +33,7 @@ pub(in crate::agent) struct Participants {
     /// The latest answers of those with a pipeline, by their numbers.
     pub(super) paces: BTreeMap<u32, Pace>,
     pub(super) applications: Applications,
+    pub(super) failures: Failures,
     /// `None` until the participants have got the configuration.
     pub(in crate::agent) delivered: Option<Delivered>,
     pub(super) answering: BTreeMap<SlotId, Answering>,
@@ -62,7 +64,7 @@ pub struct LocalParticipant {
 
 impl LocalParticipant {
     /// Returns its number in the log and in votes.
-    fn number(&self) -> u32 {
+    pub(super) fn number(&self) -> u32 {
         if self.has_pipeline { FIRST_PIPELINED.saturating_add(self.id.0) } else { self.id.0 }
     }
 }
@@ -94,9 +96,12 @@ pub(super) struct Answering {
 
 impl Answering {
     /// Returns the answer after all participants have agreed.
-    pub(super) fn agreement(&self) -> Verdict {
+    pub(super) fn agreement(&self, around: &Surroundings) -> Verdict {
+        // An earlier leader would count the turnout as that of the vote.
         let is_rewrite = matches!(self.question.ask, PrepareAsk::Rewrite { .. });
-        if is_rewrite || self.turnout == Turnout::default() {
+        if is_rewrite && !around.knows_validators(&around.state)
+            || self.turnout == Turnout::default()
+        {
             return Verdict::Yes;
         }
         Verdict::YesWith(self.turnout.clone())
@@ -137,7 +142,16 @@ impl Participants {
         let applications = Applications::new(required);
         let (answering, early) = (BTreeMap::new(), VecDeque::new());
         let paces = BTreeMap::new();
-        Self { linked, paces, applications, delivered: None, answering, early, next_call: 1 }
+        Self {
+            linked,
+            paces,
+            applications,
+            failures: Failures::default(),
+            delivered: None,
+            answering,
+            early,
+            next_call: 1,
+        }
     }
 
     /// Returns when the next call, prepared change or registration times out.

@@ -130,6 +130,7 @@ fn may_apply_late(body: &Body) -> bool {
 
         // These decide on logins and provisional changes, which need no leader.
         Body::Logins { .. }
+        | Body::Validators { .. }
         | Body::HostKeys { .. }
         | Body::Init { .. }
         | Body::Layout { .. }

@@ -130,7 +130,7 @@ impl MemberRole {
         let answering = &self.participants.answering;
         if let Some(known) = answering.get(&slot).filter(|known| known.question.id() == id) {
             if known.progress == AskingStage::Agreed {
-                send_verdict(around, leader, id, known.agreement());
+                send_verdict(around, leader, id, known.agreement(around));
             }
             return;
         }

@@ -135,14 +135,7 @@ pub(in crate::agent) fn is_long_write(around: &Surroundings, write: &LogWrite) -
 }
 
 fn is_repeated(message: &PeerMessage) -> bool {
-    matches!(
-        message,
-        PeerMessage::Keepalive(_)
-            | PeerMessage::Pair(_)
-            | PeerMessage::Request(_)
-            | PeerMessage::RequestFor(..)
-            | PeerMessage::RequestIf(..)
-    )
+    message.is_request() || matches!(message, PeerMessage::Keepalive(_) | PeerMessage::Pair(_))
 }
 
 /// A write that replaces the log by a snapshot is never long: the next effects depend on it.

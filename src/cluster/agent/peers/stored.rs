@@ -16,10 +16,8 @@ impl Peers {
         let Some(contact) = self.contacts.get_mut(&from) else { return };
         contact.gives_receipts = match message {
             PeerMessage::Received(_) => true,
-            PeerMessage::Applied { .. }
-            | PeerMessage::Request(_)
-            | PeerMessage::RequestFor(..)
-            | PeerMessage::RequestIf(..) => false,
+            PeerMessage::Applied { .. } => false,
+            _ if message.is_request() => false,
             _ => return,
         };
     }

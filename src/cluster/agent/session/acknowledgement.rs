@@ -38,6 +38,10 @@ impl SessionRole {
             RequestContent::Shared(_) => !pending.asked.test_only,
             // The end of its lock discards the candidate.
             RequestContent::Unlock(target) => target == LockTarget::Candidate,
+            // The next change can need the release on any member.
+            RequestContent::Control(_) if pending.asked.content.validator_change().is_some() => {
+                pending.reply.is_some()
+            }
             RequestContent::SessionEnd(_) => pending.reply.is_some() && around.shares_candidate(),
             _ => false,
         };

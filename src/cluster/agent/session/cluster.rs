@@ -12,11 +12,13 @@ use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::surroundings::Surroundings;
 use crate::level::{
-    CONVERGENCE, LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS, WEB_LOGINS,
+    CONVERGENCE, KNOWN_VALIDATORS, LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS,
+    WEB_LOGINS,
 };
 use crate::replication::entry::{Author, LayoutChange, Switch, Task};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
+use crate::replication::validators::ValidatorChange;
 use crate::replication::web_logins::WebLoginChange;
 use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
 use quorate_model::base::limits::JOIN_TOKEN_DEFAULT_S;
@@ -112,6 +114,14 @@ impl SessionRole {
             }
             ClusterRequest::RetryApplication { .. } | ClusterRequest::ForgetApplication { .. } => {
                 return Err(fault::operation_failed("the agent does not know the applications"));
+            }
+            ClusterRequest::ReleaseApplication { name, may_release_required } => {
+                if around.state.level < KNOWN_VALIDATORS {
+                    return around
+                        .release_unlogged(name, may_release_required)
+                        .map(|()| Some(Answer::Ok));
+                }
+                Control::Validators(ValidatorChange::Release { name, may_release_required })
             }
             ClusterRequest::SetReadOnly { is_on } => Control::Switch(Switch::ReadOnly(is_on)),
             ClusterRequest::SetHostKeys { .. } if around.state.cluster_identity.is_none() => {
@@ -255,6 +265,7 @@ impl SessionRole {
             | ClusterRequest::TakeSnapshot
             | ClusterRequest::RetryApplication { .. }
             | ClusterRequest::ForgetApplication { .. }
+            | ClusterRequest::ReleaseApplication { .. }
             | ClusterRequest::FactoryReset => (around.state.level, ""),
         };
         if around.state.level < level {
@@ -366,6 +377,7 @@ impl SessionRole {
             | Control::Policy(_)
             | Control::HostKeys(_)
             | Control::Logins(_)
+            | Control::Validators(_)
             | Control::Site(..)
             | Control::FinishUpgrade
             | Control::SwitchModels(_)

@@ -16,6 +16,7 @@ use crate::agent::session::pending::{Pending, PendingStage};
 use crate::agent::surroundings::Surroundings;
 use crate::agent::takeover::with_takeover_advice;
 use crate::agent::views::Views;
+use crate::level::KNOWN_VALIDATORS;
 use crate::limits::{ACK_REPORT_MS, NO_LEADER_WAIT_MS, RESEND_LONG_MS, RESEND_MAX_MS};
 use crate::logging;
 use crate::replication::message::{Age, PeerMessage};
@@ -121,8 +122,14 @@ impl SessionRole {
                 pending.term = on_way.to_term;
                 let conditions = &pending.asked.conditions;
                 let message = match pending.asked.view.clone() {
+                    view if conditions.exemption.is_some()
+                        && around.state.level >= KNOWN_VALIDATORS =>
+                    {
+                        PeerMessage::ExemptRequest(Box::new(conditions.clone()), view, request)
+                    }
                     view if !conditions.is_empty() => {
-                        PeerMessage::RequestIf(conditions.clone(), view, request)
+                        let on_data = (conditions.etags.clone(), conditions.contents.clone());
+                        PeerMessage::RequestIf(on_data, view, request)
                     }
                     Some(member) => PeerMessage::RequestFor(member, request),
                     None => PeerMessage::Request(request),

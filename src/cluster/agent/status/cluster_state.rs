@@ -1,7 +1,6 @@
 //! The state of the cluster for operators. It is computed only when somebody reads it.
 
 use super::{Facts, pending_commit};
-use crate::agent::Agent;
 use crate::agent::access::enforcement;
 use crate::agent::context::Phase;
 use crate::agent::member::overload::Slowness;
@@ -9,6 +8,7 @@ use crate::agent::peers::Peers;
 use crate::agent::peers::settings::SettingDifferences;
 use crate::agent::sharing::{KnownDevices, KnownReports};
 use crate::agent::surroundings::Surroundings;
+use crate::agent::{Agent, OwnValidators};
 use crate::limits::{EMPTY_MEMBER_MS, HISTORY_SHOWN_MAX, KEEPALIVE_MS};
 use crate::raft::{PeerState, RaftStatus, Role};
 use crate::replication::editors::Editors;
@@ -66,6 +66,8 @@ impl Agent {
             learner_timeout_ms: self.around.parameters.seeds.learner_timeout_ms,
             excused_applications: self.member.excused_applications(&self.around, &reports),
             awaited_applications: self.member.applications_elsewhere(&self.around, &reports),
+            knows_validators: self.around.knows_validators(&self.around.state),
+            validators: Arc::clone(&parameters.validators),
             seed_count: self.around.parameters.seeds.count,
             offers: self.around.switchover.offers(&self.around.state),
             reports,
@@ -157,6 +159,8 @@ struct Snapshot {
     learner_timeout_ms: Option<u64>,
     excused_applications: Vec<String>,
     awaited_applications: Vec<String>,
+    knows_validators: bool,
+    validators: Arc<OwnValidators>,
     seed_count: u64,
     offers: BTreeMap<Incarnation, ModelOffer>,
     reports: KnownReports,
@@ -241,6 +245,12 @@ impl Snapshot {
             learner_timeout_ms: self.learner_timeout_ms,
             excused_applications: self.excused_applications.clone(),
             awaited_applications: self.awaited_applications.clone(),
+            knows_validators: self.knows_validators,
+            validators: match self.knows_validators {
+                true => self.validators.states(state, status.id),
+                false => Vec::new(),
+            },
+            logged_validators: state.validators.of(status.id).known.keys().cloned().collect(),
             seed_count: self.seed_count,
             foreign_members: facts.foreign.addresses(self.now),
             host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),

@@ -25,8 +25,7 @@ impl PeerMessage {
 
     /// Returns whether this is a request whose encoded form is longer than `bytes`.
     pub fn is_long_request(&self, bytes: usize) -> bool {
-        matches!(self, Self::Request(_) | Self::RequestFor(..) | Self::RequestIf(..))
-            && postcard::serialize_with_flavor(self, BytesLeft(bytes)).is_err()
+        self.is_request() && postcard::serialize_with_flavor(self, BytesLeft(bytes)).is_err()
     }
 
     /// Decodes a message. `beside` contains its long entries, which are sent separately from

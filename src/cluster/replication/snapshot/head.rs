@@ -158,7 +158,7 @@ pub(super) fn with_later_parts(
         let editors = state.candidate.as_ref().map(|shared| shared.editors.clone());
         let part =
             CandidateHead { editors: editors.unwrap_or_default(), lost_edits: state.lost_edits };
-        postcard::to_extend(&part, &mut head).map_err(error)?;
+        postcard::to_extend(&(part, &state.validators), &mut head).map_err(error)?;
     }
     Ok(head)
 }

@@ -2,13 +2,16 @@
 
 use super::AlarmSeverity::{Major, Minor};
 use super::members::is_this_node;
+use super::validators::stops_changes;
 use super::{APPLICATION_AWAITED, APPLICATION_MISSING, NodeAlarm};
 use crate::base::advice::shell_word;
 use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
+use crate::base::validators::release_command;
 use crate::management::view::{
     ApplicationPresence, ApplicationState, ClusterState, NodePhase, Repairs,
 };
 
+const APPLICATION_ABSENT: &str = "application-absent";
 const SEE: &str = "See: quorate applications";
 /// The paths that the detail of an alarm names.
 const NAMED_PATHS_MAX: usize = 3;
@@ -18,8 +21,10 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
     let is_full = state.members.iter().any(|it| is_this_node(state, it) && it.disk_full);
     let is_out = matches!(state.phase, NodePhase::Joining | NodePhase::Diverged);
     let is_asked = state.leader.is_some() && !is_full && !is_out;
-    let is_needed =
-        |it: &ApplicationState| is_asked && !state.excused_applications.contains(&it.name);
+    let is_needed = |it: &ApplicationState| {
+        let is_released = state.own_validator(&it.name).is_some_and(|copy| copy.is_released);
+        is_asked && !is_released && !state.excused_applications.contains(&it.name)
+    };
 
     // Without a leader, no application can begin to vote. Nor is a switchover a fault.
     let is_held_up = |application: &ApplicationState| {
@@ -30,7 +35,17 @@ pub(super) fn alarms(state: &ClusterState, applications: &[ApplicationState]) ->
         .iter()
         .flat_map(|it| {
             let away = away(state, it, is_needed(it)).filter(|_| !is_held_up(it));
-            [away, on_trial(it, is_needed(it)), failed(state, it), missed_deletions(state, it)]
+            // The alarm `validator-missing` says more.
+            let away = away.filter(|alarm| {
+                alarm.id != APPLICATION_ABSENT || !stops_changes(state, applications, &it.name)
+            });
+            [
+                away,
+                on_trial(state, it, is_needed(it)),
+                failed(state, it),
+                discarded(state, it),
+                missed_deletions(state, it),
+            ]
         })
         .flatten();
     own.chain(state.awaited_applications.iter().map(|name| awaited(name))).collect()
@@ -52,6 +67,7 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
         let cause = format!("The required application {name} keeps restarting.");
         let remedy =
             format!("Find the cause in its log. The alarm ends when it has run for 30 s. {SEE}");
+        let remedy = with_release(state, name, remedy, is_asked);
         let blocks_changes = is_asked && *presence != ApplicationPresence::Present;
         return Some(NodeAlarm {
             blocks_changes,
@@ -65,8 +81,8 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
         (ApplicationPresence::Late, true) => ("has not answered", restart),
         (ApplicationPresence::Late, false) => {
             let cause = format!(
-                "The application {name} has not answered since {since}. Changes are committed \
-                 without its vote until it answers."
+                "The application {name} has not answered since {since}.{}",
+                bypass(state, application)
             );
             return Some(Major.alarm("application-late", name, cause, restart));
         }
@@ -88,18 +104,46 @@ fn away(state: &ClusterState, application: &ApplicationState, is_asked: bool) ->
     let consequence =
         if is_asked { " Changes of its paths are refused until it works." } else { "" };
     let cause = format!("The required application {name} {away} since {since}.{consequence}");
+    let remedy = with_release(state, name, remedy, is_asked);
     Some(NodeAlarm {
         blocks_changes: is_asked,
         ..Major.alarm(APPLICATION_MISSING, name, cause, remedy)
     })
 }
 
+/// Adds the way out to a remedy, if an application stops changes and can be released.
+fn with_release(state: &ClusterState, name: &str, remedy: String, stops_changes: bool) -> String {
+    if !stops_changes || !state.knows_validators {
+        return remedy;
+    }
+    format!("{remedy}\nTo change its data without it: {}", release_command(name))
+}
+
+/// Returns a sentence if changes pass an optional validator that cannot vote.
+fn bypass(state: &ClusterState, application: &ApplicationState) -> &'static str {
+    match state.own_validator(&application.name) {
+        Some(copy) if copy.is_released => {
+            " It is released, so changes are committed without its vote."
+        }
+        None if application.votes => " Changes are committed without its vote.",
+        Some(_) | None => "",
+    }
+}
+
 /// Reports an application that follows the converted copy (PROTOCOL K6).
-fn on_trial(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm> {
+fn on_trial(
+    state: &ClusterState,
+    application: &ApplicationState,
+    is_asked: bool,
+) -> Option<NodeAlarm> {
     let ApplicationState { name, is_required, presence, trial, .. } = application;
     let replaced = trial.as_ref().filter(|_| *presence != ApplicationPresence::Absent)?;
 
-    let consequence = match is_required {
+    let is_needed = match state.own_validator(name) {
+        Some(copy) => !copy.is_released,
+        None => *is_required,
+    };
+    let consequence = match is_needed {
         true => "It does not vote, so changes of its paths are refused until the switch of models.",
         false => "It does not vote, so it checks no change until the switch of models.",
     };
@@ -107,7 +151,8 @@ fn on_trial(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm>
         "The application {name} gets a converted copy of the configuration, because its generated \
          code is for the new models, in which {replaced}. {consequence}"
     );
-    let remedy = "Finish the update, or go back to the earlier firmware.";
+    let remedy = "Finish the update, or go back to the earlier firmware.".to_owned();
+    let remedy = with_release(state, name, remedy, is_needed);
     Some(NodeAlarm {
         blocks_changes: *is_required && is_asked,
         ..Minor.alarm("application-on-trial", name, cause, remedy)
@@ -118,10 +163,10 @@ fn on_trial(application: &ApplicationState, is_asked: bool) -> Option<NodeAlarm>
 fn absent(state: &ClusterState, application: &ApplicationState) -> NodeAlarm {
     let (name, since) = (&application.name, application.since.date_and_time());
     let (id, lack) = match application.revisions_behind {
-        0 => ("application-absent", ""),
+        0 => (APPLICATION_ABSENT, ""),
         _ => ("application-behind", ", and has not got the newest changes"),
     };
-    let bypass = if application.votes { " Changes are committed without its vote." } else { "" };
+    let bypass = bypass(state, application);
     let cause =
         format!("The application {name} has not been connected since {since}{lack}.{bypass}");
 
@@ -164,6 +209,18 @@ fn failed(state: &ClusterState, application: &ApplicationState) -> Option<NodeAl
         (reason, paths) => reason.or(paths),
     };
     Some(NodeAlarm { detail, ..Major.alarm("participant-failed", name, cause, remedy) })
+}
+
+fn discarded(state: &ClusterState, application: &ApplicationState) -> Option<NodeAlarm> {
+    let (name, detail) = (&application.name, application.discarded.clone()?);
+    let cause = format!(
+        "The application {name} has undone a change on the device, which running did not take."
+    );
+    let remedy = format!(
+        "Repeat the change if you need it. {SEE}\nThen end the alarm: {}",
+        command(state, "forget", name)
+    );
+    Some(NodeAlarm { detail: Some(detail), ..Major.alarm("change-discarded", name, cause, remedy) })
 }
 
 fn missed_deletions(state: &ClusterState, application: &ApplicationState) -> Option<NodeAlarm> {

@@ -10,6 +10,7 @@ use crate::base::models::{ModelOffer, SwitchProspect};
 use crate::base::policy::Policy;
 use crate::base::time::WallTime;
 use crate::base::unapplied::{UnappliedCause, UnappliedChange, UnappliedPath};
+use crate::base::validators::ValidatorState;
 use crate::management::access::Enforcement;
 use crate::management::member_facts::MemberFacts;
 use crate::management::pair::{CardRole, FailoverObstacle, PairState};
@@ -115,6 +116,8 @@ fn of_members() -> Vec<Situation> {
         ("a missing seed", changed(|state| state.seed_count = 5)),
         ("two clusters", changed(|state| state.foreign_members = vec!["n9:8830".to_owned()])),
         ("a stand-in", changed(|state| state.awaited_applications = vec!["a".to_owned()])),
+        ("a missing validator", changed(|state| state.validators = vec![validator(false)])),
+        ("a released application", changed(|state| state.validators = vec![validator(true)])),
         ("a broken link", changed(broken)),
         ("a busy member", with(member("n2"), MemberState { connected: true, ..silent("n3") })),
         ("a lost member, fully-synchronous", strict(with(member("n2"), silent("n3")))),
@@ -223,10 +226,20 @@ fn applications() -> Vec<ApplicationState> {
         failed("i", Repairs::OnDemand),
         failed("j", Repairs::Never),
         ApplicationState { unapplied: vec![missed], ..present },
+        ApplicationState {
+            discarded: Some("SECRET".to_owned()),
+            ..application("o", false, ApplicationPresence::Present)
+        },
         on_trial("l", true),
         on_trial("m", false),
         application("n", true, ApplicationPresence::Standby),
     ]
+}
+
+/// Returns an absent application of this member. One that is released is also required.
+fn validator(is_released: bool) -> ValidatorState {
+    let (member, name) = ("n1".to_owned(), "a".to_owned());
+    ValidatorState { member, name, is_known: true, is_required: is_released, is_released }
 }
 
 fn all_situations() -> Vec<(&'static str, Vec<NodeAlarm>)> {

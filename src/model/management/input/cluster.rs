@@ -65,6 +65,7 @@ pub trait ClusterInput: OperationInput {
                 let (name, member) = self.application_of_member(name)?;
                 ClusterRequest::ForgetApplication { name, member }
             }
+            "release-application" => self.release_application()?,
             "take-over" => self.take_over()?,
             "rejoin" => self.rejoin()?,
             "fall-back" => ClusterRequest::FallBack { revision: self.only_revision(name)? },
@@ -235,6 +236,19 @@ pub trait ClusterInput: OperationInput {
             Ok(())
         })?;
         Ok((required(application, "name")?, member))
+    }
+
+    fn release_application(&mut self) -> Result<ClusterRequest, Self::Fault> {
+        let mut application = None;
+        self.parameters("release-application", NAMESPACE, &mut |input, name| match name {
+            "name" => {
+                application = Some(input.chars(name, APPLICATION_CHARS)?);
+                Ok(())
+            }
+            _ => Err(unknown_element(name).into()),
+        })?;
+        let name = required(application, "name")?;
+        Ok(ClusterRequest::ReleaseApplication { name, may_release_required: false })
     }
 
     fn rejoin(&mut self) -> Result<ClusterRequest, Self::Fault> {

@@ -53,7 +53,7 @@ pub(super) fn home_target(entry: &mut Grow<'_>, state: &HomeTargetState) {
 }
 
 /// Fills an entry of the list `application`.
-pub(super) fn application(entry: &mut Grow<'_>, state: &ApplicationState) {
+pub(super) fn application(entry: &mut Grow<'_>, cluster: &ClusterState, state: &ApplicationState) {
     let presence = match state.presence {
         ApplicationPresence::Absent => "absent",
         ApplicationPresence::Starting => "starting",
@@ -64,6 +64,8 @@ pub(super) fn application(entry: &mut Grow<'_>, state: &ApplicationState) {
     };
     entry.leaf("name", &state.name).leaf("required", state.is_required.to_string());
     entry.leaf("presence", presence).leaf("since", state.since.date_and_time());
+    let is_released = cluster.own_validator(&state.name).is_some_and(|copy| copy.is_released);
+    entry.leaf_if("released", is_released.then_some(""));
     entry.leaf_if("proven", state.is_proven.then_some(""));
     entry.leaf_if("process", state.process.map(|process| process.to_string()));
     entry.leaf_if("account", state.account.as_deref());

@@ -69,7 +69,9 @@ pub(crate) fn add_current(
         if let Some(cards) = &cluster.pair {
             top.container("pair", |entry| pair(entry, cards));
         }
-        top.list("application", &supplied.applications, application);
+        top.list("application", &supplied.applications, |entry, it| {
+            application(entry, cluster, it)
+        });
         add_unapplied(&mut top, schema, cluster, &supplied.applications);
         top.list("call-home-target", &supplied.home_targets, home_target);
         super::alarms::add(&mut top, &supplied.alarms);

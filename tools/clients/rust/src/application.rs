@@ -1,5 +1,7 @@
 //! The registration of functions, and the start.
 
+mod options;
+
 use crate::attach::{Attach, FurtherLists, Leftovers, Offer, Phase, Subscription};
 use crate::client::Client;
 use crate::edit::Edit;
@@ -265,16 +267,8 @@ impl Application {
     /// Says what becomes of the nodes that were deleted while the program did not run.
     #[must_use]
     pub fn leftovers(mut self, leftovers: Leftovers) -> Self {
-        self.lists.leftovers = Some(leftovers);
+        self.lists.options.leftovers = Some(leftovers);
         self.follower.leftovers = Some(leftovers);
-        self
-    }
-
-    /// After a failed commit, lets the agent send the whole content periodically until it is applied,
-    /// although all items come again then. Without items, that is the default.
-    #[must_use]
-    pub fn retry(mut self) -> Self {
-        self.lists.retry = true;
         self
     }
 
@@ -291,48 +285,6 @@ impl Application {
         }
         self.attach.phases.extend([Phase::Prepare, Phase::Commit]);
         self.follower.whole = Some(WholeFollower::new(follower));
-        self
-    }
-
-    /// Lets no change be prepared before the last one has been committed or aborted.
-    #[must_use]
-    pub fn serial(mut self) -> Self {
-        self.attach.serial = true;
-        self
-    }
-
-    /// Sets its place in a vote. Lower numbers are asked first, and the default is 0.
-    #[must_use]
-    pub fn priority(mut self, priority: i32) -> Self {
-        self.attach.priority = priority;
-        self
-    }
-
-    /// Sets the time for each vote, login and awaited commit: 5 s by default, and at most 60 s.
-    #[must_use]
-    pub fn deadline(mut self, time: Duration) -> Self {
-        self.attach.deadline_ms = Some(milliseconds(time));
-        self
-    }
-
-    /// Lets the ok of a client wait until this application has applied the change.
-    #[must_use]
-    pub fn awaited(mut self) -> Self {
-        self.attach.wait = true;
-        self
-    }
-
-    /// Lets another application apply each commit before this one gets it.
-    #[must_use]
-    pub fn after(mut self, application: impl Into<String>) -> Self {
-        self.attach.after.push(application.into());
-        self
-    }
-
-    /// Lets an application that only commits get the changes of this time as one: at most 10 s.
-    #[must_use]
-    pub fn merge(mut self, time: Duration) -> Self {
-        self.attach.merge_ms = milliseconds(time);
         self
     }
 

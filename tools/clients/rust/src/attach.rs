@@ -21,7 +21,9 @@ pub struct Attach {
     pub after: Vec<String>,
     /// The time for each vote and login, and for `wait`.
     pub deadline_ms: Option<u64>,
-    /// True if the ok of a client waits for the answer to `commit`.
+    /// True asks that the ok of a client waits for the answer to `commit`, which is the default
+    /// without `merge_ms`. To opt out, see [`AttachOptions::wait`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wait: bool,
     /// True if several requests with changes may come at once.
     pub pipeline: bool,
@@ -45,6 +47,24 @@ pub struct Attach {
     pub logins: bool,
 }
 
+/// The parameters of `attach` with which a program leaves the defaults. Begin with `default()`.
+#[derive(Debug, Clone, Default, Serialize)]
+#[non_exhaustive]
+pub struct AttachOptions {
+    /// Whether the ok of a client waits for the answer to `commit`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait: Option<bool>,
+    /// Whether the whole content comes periodically after a failed commit, without a limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<bool>,
+    /// What becomes of the nodes that were deleted while the program did not run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leftovers: Option<Leftovers>,
+    /// True if changes go on without its vote while it is away.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub advisory: bool,
+}
+
 /// Further parameters of `attach`. A new field in [`Attach`] would break the programs that name all.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct FurtherLists {
@@ -54,10 +74,8 @@ pub(crate) struct FurtherLists {
     /// The paths, streams or modules about whose subscribers the application is told.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) subscribers: Vec<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) retry: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) leftovers: Option<Leftovers>,
+    #[serde(flatten)]
+    pub(crate) options: AttachOptions,
     /// The name of the memory of applied entries. Only an [`Application`](crate::Application) has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) instance: Option<String>,
@@ -69,14 +87,16 @@ pub(crate) struct FurtherLists {
 }
 
 /// The way in which a device loses the nodes that were deleted while its program did not run.
+///
+/// By default, the program gets each of these deletions once, and an alarm names those that fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Leftovers {
-    /// It does not, so an alarm names them. This is the default.
+    /// It does not, so an alarm names them.
     Report,
-    /// The whole content begins with their deletions. One of them can be for a node that the device
-    /// never had.
+    /// The whole content begins with their deletions, until they succeed. One of them can be for a
+    /// node that the device never had.
     Send,
     /// With each whole content that is not stale, the program removes all that is not configured.
     Sweep,

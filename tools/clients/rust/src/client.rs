@@ -206,6 +206,16 @@ impl Client {
         Ok(member(self.request("call-home", &json!({ "targets": targets }))?, "targets"))
     }
 
+    /// Lets changes pass a validator of this member until it attaches again, as for the process of a
+    /// pulled card. Without a name, it is this application, which should then stop.
+    ///
+    /// # Errors
+    /// The account of this program is not trusted.
+    pub fn withdraw(&self, application: Option<&str>) -> Result<(), Failure> {
+        self.request("withdraw", &json!({ "application": application }))?;
+        Ok(())
+    }
+
     /// Replaces the state at `path`, or removes it for `Value::Null`. A string with XML can stand for
     /// a container or list.
     ///

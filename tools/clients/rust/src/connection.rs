@@ -1,6 +1,6 @@
 //! One connection to the agent, without threads.
 
-use crate::attach::{Attach, FurtherLists, Leftovers};
+use crate::attach::{Attach, AttachOptions, FurtherLists, Leftovers};
 use crate::edit::Edit;
 use crate::failure::Failure;
 use crate::limits::{CONNECT_TIMEOUT, KEPT_MESSAGES_MAX};
@@ -86,8 +86,20 @@ impl Connection {
         attach: &Attach,
         leftovers: Leftovers,
     ) -> Result<Self, RequestError> {
-        let lists = FurtherLists { leftovers: Some(leftovers), ..FurtherLists::default() };
-        Self::attach_with(socket, attach, &lists)
+        let options = AttachOptions { leftovers: Some(leftovers), ..AttachOptions::default() };
+        Self::attach_with_options(socket, attach, options)
+    }
+
+    /// Does the same for a program that leaves some defaults.
+    ///
+    /// # Errors
+    /// The agent does not run, or refuses the application.
+    pub fn attach_with_options(
+        socket: &Path,
+        attach: &Attach,
+        options: AttachOptions,
+    ) -> Result<Self, RequestError> {
+        Self::attach_with(socket, attach, &FurtherLists { options, ..FurtherLists::default() })
     }
 
     pub(crate) fn attach_with(

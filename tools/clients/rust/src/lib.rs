@@ -80,7 +80,7 @@ pub use writer::Rows;
 
 /// The messages of the application protocol, for programs with an event loop of their own.
 pub mod protocol {
-    pub use crate::attach::{Attach, Offer, Phase};
+    pub use crate::attach::{Attach, AttachOptions, Offer, Phase};
     pub use crate::connection::{Connection, RequestError};
     pub use crate::message::{ChangeParameters, ChangePart, Changes, Message, Request};
     pub use crate::role::RoleNews;

@@ -12,7 +12,7 @@ use crate::agent::evaluation::queue::refused_outcome;
 use crate::agent::evaluation::{Evaluation, Outcome, Subject};
 use crate::agent::fault;
 use crate::agent::leader::votes::concerned::{Voter, Voters};
-use crate::agent::leader::votes::{Slot, VoteEnd, VoteStage, Votes};
+use crate::agent::leader::votes::{Participation, Slot, VoteEnd, VoteStage, Votes};
 use crate::agent::notice::Notice;
 use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::surroundings::Surroundings;
@@ -49,6 +49,7 @@ impl Slot {
             is_busy: false,
             asked: BTreeSet::new(),
             turnouts: BTreeMap::new(),
+            participation: Participation::default(),
         }
     }
 }
@@ -138,8 +139,7 @@ impl Votes {
             slot.voters.iter().find(|it| it.may_amend(&slot.evaluated) && !asked.contains(it))
         else {
             if !slot.evaluated.faults.is_empty() {
-                let errors = slot.evaluated.faults.clone();
-                return Some(self.fail_slot(around, number, errors));
+                return Some(VoteEnd::Invalid(number));
             }
 
             // The amendments may have left no voter. Then no answer would end the vote.
@@ -246,11 +246,19 @@ impl Votes {
                 false
             }
         };
+        if let PrepareAsk::Rewrite { participant } = ask
+            && expected
+        {
+            slot.participation.amended.extend(amender(around, (member, participant), &verdict));
+        }
+
         match verdict {
             _ if !expected => return false,
+            Verdict::YesWith(_) if matches!(ask, PrepareAsk::Rewrite { .. }) => {}
             Verdict::Yes if slot.deadline().is_some() || slot.below.is_some() => return false,
             Verdict::Yes => {}
             Verdict::YesWith(turnout) => {
+                slot.participation.voted.extend(turnout.present.iter().cloned());
                 slot.turnouts.insert(member, turnout);
                 if slot.deadline().is_some() || slot.below.is_some() {
                     return false;
@@ -416,6 +424,10 @@ impl Votes {
         let member = around.head.state().and_then(|head| head.member(member));
         let member = member.map_or("", |member| &member.name);
         let mut error = fault::refused(member, &why.participant, &why.reason);
+        let is_away = [fault::AWAY, fault::ON_TRIAL].contains(&&*why.reason);
+        if is_away && around.needs_release(&around.state, &why.participant) {
+            error.message += &fault::release_advice(&why.participant);
+        }
         error.app_tag = why.app_tag.or(error.app_tag);
         error.path = why.path;
         self.restart_above(around, number);
@@ -424,6 +436,19 @@ impl Votes {
         let asked = std::mem::take(&mut slot.asked);
         self.release(around, number, &asked);
     }
+}
+
+/// Returns the name of the participant that was asked for amendments, if the answer is its own.
+fn amender(
+    around: &Surroundings,
+    (member, number): (Incarnation, u32),
+    verdict: &Verdict,
+) -> Option<String> {
+    let participants = &around.head.state()?.member(member)?.participants;
+    let name = &participants.iter().find(|participant| participant.number == number)?.name;
+    let has_answered = matches!(verdict, Verdict::Amend(_))
+        || matches!(verdict, Verdict::YesWith(turnout) if turnout.present.contains(name));
+    has_answered.then(|| name.clone())
 }
 
 fn messages(errors: &[RequestError]) -> String {

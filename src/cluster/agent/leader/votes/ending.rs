@@ -8,9 +8,9 @@ use crate::agent::asked::LeaderRequest;
 use crate::agent::effects::ToPeer;
 use crate::agent::evaluated::Evaluated;
 use crate::agent::evaluation::Outcome;
-use crate::agent::evaluation::purpose::{LeaderPurpose, VotePurpose};
+use crate::agent::evaluation::purpose::{Attempt, LeaderPurpose, VotePurpose};
 use crate::agent::leader::subjects::evaluation_of;
-use crate::agent::leader::votes::{BlockedRequest, Slot, VoteEnd, Votes};
+use crate::agent::leader::votes::{BlockedRequest, Participation, Slot, VoteEnd, Votes};
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::views::ChangedPaths;
@@ -27,8 +27,7 @@ use std::sync::Arc;
 pub(in crate::agent::leader) struct AgreedChange {
     pub(in crate::agent::leader) asked: LeaderRequest,
     pub(in crate::agent::leader) evaluated: Arc<Evaluated>,
-    /// The names of the applications that have taken part on some member.
-    pub(in crate::agent::leader) voted: BTreeSet<String>,
+    pub(in crate::agent::leader) participation: Participation,
     pub(in crate::agent::leader) slot: ClosedSlot,
 }
 
@@ -120,7 +119,7 @@ impl Votes {
         AgreedChange {
             asked: slot.attempt.asked,
             evaluated: slot.evaluated,
-            voted: slot.turnouts.into_values().flat_map(|turnout| turnout.present).collect(),
+            participation: slot.participation,
             slot: ClosedSlot { number, above, asked: slot.asked },
         }
     }
@@ -196,10 +195,19 @@ impl Votes {
         number: u64,
         errors: Vec<RequestError>,
     ) -> VoteEnd {
+        VoteEnd::Failed { txid: self.give_up_slot(around, number).asked.txid(), errors }
+    }
+
+    /// Ends a vote without a decision, and returns its change.
+    pub(in crate::agent::leader) fn give_up_slot(
+        &mut self,
+        around: &mut Surroundings,
+        number: u64,
+    ) -> Attempt {
         self.restart_above(around, number);
         let slot = self.take(number);
         self.release(around, number, &slot.asked);
-        VoteEnd::Failed { txid: slot.attempt.asked.txid(), errors }
+        slot.attempt
     }
 
     /// Ends the votes that began before `revision`, which undoes a confirmed commit and is applied

@@ -17,6 +17,7 @@ use crate::agent::evaluation::purpose::{Attempt, EvaluationPurpose, LeaderPurpos
 use crate::agent::evaluation::queue::EvaluationId;
 use crate::agent::leader::votes::concerned::{Voter, Voters};
 use crate::agent::surroundings::Surroundings;
+use crate::agent::validators::ValidatorCopy;
 use crate::replication::turnout::Turnout;
 use quorate_model::base::ids::{Incarnation, Revision, SessionKey, TxId};
 use quorate_model::base::time::Timestamp;
@@ -50,6 +51,8 @@ pub(super) enum VoteEnd {
     /// Nobody has refused the change in this slot. The slot stays open until the leader takes the
     /// change, merges it with the head, or restarts the vote.
     Agreed(u64),
+    /// The amendments have not made the change in this slot valid. The slot stays open.
+    Invalid(u64),
     /// The change is refused, and its slot is closed.
     Failed { txid: TxId, errors: Vec<RequestError> },
 }
@@ -71,6 +74,26 @@ struct Slot {
     asked: BTreeSet<Incarnation>,
     /// The required applications of the members that have agreed.
     turnouts: BTreeMap<Incarnation, Turnout>,
+    participation: Participation,
+}
+
+/// The names of the applications that have taken part in a vote on some member.
+#[derive(Default)]
+pub(super) struct Participation {
+    pub(super) voted: BTreeSet<String>,
+    /// These were asked for amendments.
+    amended: BTreeSet<String>,
+}
+
+impl Participation {
+    pub(super) fn has_seen(&self, copy: &ValidatorCopy<'_>) -> bool {
+        self.voted.contains(copy.name) && self.has_amended(copy)
+    }
+
+    /// Returns false if a validator amends changes, and was not asked to amend this one.
+    pub(super) fn has_amended(&self, copy: &ValidatorCopy<'_>) -> bool {
+        !copy.terms.amends || self.amended.contains(copy.name)
+    }
 }
 
 /// The stage of a vote.
@@ -209,6 +232,12 @@ impl Votes {
     /// Returns the request in an open slot.
     pub(super) fn request_in(&self, number: u64) -> &LeaderRequest {
         &self.slot(number).attempt.asked
+    }
+
+    /// Returns the change in an open slot, and the applications that have seen it.
+    pub(super) fn change_in(&self, number: u64) -> (&Evaluated, &Participation) {
+        let slot = self.slot(number);
+        (&slot.evaluated, &slot.participation)
     }
 
     /// Returns the revision on which the change in an open slot was evaluated.

@@ -1,0 +1,117 @@
+//! Lets a change wait for a validator that is away, and then refuses it (PROTOCOL L19).
+
+use crate::agent::evaluation::purpose::Attempt;
+use crate::agent::fault;
+use crate::agent::leader::LeaderRole;
+use crate::agent::leader::unchecked::MissingValidators;
+use crate::agent::leader::votes::BlockedRequest;
+use crate::agent::surroundings::Surroundings;
+use crate::limits::TX_QUEUE_MAX;
+use crate::replication::message::ValidatorNews;
+use quorate_model::base::ids::{SessionKey, TxId};
+use quorate_model::base::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The validators that changes have missed in this term, and the changes that wait for them.
+#[derive(Default)]
+pub(super) struct Absences {
+    /// The end of the wait for each validator. After it, changes are refused at once.
+    awaited_until: BTreeMap<String, Timestamp>,
+    waiting: Vec<WaitingChange>,
+}
+
+struct WaitingChange {
+    attempt: Attempt,
+    missing: MissingValidators,
+    until: Timestamp,
+}
+
+impl Absences {
+    /// Returns when the next change is refused.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        self.waiting.iter().map(|change| change.until).min()
+    }
+
+    /// Ends the absence of the validators that have taken part in a vote.
+    pub(super) fn end(&mut self, voted: &BTreeSet<String>) {
+        self.awaited_until.retain(|name, _| !voted.contains(name));
+    }
+
+    /// Removes the changes of a session, and returns their ids.
+    pub(super) fn drop_changes_of(&mut self, session: SessionKey) -> Vec<TxId> {
+        let is_its = |change: &mut WaitingChange| change.attempt.asked.session() == Some(session);
+        self.waiting.extract_if(.., is_its).map(|change| change.attempt.asked.txid()).collect()
+    }
+}
+
+impl LeaderRole {
+    /// Lets a change wait for these validators, or refuses it if their time is over.
+    pub(super) fn await_validators(
+        &mut self,
+        around: &mut Surroundings,
+        mut attempt: Attempt,
+        missing: MissingValidators,
+    ) {
+        let now = around.now.monotonic;
+        let absences = &mut self.decisions.absences;
+
+        // A validator that restarts in a loop must not hold a change for ever.
+        let longest_ms = missing.values().copied().max().unwrap_or_default();
+        let mut until = *attempt.awaits_validators_until.get_or_insert(now.plus_ms(longest_ms));
+        for (name, deadline_ms) in &missing {
+            let awaited = absences.awaited_until.entry(name.clone());
+            until = until.min(*awaited.or_insert(now.plus_ms(*deadline_ms)));
+        }
+
+        if until <= now || absences.waiting.len() >= TX_QUEUE_MAX {
+            let error = fault::validators_missing(missing.keys());
+            return self.abort(around, attempt.asked.txid(), vec![error]);
+        }
+        absences.waiting.push(WaitingChange { attempt, missing, until });
+    }
+
+    /// Refuses the changes whose validators have not returned in time.
+    pub(super) fn refuse_overdue_changes(&mut self, around: &mut Surroundings) {
+        let is_overdue = |change: &mut WaitingChange| change.until <= around.now.monotonic;
+        let overdue = Vec::from_iter(self.decisions.absences.waiting.extract_if(.., is_overdue));
+        for WaitingChange { attempt, missing, .. } in overdue {
+            let error = fault::validators_missing(missing.keys());
+            self.abort(around, attempt.asked.txid(), vec![error]);
+        }
+    }
+
+    /// Handles the news of a member about one of its validators.
+    pub(in crate::agent) fn hear_of_validator(
+        &mut self,
+        around: &mut Surroundings,
+        ValidatorNews { name, is_back }: ValidatorNews,
+    ) {
+        let head = around.head.state();
+        if !head.is_some_and(|head| around.validator_copies(head).any(|copy| copy.name == name)) {
+            return;
+        }
+
+        let awaited_until = &mut self.decisions.absences.awaited_until;
+        if is_back {
+            awaited_until.remove(&name);
+            self.retry_waiting_changes(around);
+        } else {
+            // A change has just waited for its whole deadline.
+            awaited_until.insert(name, around.now.monotonic);
+        }
+    }
+
+    /// Evaluates the waiting changes again, because a validator may be back, released or withdrawn.
+    pub(in crate::agent) fn retry_waiting_changes(&mut self, around: &mut Surroundings) {
+        let waiting = std::mem::take(&mut self.decisions.absences.waiting);
+        if waiting.is_empty() {
+            return;
+        }
+
+        for WaitingChange { attempt, .. } in waiting {
+            self.votes.push_blocked(BlockedRequest { attempt, voters: Some(Arc::default()) });
+        }
+        self.next_work(around);
+    }
+}

@@ -1,0 +1,163 @@
+//! The released applications of this member: their failures refuse nothing, until they have shown that
+//! they work again (PROTOCOL L21).
+
+use crate::agent::member::MemberRole;
+use crate::agent::member::applications::Attendance;
+use crate::agent::member::participants::{Answering, SlotId};
+use crate::agent::surroundings::Surroundings;
+use crate::level::KNOWN_VALIDATORS;
+use crate::limits::{PROBATION_MS, TX_QUEUE_MAX};
+use crate::replication::validators::ValidatorUpdate;
+use crate::rules::Rule;
+use quorate_model::base::ids::TxId;
+use quorate_model::base::time::Timestamp;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+/// The recent failures of the participants of this member.
+#[derive(Default)]
+pub(super) struct Failures {
+    /// The linked participants whose last call has timed out, by their numbers.
+    pub(super) late_linked: BTreeSet<u32>,
+    /// The changes at which a released participant has crashed or hung, with its name, oldest first.
+    fatal_changes: VecDeque<(TxId, String)>,
+}
+
+impl MemberRole {
+    /// Returns whether a question goes on without a released participant, which would only fail again.
+    pub(super) fn skips_released(
+        &mut self,
+        around: &Surroundings,
+        slot: SlotId,
+        voter: u32,
+    ) -> bool {
+        let participants = &mut self.participants;
+        if !around.is_released_here(participants.name_of(voter)) {
+            return false;
+        }
+
+        let name = participants.name_of(voter).to_owned();
+        let Some(answering) = participants.answering.get_mut(&slot) else { return false };
+        let txid = answering.question.scope.as_ref().map(|scope| scope.txid);
+        let mut fatal_changes = participants.failures.fatal_changes.iter();
+        let is_fatal = fatal_changes.any(|(fatal, failed)| Some(*fatal) == txid && *failed == name);
+
+        // The leader names a released participant that the turnout lacks, also a linked one.
+        let is_linked = participants.linked.iter().any(|linked| linked.number() == voter);
+        if is_fatal {
+            answering.turnout.present.remove(&name);
+        } else if is_linked {
+            answering.turnout.present.insert(name);
+        }
+        is_fatal
+    }
+
+    /// Lets the leader ask again about the changes at which a released participant has failed. These
+    /// changes then skip it.
+    pub(super) fn ask_again_without_released(&mut self, around: &mut Surroundings, voter: u32) {
+        let name = self.participants.name_of(voter).to_owned();
+        let waits = |answering: &Answering| answering.asked.is_some_and(|call| call.voter == voter);
+
+        // It has not seen the changes behind the oldest one.
+        let oldest = self.participants.answering.values().find(|answering| waits(answering));
+        let txid = oldest.and_then(|answering| Some(answering.question.scope.as_ref()?.txid));
+
+        let fatal_changes = &mut self.participants.failures.fatal_changes;
+        if fatal_changes.len() >= TX_QUEUE_MAX {
+            fatal_changes.pop_front();
+        }
+        fatal_changes.extend(txid.map(|txid| (txid, name)));
+        self.withdraw_all(around, waits);
+    }
+
+    /// Ends the releases that the log does not have, as far as their applications work again.
+    pub(in crate::agent) fn end_unlogged_releases(&self, around: &mut Surroundings) {
+        let unlogged = around.parameters.validators.unlogged_releases.iter();
+        let is_over = |name: &&String| {
+            self.has_recovered(around, name)
+                || around
+                    .state
+                    .validators
+                    .of(around.parameters.incarnation)
+                    .released
+                    .contains_key(*name)
+        };
+        for name in Vec::from_iter(unlogged.filter(is_over).cloned()) {
+            Arc::make_mut(&mut around.parameters.validators).unlogged_releases.remove(&name);
+            around.view_is_stale = true;
+        }
+    }
+
+    /// Returns what the log lacks about the validators of this member.
+    pub(in crate::agent) fn validator_update(
+        &self,
+        around: &Surroundings,
+    ) -> Option<ValidatorUpdate> {
+        if around.state.level < KNOWN_VALIDATORS {
+            return None;
+        }
+
+        let own = &around.parameters.validators;
+        let logged = around.state.validators.of(around.parameters.incarnation);
+        let names = own.known.keys().chain(logged.known.keys());
+        let differing = names.filter(|name| own.known.get(*name) != logged.known.get(*name));
+        let differing = BTreeSet::from_iter(differing).into_iter();
+        let ended = logged.released.iter().filter(|(name, _)| self.has_recovered(around, name));
+
+        let update = ValidatorUpdate {
+            known: differing.map(|name| (name.clone(), own.known.get(name).cloned())).collect(),
+            released: own.unlogged_releases.iter().cloned().collect(),
+            ended: ended.map(|(name, release)| (name.clone(), *release)).collect(),
+        };
+        (update != ValidatorUpdate::default()).then_some(update)
+    }
+
+    /// Returns when the next release ends because its application has worked for long enough.
+    pub(in crate::agent) fn release_due(
+        &self,
+        around: &Surroundings,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let attached = self.participants.applications.attached.values();
+        let released = attached.filter(|it| around.is_released_here(&it.registration.name));
+        let ends = released.filter_map(|it| Some(it.on_probation_since?.plus_ms(PROBATION_MS)));
+        ends.filter(|end| *end > now).min()
+    }
+
+    /// Returns whether an application needs no release any more.
+    fn has_recovered(&self, around: &Surroundings, name: &str) -> bool {
+        if !around.rules.hold(Rule::ReleaseEnds) {
+            return false;
+        }
+
+        let participants = &self.participants;
+        if let Some(linked) = participants.linked.iter().find(|linked| linked.name == name) {
+            return participants.has_started(linked.id)
+                && !participants.failures.late_linked.contains(&linked.number());
+        }
+
+        let applications = &participants.applications;
+        let mut connected =
+            applications.attached.values().filter(|it| it.presence != Attendance::Gone);
+        let Some(attached) = connected.find(|it| it.registration.name == name) else {
+            let is_required = applications.required.values().any(|(required, _)| required == name);
+            return !is_required && !around.parameters.validators.known.contains_key(name);
+        };
+
+        let is_over = |since: Timestamp| around.now.monotonic.ms_since(since) >= PROBATION_MS;
+        match attached.presence {
+            Attendance::Voting => attached.on_probation_since.is_none_or(is_over),
+            // It cannot vote here, so the copy on the active member decides.
+            Attendance::Standby => {
+                let leader = around.node.leader().and_then(|leader| around.state.member(leader));
+                leader.is_some_and(|leader| {
+                    around.state.validators.can_release(leader, name)
+                        && !around.is_released(&around.state, leader.incarnation, name)
+                })
+            }
+            Attendance::Waiting | Attendance::Late | Attendance::Gone | Attendance::OnTrial => {
+                false
+            }
+        }
+    }
+}

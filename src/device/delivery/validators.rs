@@ -1,0 +1,45 @@
+//! The validators that this node remembers, because changes must not pass them while they are away.
+
+use super::registry::Registry;
+use crate::runtime::handle::AgentHandle;
+use crate::runtime::lock;
+use quorate_cluster::agent::OwnValidators;
+use quorate_model::base::validators::ValidatorTerms;
+
+impl Registry {
+    /// Returns the validators for the start of the agent.
+    pub(crate) fn validators(&self) -> OwnValidators {
+        lock(&self.state).validators.clone()
+    }
+
+    /// Forgets the validators with these names, and remembers none of them again.
+    pub(crate) fn retire(&self, names: &[String]) {
+        let mut state = lock(&self.state);
+        state.validators.retired = names.iter().cloned().collect();
+        state.validators.known.retain(|name, _| !names.contains(name));
+        state.known.retain(|name, known| !names.contains(name) || !known.is_removable());
+    }
+
+    /// Returns whether the node lists an application with this name.
+    pub(crate) fn lists(&self, name: &str) -> bool {
+        lock(&self.state).known.contains_key(name)
+    }
+
+    /// Remembers a validator, or forgets one without terms. Returns whether that is news.
+    pub(crate) fn set_validator(&self, name: &str, terms: Option<&ValidatorTerms>) -> bool {
+        let validators = &mut lock(&self.state).validators;
+        match terms.filter(|_| !validators.retired.contains(name)) {
+            Some(terms) => {
+                validators.known.insert(name.to_owned(), terms.clone()).as_ref() != Some(terms)
+            }
+            None => validators.known.remove(name).is_some(),
+        }
+    }
+
+    /// Notes the releases that only the memory of the agent has.
+    pub(crate) fn copy_unlogged_releases(&self, agent: &AgentHandle) {
+        // The lock comes first, so that an older view cannot replace a newer one.
+        let mut state = lock(&self.state);
+        state.validators.unlogged_releases.clone_from(&agent.view().unlogged_releases);
+    }
+}

@@ -18,6 +18,8 @@ from devices import (
 )
 
 EMPTY = "<copy-config><target><running/></target><source><config/></source></copy-config>"
+RUNNING = "<get-config><source><running/></source></get-config>"
+ALARMS = '<get><filter><cluster-state xmlns="urn:quorate:cluster"/></filter></get>'
 LOG = '<log xmlns="urn:plant-log"><last>{}</last></log>'
 
 
@@ -264,6 +266,7 @@ def a_refused_commit_raises_an_alarm_until_sysrepo_catches_up():
     with devices(1) as (device,):
         start_all([device], is_required=False)
         device.kill("bridge")
+        device.quorate("applications", "--release", "sysrepo")
         until("a change", lambda: "<ok/>" in device.session().edit(pump("missed")))
         with ThreadPoolExecutor() as pool:
             with device.told("veto"):
@@ -278,6 +281,30 @@ def a_refused_commit_raises_an_alarm_until_sysrepo_catches_up():
         until("a write is refused", lambda: "does not run" in device.try_write(pump("x")).stderr)
         seen = device.log("application")
         assert device.try_write(pump("x")).returncode and device.log("application") == seen
+
+
+def a_write_right_after_a_crash_of_the_bridge_is_passed_on_or_raises_an_alarm():
+    with devices(1) as (device,):
+        start_all([device], is_required=False)
+        for number, change in enumerate((device.session().ok, device.write) * 2):
+            change(pump(f"seen{number}"))
+            device.kill("bridge")
+            device.write(pump(f"unseen{number}"))
+            device.start("bridge")
+            until("the write", lambda n=number: f"unseen{n}" in device.session().request(RUNNING))
+            await_equal([device])
+
+        device.kill("bridge")
+        device.write(pump("refused"))
+        session = device.session()
+        assert "<ok/>" in session.request("<lock><target><running/></target></lock>")
+        device.start("bridge")
+        until("an alarm", lambda: "change-discarded" in session.request(ALARMS))
+        assert "quorate-sysrepo-kept-" in device.quorate("applications")
+
+        session.request("<unlock><target><running/></target></unlock>")
+        follow_advice(device)
+        assert "refused" in str(await_equal([device]))
 
 
 def follow_advice(device):
@@ -372,6 +399,7 @@ def data_that_are_not_bridged_stay():
         for name in ("red", "blue"):
             device.write(pump(name, f'<colour xmlns="urn:plant-paint">{name}</colour>'))
         device.stop("bridge")
+        device.quorate("applications", "--release", "sysrepo")
         removal = '<pump nc:operation="remove"><name>blue</name></pump>'
         until("a change", lambda: "<ok/>" in device.session().edit(removal))
 
@@ -501,6 +529,7 @@ TESTS = [
     a_veto_on_one_member_aborts_the_change_on_all,
     what_applications_add_and_write_is_replicated,
     a_refused_commit_raises_an_alarm_until_sysrepo_catches_up,
+    a_write_right_after_a_crash_of_the_bridge_is_passed_on_or_raises_an_alarm,
     no_acknowledged_change_of_concurrent_writers_is_lost,
     all_copies_become_equal_after_a_kill_in_each_phase,
 ]

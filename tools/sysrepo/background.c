@@ -11,7 +11,7 @@ static long long save_at_ms;
 static text_list additions;
 static char *import_edits;
 static long long import_revision;
-static int has_diverged, has_unseen_writes, wake_fd;
+static int has_diverged, has_unseen_writes, has_refused_writes, wake_fd;
 
 void save_soon(void)
 {
@@ -49,6 +49,15 @@ void send_unseen_writes(const char *edits)
     has_unseen_writes = 1;
     pthread_mutex_unlock(&lock);
     send_additions(edits);
+}
+
+int are_unseen_writes_refused(void)
+{
+    pthread_mutex_lock(&lock);
+    int result = has_refused_writes;
+    has_refused_writes = 0;
+    pthread_mutex_unlock(&lock);
+    return result;
 }
 
 void import_soon(const char *edits, long long revision)
@@ -95,6 +104,7 @@ static void send_all(quorate *agent, text_list *waiting)
         /* Unseen writes may change nothing in the agent. Then no commit ends the wait for them. */
         pthread_mutex_lock(&lock);
         has_diverged |= has_failed || has_unseen_writes;
+        has_refused_writes |= has_failed && has_unseen_writes && !is_stopping();
         has_unseen_writes = 0;
         pthread_mutex_unlock(&lock);
         wake_main_thread();

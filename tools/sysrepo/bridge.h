@@ -225,7 +225,9 @@ int is_as_saved(const sr_data_t *startup);
 
 /* Keeps the data that the bridge has not seen in files, unless the agent has them in its `items`. Sends
  * the agent what applications have written, and returns whether there is any. */
-int rescue_unseen_writes(const quorate_value *items);
+int rescue_unseen_writes(quorate *agent, const quorate_value *items);
+/* Raises an alarm for writes that the data of the agent are about to replace. */
+void report_lost_writes(quorate *agent, const char *cause);
 
 /* ---- adoption.c ---- */
 
@@ -268,6 +270,8 @@ void save_soon(void);
 void import_soon(const char *edits, long long revision);
 /* Sends the agent what applications have written while the bridge did not run. */
 void send_unseen_writes(const char *edits);
+/* Returns 1 once if the agent has not taken them. */
+int are_unseen_writes_refused(void);
 /* Sends edits to the agent as a change like any other. */
 void send_additions(const char *edits);
 /* Returns 1 once if sysrepo may have other data than the agent after such a change. */

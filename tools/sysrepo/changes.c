@@ -120,7 +120,8 @@ static int finish_job(quorate_call *call, const quorate_value *items, failure *w
     is_behind = 0;
     retry_at_ms = 0;
     retry_ms = RETRY_MIN_MS;
-    save_soon();
+    /* After a crash, startup shows what the bridge has seen. Some applications also read it when they start. */
+    save_now();
     return 0;
 }
 
@@ -172,7 +173,7 @@ static int commit(quorate_call *call, const quorate_value *items)
         decide_job(0);
     is_behind |= is_first;
 
-    int has_unseen_writes = !has_had_content && rescue_unseen_writes(items);
+    int has_unseen_writes = !has_had_content && rescue_unseen_writes(quorate_agent(call), items);
     has_had_content = 1;
     if (is_first)
         free_list(&unadopted);
@@ -182,11 +183,8 @@ static int commit(quorate_call *call, const quorate_value *items)
         return 0;
 
     if (!(is_held ? finish_job(call, items, &why) : apply_at_once(call, items, &why))) {
-        /* Some applications read startup when they start. */
-        if (!is_ready) {
-            save_now();
+        if (!is_ready)
             announce_readiness();
-        }
         is_ready = 1;
         return 0;
     }
@@ -199,8 +197,9 @@ static int commit(quorate_call *call, const quorate_value *items)
 static quorate *attach(const text_list *paths)
 {
     quorate *agent = quorate_open(bridge.socket, "sysrepo");
-    quorate_configure(agent, &(quorate_settings){.wait = 1, .deadline_ms = bridge.timeout_ms + VOTE_MARGIN_MS});
+    quorate_configure(agent, &(quorate_settings){.deadline_ms = bridge.timeout_ms + VOTE_MARGIN_MS});
     quorate_serial(agent);
+    quorate_no_retry(agent); /* It attaches again instead. */
     quorate_leftovers(agent, QUORATE_LEFTOVERS_SWEEP); /* The whole content replaces that of sysrepo. */
     quorate_changes(agent, &(quorate_change_callbacks){.prepare = prepare, .commit = commit, .abort = abort_change});
     if (paths->count > PATHS_MAX)
@@ -228,6 +227,8 @@ int follow_changes(void)
     while (!is_stopping() && !(status = quorate_dispatch(agent) < 0)) {
         note_connection(quorate_fd(agent) >= 0);
         serve_writes(agent, REPEAT_COLLISIONS);
+        if (are_unseen_writes_refused())
+            report_lost_writes(agent, "the agent has refused writes that sysrepo got without the bridge");
         if (have_writes_diverged() | have_additions_diverged())
             fall_behind();
 

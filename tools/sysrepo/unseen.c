@@ -8,6 +8,9 @@
 
 enum { KEPT_FILES_MAX = 8 };
 
+/* The first file that this process has kept. */
+static char *kept_file;
+
 static char *kept_path(int number) { return formatted("%s/quorate-sysrepo-kept-%d.xml", sr_get_repo_path(), number); }
 
 /* Returns the first free number, or else that of the oldest file. File 1 stays: it can be that of the first start. */
@@ -45,7 +48,24 @@ static void write_kept(const char *datastore, const char *xml)
 
     say("the %s of sysrepo differs from the agent's data, and is kept in a file. If you miss something, run: "
         "quorate import --merge %s", datastore, path);
-    free(path);
+    if (kept_file)
+        free(path);
+    else
+        kept_file = path;
+}
+
+void report_lost_writes(quorate *agent, const char *cause)
+{
+    char *message = kept_file ? formatted("%s. They are in %s", cause, kept_file) : formatted("%s", cause);
+    quorate_call *parameters = quorate_draft(agent);
+    if (!parameters)
+        die("out of memory");
+    quorate_put_text(parameters, "message", message);
+
+    /* The next start finds the same writes, because nothing has replaced them. */
+    if (!quorate_request_draft(parameters, "discarded"))
+        die("%s, and no alarm can say so: %s", cause, quorate_error(agent));
+    free(message);
 }
 
 static struct lyd_node *diff_of(const struct lyd_node *before, const sr_data_t *after)
@@ -56,15 +76,16 @@ static struct lyd_node *diff_of(const struct lyd_node *before, const sr_data_t *
     return diff;
 }
 
-/* Writes the bridged data to a file, unless they are empty or equal the `items`. */
-static void keep(const char *datastore, const sr_data_t *data, const quorate_value *items)
+/* Writes the bridged data to a file, unless they are empty or equal the `items`. Returns whether they differ. */
+static int keep(const char *datastore, const sr_data_t *data, const quorate_value *items)
 {
     struct lyd_node *of_agent = NULL;
     tree_of_items(sr_acquire_context(bridge.sysrepo), items, &of_agent, &(failure){0});
     struct lyd_node *diff = diff_of(of_agent, data);
     char *edits = edits_of_diff(diff, NULL, NULL);
     char *xml = xml_of(data, is_bridged);
-    if (*edits && *xml)
+    int differs = *edits != 0;
+    if (differs && *xml)
         write_kept(datastore, xml);
 
     free(xml);
@@ -72,6 +93,7 @@ static void keep(const char *datastore, const sr_data_t *data, const quorate_val
     lyd_free_all(diff);
     lyd_free_all(of_agent);
     sr_release_context(bridge.sysrepo);
+    return differs;
 }
 
 /* Returns whether a diff changes a gate. */
@@ -82,7 +104,7 @@ static int has_gate(const struct lyd_node *diff)
     return diff != NULL;
 }
 
-int rescue_unseen_writes(const quorate_value *items)
+int rescue_unseen_writes(quorate *agent, const quorate_value *items)
 {
     sr_data_t *running = NULL;
     sr_data_t *startup = NULL;
@@ -92,8 +114,7 @@ int rescue_unseen_writes(const quorate_value *items)
     struct lyd_node *diff = diff_of(startup ? startup->tree : NULL, running);
     char *edits = edits_of_diff(diff, NULL, NULL);
     int is_startup_known = has_run_before() && is_as_saved(startup);
-    if (*edits || !is_startup_known)
-        keep("running", running, items);
+    int differs = (*edits || !is_startup_known) && keep("running", running, items);
     if (*edits && !is_startup_known)
         keep("startup", startup, items);
 
@@ -103,10 +124,12 @@ int rescue_unseen_writes(const quorate_value *items)
         say("applications have written to sysrepo without the bridge: the agent gets that now");
         send_unseen_writes(edits);
     } else if (*edits && is_startup_known) {
-        say("the bridge has not ended in order: what applications have written since then is taken back");
+        say("the bridge has ended in the middle of a change: the agent's data replace running");
     } else if (!is_startup_known && has_run_before()) {
         say("the startup of sysrepo is not what the bridge has saved: the agent's data replace it, and running");
     }
+    if (!is_sent && *edits && differs && has_run_before())
+        report_lost_writes(agent, "sysrepo may have got writes without the bridge, which it cannot pass on");
 
     free(edits);
     lyd_free_all(diff);

@@ -120,7 +120,8 @@ static int at_gate(sr_session_ctx_t *event, uint32_t id, const char *module, con
     wake_main_thread();
     pthread_mutex_unlock(&handover.lock);
 
-    save_soon();
+    /* The writer waits for this, so a crash of the bridge cannot hide that it has seen the write. */
+    save_now();
     return SR_ERR_OK;
 }
 

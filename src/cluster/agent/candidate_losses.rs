@@ -89,7 +89,8 @@ impl Context {
             self.losses.ended_locks.insert(lock.session);
         }
 
-        let had_edits = before.candidate.as_ref().is_some_and(|it| it.shown(None).is_modified());
+        let had_edits =
+            before.candidate.as_ref().is_some_and(|candidate| candidate.shown(None).is_modified());
         let cause = had_edits.then_some(LossCause::Replaced).or(self.losses.logged_edits.cause());
         if let Some(cause) = cause.filter(|_| !self.shares_candidate()) {
             self.losses.own_edits = LostEdits::Unnoticed(cause);

@@ -41,7 +41,8 @@ impl OwnValidators {
         own: Incarnation,
         member: Incarnation,
     ) -> impl Iterator<Item = (&'a String, &'a ValidatorTerms)> {
-        let known = if member == own { &self.known } else { &state.validators.of(member).known };
+        let known =
+            if member == own { &self.known } else { &state.validators.on_member(member).known };
         known.iter().filter(|(name, _)| !self.retired.contains(*name))
     }
 
@@ -53,7 +54,7 @@ impl OwnValidators {
         member: Incarnation,
     ) -> impl Iterator<Item = &'a String> {
         let unlogged = self.unlogged_releases.iter().filter(move |_| member == own);
-        state.validators.of(member).released.keys().chain(unlogged)
+        state.validators.on_member(member).released.keys().chain(unlogged)
     }
 
     /// Returns the known and the released applications of all members, for operators.
@@ -68,7 +69,10 @@ impl OwnValidators {
                 member: member.to_string(),
                 name: (*name).clone(),
                 is_known: known.contains(name),
-                is_required: participants.iter().any(|it| it.is_requirement() && it.name == **name),
+                is_required:
+                    participants.iter().any(|participant| {
+                        participant.is_requirement() && participant.name == **name
+                    }),
                 is_released: released.contains(name),
             }));
         }
@@ -112,8 +116,9 @@ impl Surroundings {
     /// Returns whether a participant that has failed would also stop the next change, and can be released.
     pub(super) fn needs_release(&self, state: &State, name: &str) -> bool {
         let mut participants = state.members.iter().flat_map(|member| member.participants.iter());
-        let is_needed =
-            participants.any(|it| it.name == name && (it.is_linked() || it.is_requirement()));
+        let is_needed = participants.any(|participant| {
+            participant.name == name && (participant.is_linked() || participant.is_requirement())
+        });
         self.knows_validators(state)
             && (is_needed || self.validator_copies(state).any(|copy| copy.name == name))
     }
@@ -160,7 +165,7 @@ impl Surroundings {
 
     /// Returns whether the log has the terms of an application of this node, as far as it can.
     pub(super) fn is_logged_validator(&self, name: &str) -> bool {
-        let logged = &self.state.validators.of(self.parameters.incarnation).known;
+        let logged = &self.state.validators.on_member(self.parameters.incarnation).known;
         let terms = self.parameters.validators.known.get(name);
         self.state.level < KNOWN_VALIDATORS || terms.is_none() || terms == logged.get(name)
     }

@@ -179,7 +179,7 @@ pub(super) enum StoredFooting {
 }
 
 impl StoredFooting {
-    pub(super) fn of(state: &State, schema: &Schema) -> Self {
+    pub(super) fn from_state(state: &State, schema: &Schema) -> Self {
         let Some(shared) = &state.candidate else { return Self::Common };
         match &shared.footing {
             Footing::Common => Self::Common,
@@ -242,8 +242,12 @@ mod tests {
             read_fragment(&format!("<c xmlns='urn:m' {operations}>{xml}</c>"), &schema).unwrap()
         };
         let tree = |xml| tree_of(&schema, Seed(1), &edit(xml)).unwrap();
-        let parts = |it: &Candidate| {
-            (it.base().clone(), it.footprint().clone(), stated_nodes(it).digest(&*schema))
+        let parts = |candidate: &Candidate| {
+            (
+                candidate.base().clone(),
+                candidate.footprint().clone(),
+                stated_nodes(candidate).digest(&*schema),
+            )
         };
 
         // Running has moved on since the first edit.

@@ -43,7 +43,7 @@ pub struct ValidatorUpdate {
 }
 
 impl Validators {
-    pub(crate) fn of(&self, member: Incarnation) -> &MemberValidators {
+    pub(crate) fn on_member(&self, member: Incarnation) -> &MemberValidators {
         static NONE: MemberValidators =
             MemberValidators { known: BTreeMap::new(), released: BTreeMap::new() };
         self.0.get(&member).unwrap_or(&NONE)
@@ -51,7 +51,7 @@ impl Validators {
 
     /// Returns whether a member has an application that can stop a change.
     pub(crate) fn can_release(&self, member: &Member, name: &str) -> bool {
-        self.of(member.incarnation).known.contains_key(name)
+        self.on_member(member.incarnation).known.contains_key(name)
             || member.participants.iter().any(|participant| participant.name == name)
     }
 
@@ -103,6 +103,7 @@ pub(super) fn change_validators(
 
 /// Forgets the validators of former members.
 pub(super) fn forget_former_validators(state: &mut State) {
-    let is_member = |member: &Incarnation| state.members.iter().any(|it| it.incarnation == *member);
+    let is_member =
+        |member: &Incarnation| state.members.iter().any(|other| other.incarnation == *member);
     Arc::make_mut(&mut state.validators).0.retain(|member, _| is_member(member));
 }

@@ -52,10 +52,11 @@ impl Convergence {
         let (knows_entries, is_inherited) =
             (self.knows_its_entries(), self.versions.is_inherited());
 
-        let known = paths.deletions.into_iter().map(|it| OpenDeletion::new(it, revision));
+        let known =
+            paths.deletions.into_iter().map(|deletion| OpenDeletion::new(deletion, revision));
         let unknown = OpenDeletion::unknown(terms, revision).filter(|_| paths.has_more_deletions);
         let sent = Vec::from_iter(known.chain(unknown));
-        if sent.iter().all(|it| knows_entries && !it.deletion.is_item) {
+        if sent.iter().all(|open| knows_entries && !open.deletion.is_item) {
             return;
         }
 
@@ -75,31 +76,32 @@ impl Convergence {
 
     /// Returns whether the open whole content tries a deletion. The disk must know that before it is sent.
     pub(crate) fn has_open_attempt(&self) -> bool {
-        self.unapplied.deletions.iter().any(|it| it.attempt == Attempt::Open)
+        self.unapplied.deletions.iter().any(|open| open.attempt == Attempt::Open)
     }
 
     /// Takes the answer to a whole content for the deletions that it has tried, or that its library has repeated.
     pub(super) fn settle_attempts(&mut self, error: Option<CommitError<'_>>) {
         let terms = &self.terms;
-        self.unapplied.deletions.retain_mut(|it| {
-            let was_sent = it.attempt == Attempt::Open;
+        self.unapplied.deletions.retain_mut(|open| {
+            let was_sent = open.attempt == Attempt::Open;
             if was_sent {
-                (it.attempt, it.is_inherited) = (Attempt::Made, false);
+                (open.attempt, open.is_inherited) = (Attempt::Made, false);
             }
 
-            if it.is_excused() && (was_sent || it.is_remembered(terms)) {
-                return it.may_have_failed(error);
+            if open.is_excused() && (was_sent || open.is_remembered(terms)) {
+                return open.may_have_failed(error);
             }
-            !was_sent || it.fails_with(error)
+            !was_sent || open.fails_with(error)
         });
     }
 
     /// Returns the named failures without the missed deletions that were only tried.
     pub(super) fn unexcused(&self, named: &NamedFailures, is_whole: bool) -> NamedFailures {
         let deletions = &self.unapplied.deletions;
-        let has_unlisted = is_whole && deletions.iter().any(|it| it.is_unknown && it.is_excused());
+        let has_unlisted =
+            is_whole && deletions.iter().any(|open| open.is_unknown && open.is_excused());
         let is_excused = |path: &str| {
-            let listed = deletions.iter().find(|it| it.deletion.path == path);
+            let listed = deletions.iter().find(|open| open.deletion.path == path);
             listed.map_or(has_unlisted, OpenDeletion::is_excused)
         };
 
@@ -117,7 +119,7 @@ impl Convergence {
     }
 
     pub(super) fn has_untried_deletions(&self) -> bool {
-        let mut missed = self.unapplied.deletions.iter().filter(|it| it.failure.is_none());
-        missed.any(|it| it.awaits_attempt(&self.terms))
+        let mut missed = self.unapplied.deletions.iter().filter(|open| open.failure.is_none());
+        missed.any(|open| open.awaits_attempt(&self.terms))
     }
 }

@@ -57,7 +57,7 @@ impl OpenDeletion {
         terms
             .roots
             .iter()
-            .map(move |it| Self { is_unknown: true, ..Self::new(it.clone(), revision) })
+            .map(move |root| Self { is_unknown: true, ..Self::new(root.clone(), revision) })
     }
 
     /// Returns whether each whole content that is not stale repeats it. Without the application's consent,
@@ -113,7 +113,7 @@ impl OpenDeletion {
     /// Takes the answer to a request that has included this deletion. Returns whether it stays open.
     pub(super) fn fails_with(&mut self, error: Option<CommitError<'_>>) -> bool {
         let Some(CommitError { reason, named }) = error else { return false };
-        match named.map(|it| (it.paths.get(&self.deletion.path), it.has_more)) {
+        match named.map(|named| (named.paths.get(&self.deletion.path), named.has_more)) {
             Some((Some((_, own_reason)), _)) => {
                 self.failure = Some(own_reason.clone());
                 self.is_named = true;

@@ -83,7 +83,10 @@ fn earlier_candidate(
     request: &LeaderRequest,
     edited: &SharedCandidate,
 ) -> Option<SharedCandidate> {
-    let shared = head.candidate.as_deref().filter(|it| it.is_continued_by(request.session()))?;
+    let shared = head
+        .candidate
+        .as_deref()
+        .filter(|candidate| candidate.is_continued_by(request.session()))?;
     if shared.member == edited.member {
         return Some(shared.clone());
     }
@@ -107,7 +110,8 @@ fn entry_for(
     let earlier = earlier_candidate(head, request, &edited);
 
     // Without the lock, nothing shows that a candidate without changes is still in use.
-    let has_undone_commit = earlier.as_ref().is_some_and(|it| it.footing.author().is_some());
+    let has_undone_commit =
+        earlier.as_ref().is_some_and(|candidate| candidate.footing.author().is_some());
     let is_locked = head.lock(LockTarget::Candidate).is_some();
     let is_abandoned = edited.candidate.is_idle() && !is_locked && !has_undone_commit;
     if edited.candidate.footprint().is_empty() || is_abandoned {

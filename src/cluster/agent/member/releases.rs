@@ -78,7 +78,7 @@ impl MemberRole {
                 || around
                     .state
                     .validators
-                    .of(around.parameters.incarnation)
+                    .on_member(around.parameters.incarnation)
                     .released
                     .contains_key(*name)
         };
@@ -98,7 +98,7 @@ impl MemberRole {
         }
 
         let own = &around.parameters.validators;
-        let logged = around.state.validators.of(around.parameters.incarnation);
+        let logged = around.state.validators.on_member(around.parameters.incarnation);
         let names = own.known.keys().chain(logged.known.keys());
         let differing = names.filter(|name| own.known.get(*name) != logged.known.get(*name));
         let differing = BTreeSet::from_iter(differing).into_iter();
@@ -119,8 +119,10 @@ impl MemberRole {
         now: Timestamp,
     ) -> Option<Timestamp> {
         let attached = self.participants.applications.attached.values();
-        let released = attached.filter(|it| around.is_released_here(&it.registration.name));
-        let ends = released.filter_map(|it| Some(it.on_probation_since?.plus_ms(PROBATION_MS)));
+        let released =
+            attached.filter(|application| around.is_released_here(&application.registration.name));
+        let ends = released
+            .filter_map(|application| Some(application.on_probation_since?.plus_ms(PROBATION_MS)));
         ends.filter(|end| *end > now).min()
     }
 
@@ -137,9 +139,12 @@ impl MemberRole {
         }
 
         let applications = &participants.applications;
-        let mut connected =
-            applications.attached.values().filter(|it| it.presence != Attendance::Gone);
-        let Some(attached) = connected.find(|it| it.registration.name == name) else {
+        let mut connected = applications
+            .attached
+            .values()
+            .filter(|application| application.presence != Attendance::Gone);
+        let Some(attached) = connected.find(|application| application.registration.name == name)
+        else {
             let is_required = applications.required.values().any(|(required, _)| required == name);
             return !is_required && !around.parameters.validators.known.contains_key(name);
         };

@@ -213,7 +213,9 @@ impl Snapshot {
         let Self { state, status, facts, .. } = self;
         let cluster_identity = state.cluster_identity.as_ref();
         ClusterState {
-            cluster_name: cluster_identity.map(|it| it.name.clone()).unwrap_or_default(),
+            cluster_name: cluster_identity
+                .map(|identity| identity.name.clone())
+                .unwrap_or_default(),
             cluster_id: self.cluster_id,
             lineage: self.lineage,
             node_name: self.node_name.clone(),
@@ -250,10 +252,16 @@ impl Snapshot {
                 true => self.validators.states(state, status.id),
                 false => Vec::new(),
             },
-            logged_validators: state.validators.of(status.id).known.keys().cloned().collect(),
+            logged_validators: state
+                .validators
+                .on_member(status.id)
+                .known
+                .keys()
+                .cloned()
+                .collect(),
             seed_count: self.seed_count,
             foreign_members: facts.foreign.addresses(self.now),
-            host_keys: state.shared_host_keys().map(|it| it.public.clone()).unwrap_or_default(),
+            host_keys: state.shared_host_keys().map(|keys| keys.public.clone()).unwrap_or_default(),
             feature_level: state.level.0,
             access_control: enforcement(state, &self.schema),
             outgoing_voters: self.outgoing_voters(),
@@ -380,7 +388,7 @@ fn last_commit(state: &State) -> Option<WallTime> {
 
 fn former_members(state: &State) -> Vec<String> {
     let owners = state.running.owners();
-    owners.filter(|it| state.member_named(it).is_none()).map(ToString::to_string).collect()
+    owners.filter(|owner| state.member_named(owner).is_none()).map(ToString::to_string).collect()
 }
 
 fn history(state: &State) -> Vec<HistoryLine> {

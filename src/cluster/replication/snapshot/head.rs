@@ -84,16 +84,20 @@ pub(super) struct CandidateHead {
 }
 
 impl DeviceHead {
-    fn of(state: &State, schema: &Schema) -> Self {
-        let step = |it| CandidateStep::between(StepBase::for_snapshot(schema, &state.running), it);
+    fn from_state(state: &State, schema: &Schema) -> Self {
+        let step = |candidate| {
+            CandidateStep::between(StepBase::for_snapshot(schema, &state.running), candidate)
+        };
         Self { host_keys: state.host_keys.clone(), candidate: state.candidate.as_deref().map(step) }
     }
 }
 
 impl LocalHead {
-    fn of(state: &State, schema: &Schema) -> Self {
-        let confirmed =
-            state.confirmed.as_ref().map(|it| state.running.local_difference(&it.base, schema));
+    fn from_state(state: &State, schema: &Schema) -> Self {
+        let confirmed = state
+            .confirmed
+            .as_ref()
+            .map(|pending| state.running.local_difference(&pending.base, schema));
         let kept = state.kept.local_ways_back(&state.running, schema);
         Self {
             running: LocalDifference::of(&state.running, schema),
@@ -127,7 +131,7 @@ pub(super) fn with_later_parts(
         postcard::to_extend(&holders, &mut head).map_err(error)?;
     }
     if state.level >= LOCAL_DATA {
-        postcard::to_extend(&LocalHead::of(state, schema), &mut head).map_err(error)?;
+        postcard::to_extend(&LocalHead::from_state(state, schema), &mut head).map_err(error)?;
     }
     if state.level >= ROLES {
         let members = state.members.iter().map(|member| member.role).collect();
@@ -135,11 +139,12 @@ pub(super) fn with_later_parts(
         postcard::to_extend(&roles, &mut head).map_err(error)?;
     }
     if state.level >= level::SEEDS {
-        let of_learners = state.tokens.iter().filter(|it| it.is_learner).map(|it| it.digest);
+        let of_learners =
+            state.tokens.iter().filter(|token| token.is_learner).map(|token| token.digest);
         postcard::to_extend(&Vec::from_iter(of_learners), &mut head).map_err(error)?;
     }
     if state.level >= level::ONE_DEVICE {
-        postcard::to_extend(&DeviceHead::of(state, schema), &mut head).map_err(error)?;
+        postcard::to_extend(&DeviceHead::from_state(state, schema), &mut head).map_err(error)?;
     }
     if state.level >= level::PARTIAL_LOCKS {
         let parts = (state.partial_locks.named(schema), state.ages.named(schema));
@@ -151,7 +156,7 @@ pub(super) fn with_later_parts(
     // Earlier programs ignore the end of the head, so this needs no feature level.
     postcard::to_extend(&state.event_time, &mut head).map_err(error)?;
     if state.level >= level::CONVERGENCE {
-        postcard::to_extend(&StoredFooting::of(state, schema), &mut head).map_err(error)?;
+        postcard::to_extend(&StoredFooting::from_state(state, schema), &mut head).map_err(error)?;
         postcard::to_extend(&state.voting_site, &mut head).map_err(error)?;
     }
     if state.level >= level::ONE_CANDIDATE {

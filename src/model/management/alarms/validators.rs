@@ -36,18 +36,22 @@ fn is_missing(
 }
 
 fn is_running(state: &ClusterState, member: &str) -> bool {
-    member == state.node_name || state.members.iter().any(|it| it.name == member && it.connected)
+    member == state.node_name
+        || state.members.iter().any(|other| other.name == member && other.connected)
 }
 
 /// Returns whether some member has a copy that votes, or is about to.
 fn can_vote(state: &ClusterState, applications: &[ApplicationState], name: &str) -> bool {
     use ApplicationPresence::{Present, Starting};
-    let own = applications.iter().find(|it| it.name == name && it.votes && it.trial.is_none());
-    if own.is_some_and(|it| matches!(it.presence, Present | Starting)) {
+    let own = applications.iter().find(|application| {
+        application.name == name && application.votes && application.trial.is_none()
+    });
+    if own.is_some_and(|application| matches!(application.presence, Present | Starting)) {
         return true;
     }
 
-    let mut others = state.members.iter().filter(|it| it.connected && it.name != state.node_name);
+    let mut others =
+        state.members.iter().filter(|member| member.connected && member.name != state.node_name);
     others.any(|member| {
         let mut reports = state.member_applications.iter();
         let report = reports.find(|(of, report)| *of == member.name && report.name == name);

@@ -57,7 +57,7 @@ pub struct AttachOptions {
     /// Whether the whole content comes periodically after a failed commit, without a limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry: Option<bool>,
-    /// What becomes of the nodes that were deleted while the program did not run.
+    /// The policy for the nodes that were deleted while the program did not run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leftovers: Option<Leftovers>,
     /// True if changes go on without its vote while it is away.

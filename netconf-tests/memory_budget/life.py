@@ -109,9 +109,9 @@ class Life:
         print(f"  {BLOCK * len(self.blocks)} interfaces")
         self.save()
 
-    def change_in_parts(self, card=None, is_promised=True):
+    def change_in_parts(self, card=None):
         card, change = card or self.any_card(), self.next_change()
-        with self.may_be_refused(is_promised):
+        with self.may_be_refused(is_promised=True):
             for number in range(len(self.blocks)):
                 card.edit(block_of(number, change))
                 self.blocks[number] = change
@@ -227,11 +227,7 @@ class Life:
                     client = stack.enter_context(Client(card))
                     client.call(DAMPENED_SUBSCRIPTION)
                     stack.enter_context(draining(client))
-                self.change_in_parts(is_promised=False)
-
-        # Known fault: this step can leave no room for a long edit, even after the subscribers have left.
-        self.verify()
-        self.restart(card)
+                self.change_in_parts()
 
     def save(self):
         if self.is_alone:

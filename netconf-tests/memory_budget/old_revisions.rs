@@ -159,3 +159,21 @@ fn a_dampened_subscription_resynchronizes_instead_of_keeping_old_data() {
     assert_eq!(update.content.name, "push-update");
     assert!(update.raw.contains("bbbb") && !update.raw.contains("aaaa"));
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_dampened_subscription_resynchronizes_instead_of_remembering_many_paths() {
+    let agent = Agent::start_with(settings(BUDGET));
+    let mut subscriber = Subscriber::at(&agent);
+    subscriber.establish(&terms("running", "", "on-change{dampening-period=1500}"));
+    assert_eq!(subscriber.next().content.name, "push-update");
+    agent.session().edit("running", ONE_VALUE).ok();
+    assert_eq!(subscriber.next().content.name, "push-change-update");
+
+    // New entries replace no old data, so only their paths count.
+    let entry = |key| format!("<interface><name>{key:0>200}</name></interface>");
+    let entries: String = (0..6_000).map(entry).collect();
+    agent.session().edit("running", &format!("<nested xmlns='urn:shapes'>{entries}</nested>")).ok();
+    assert_eq!(subscriber.session.notification().content.name, "subscription-suspended");
+    assert_eq!(subscriber.next().content.name, "push-update");
+}

@@ -16,6 +16,8 @@ pub(crate) const PUSH_QUEUE_MAX: usize = 256;
 pub(crate) const PUSH_QUEUE_MS: u64 = 2_000;
 /// Subtrees of one change that are selected again. If there are more, their parents are.
 pub(crate) const PUSH_ROOTS_MAX: usize = 1_024;
+/// Changed subtrees after which a group tries to select everything again, to share memory with running.
+pub(crate) const PUSH_GRAFTS_MAX: usize = 16;
 /// Milliseconds without a read lease after which subscriptions end.
 pub(crate) const CUT_OFF_MS: u64 = 3_000;
 /// Milliseconds without a read lease after which subscriptions end, if the node has a leader.

@@ -86,6 +86,8 @@ pub const PUSH_PERIOD_MS_MIN: u64 = 100;
 pub const PROVIDER_PERIOD_MS_MIN: u64 = 1_000;
 /// Milliseconds of a dampening period.
 pub(crate) const DAMPENING_MS_MAX: u64 = 3_600_000;
+/// Steps of a selection that is so quick that it is made anew, instead of brought up to date.
+pub(crate) const QUICK_SELECTION_STEPS: u64 = 1 << 10;
 /// Changed nodes that a dampening period remembers.
 pub(crate) const CHURN_NODES_MAX: usize = 10_000;
 /// Steps through the schema for the paths of one request.

@@ -292,6 +292,8 @@ pub(crate) const REPORTED_ALARMS_MAX: usize = 64;
 
 // Dynamic subscriptions and gNMI
 
+/// Bytes for the paths of changed nodes that all dampening periods remember.
+pub(crate) const CHURN_BYTES_MAX: usize = 256 << 20;
 /// Bytes that the selected data of all subscriptions may take beside running, counted when each begins.
 pub(crate) const SELECTED_BYTES_MAX: usize = 1 << 30;
 /// Bytes of all long updates that a node holds, so that equal subscriptions can share them.

@@ -1,9 +1,9 @@
 //! Divides the memory budget among everything that can grow.
 
 use super::limits::{
-    APPLICATION_BACKLOG_BYTES_MAX, KNOWN_RIGHTS_BYTES_MAX, LOG_TAIL_BYTES, MEMORY_OF_SESSION,
-    MEMORY_OF_SUBSCRIPTION, PEER_BULK_QUEUE_BYTES, PUSHED_STATE_BYTES_MAX, READABLE_BYTES_MAX,
-    SELECTED_BYTES_MAX, SHARED_UPDATES_BYTES_MAX, SNAPSHOT_LOG_BYTES_MAX,
+    APPLICATION_BACKLOG_BYTES_MAX, CHURN_BYTES_MAX, KNOWN_RIGHTS_BYTES_MAX, LOG_TAIL_BYTES,
+    MEMORY_OF_SESSION, MEMORY_OF_SUBSCRIPTION, PEER_BULK_QUEUE_BYTES, PUSHED_STATE_BYTES_MAX,
+    READABLE_BYTES_MAX, SELECTED_BYTES_MAX, SHARED_UPDATES_BYTES_MAX, SNAPSHOT_LOG_BYTES_MAX,
 };
 use serde::{Deserialize, Serialize};
 
@@ -111,6 +111,11 @@ impl MemoryShares {
     /// Returns the bytes for encoded updates that equal subscriptions share.
     pub fn updates(self) -> usize {
         self.part(24).min(SHARED_UPDATES_BYTES_MAX)
+    }
+
+    /// Returns the bytes for the paths of changed nodes that all dampening periods remember.
+    pub fn churn(self) -> usize {
+        self.part(24).min(CHURN_BYTES_MAX)
     }
 
     /// Returns the bytes for the data that users with limited rights may read.

@@ -12,9 +12,9 @@ use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::management::instances::{content_at, part_of};
 use quorate_model::management::path_edit::key_of;
 use quorate_model::yang::changes::{ChangedContent, Effect, PreviousEntry, Unchanged};
-use quorate_model::yang::path::{InstancePath, InstanceStep};
+use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, Schema};
-use quorate_model::yang::tree::{Child, ChildRef, Tree, diff_within};
+use quorate_model::yang::tree::{Child, ChildRef, Text, Tree, diff_within};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An edit takes at least this many bytes.
@@ -46,6 +46,7 @@ pub struct Churn {
     targets: BTreeMap<InstancePath, bool>,
     /// True if more instances have changed than `targets` may hold.
     pub(super) is_incomplete: bool,
+    bytes: usize,
 }
 
 impl ChangeType {
@@ -61,6 +62,11 @@ impl ChangeType {
 }
 
 impl Churn {
+    /// Returns about how much memory it takes.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Adds the result of `edits` for one change.
     pub fn add(&mut self, edits: Result<Vec<PushEdit>, Stopped>) {
         let Ok(edits) = edits else {
@@ -74,10 +80,27 @@ impl Churn {
                 return;
             }
 
-            let was_created = self.targets.entry(target).or_default();
+            let was_created = self.targets.entry(target).or_insert_with_key(|target| {
+                self.bytes += bytes_of(target);
+                false
+            });
             *was_created |= operation == ChangeType::Create;
         }
     }
+}
+
+/// Returns about how much memory a path takes as a key of a map.
+fn bytes_of(path: &InstancePath) -> usize {
+    const OVERHEAD_BYTES: usize = 64;
+
+    let text_bytes = |text: &Text| size_of::<Text>() + text.len();
+    let selector_bytes = |step: &InstanceStep| match &step.selector {
+        Selector::Keys(keys) => keys.iter().map(text_bytes).sum(),
+        Selector::Value(value) => value.len(),
+        Selector::None | Selector::Position(_) => 0,
+    };
+    let selectors: usize = path.0.iter().map(selector_bytes).sum();
+    OVERHEAD_BYTES + path.0.capacity() * size_of::<InstanceStep>() + selectors
 }
 
 /// Returns the edits of an update.

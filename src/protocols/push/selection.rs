@@ -2,6 +2,7 @@
 
 use super::patch::Churn;
 use super::touched::{DefaultConditions, Pruning, Touched, UnknownPosition};
+use crate::limits::QUICK_SELECTION_STEPS;
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::EventTime;
 use quorate_model::management::error::RequestError;
@@ -69,6 +70,8 @@ pub struct EarlierResult {
     pub tree: Tree,
     pub touched: Touched,
     pub conditions: Arc<DefaultConditions>,
+    /// True after so many grafts that `tree` should share its lists with running again.
+    pub has_drifted: bool,
 }
 
 impl StateSources {
@@ -148,6 +151,14 @@ impl Selection {
         earlier: Option<&EarlierResult>,
         steps: &Steps<'_>,
     ) -> Result<Result<Tree, RequestError>, Stopped> {
+        // A filter that selects whole lists is quick, and its result needs no memory of its own.
+        if earlier.is_some_and(|earlier| earlier.has_drifted)
+            && let Ok(result) =
+                self.select_in(reading, |root| root.to_owned(), &Steps::only(QUICK_SELECTION_STEPS))
+        {
+            return Ok(result);
+        }
+
         if self.is_plain
             && let Some(earlier) = earlier
             && let Some(tree) = self.select_changes(reading, earlier, steps)?
@@ -165,7 +176,7 @@ impl Selection {
         earlier: &EarlierResult,
         steps: &Steps<'_>,
     ) -> Result<Option<Tree>, Stopped> {
-        let EarlierResult { tree, touched, conditions } = earlier;
+        let EarlierResult { tree, touched, conditions, .. } = earlier;
         let schema = &*reading.server.schema;
         let seed = reading.view.running.seed;
         let pruning = Pruning { schema, seed, demand: &self.demand, conditions };
@@ -174,7 +185,11 @@ impl Selection {
             return Ok(None);
         };
         match pruning.graft(touched, tree.root.as_ref(), part.root.as_ref()) {
-            Ok(root) => Ok(Some(Tree { root, seed })),
+            Ok(grafted) => {
+                let root =
+                    pruning.share(touched, grafted.as_ref(), reading.view.running.root.as_ref());
+                Ok(Some(Tree { root, seed }))
+            }
             Err(UnknownPosition) => Ok(None),
         }
     }

@@ -146,3 +146,24 @@ fn pruned_data_suffice_to_update_a_result() {
         assert_eq!(show(&schema, &Tree { root, seed }), new);
     }
 }
+
+#[test]
+fn a_grafted_entry_takes_the_memory_of_its_source() {
+    let schema = schema();
+    let DataUpdate { before, after, .. } =
+        update("c{l[a]{v=1} l[b]{v=1}}", "c{l[a]{v=1} l[b]{v=2}}");
+    let (demand, conditions) = (Demand::everything(), DefaultConditions::default());
+    let pruning =
+        Pruning { schema: &schema, seed: after.seed, demand: &demand, conditions: &conditions };
+    let touched =
+        Touched::from_iter(diff_within(&before, &after, &unlimited()).unwrap().roots(100));
+
+    let part = pruning.prune(&touched, after.root.as_ref());
+    let grafted = pruning.graft(&touched, before.root.as_ref(), part.as_ref()).unwrap();
+    let root = pruning.share(&touched, grafted.as_ref(), after.root.as_ref());
+    let shared = Tree { root, seed: after.seed };
+
+    let entry = scope("/t:c/l[k='b']").0;
+    assert_eq!(shared, after);
+    assert!(shared.content_at(&entry).unwrap().same(after.content_at(&entry).unwrap()));
+}

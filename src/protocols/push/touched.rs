@@ -216,6 +216,39 @@ impl Pruning<'_> {
         Ok(Some(new))
     }
 
+    /// Returns `selected` with the memory of `source` for each touched entry that is equal there.
+    /// A graft copies the entries that it changes, so the selection would become a copy of running.
+    pub(super) fn share(
+        &self,
+        touched: &Touched,
+        selected: ContainerRef<'_>,
+        source: ContainerRef<'_>,
+    ) -> Container {
+        let original = source.to_owned();
+        // Only a small entry is compared, so that the time depends on the changes.
+        if original.is_packed() && selected == source {
+            return original;
+        }
+
+        let mut shared = selected.to_owned();
+        for ((node, key), inner) in &touched.children {
+            match (selected.get(*node), source.get(*node), key) {
+                (Some(ChildRef::Container(own)), Some(ChildRef::Container(other)), None) => {
+                    shared.set(*node, Child::Container(self.share(inner, own, other)));
+                }
+                (Some(ChildRef::List(own)), Some(ChildRef::List(other)), Some(key)) => {
+                    if let Some((own, other)) = own.get(key).zip(other.get(key)) {
+                        let entry = self.share(inner, own, other);
+                        // The entry exists, so its position is known.
+                        self.set_entry(&mut shared, *node, key, Some(entry)).ok();
+                    }
+                }
+                _ => {}
+            }
+        }
+        shared
+    }
+
     /// Sets or removes an entry of the list `node`.
     fn set_entry(
         &self,

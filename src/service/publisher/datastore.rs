@@ -18,6 +18,7 @@ use quorate_protocols::push::selection::{DataUpdate, Selection};
 use quorate_protocols::push::terms::Trigger;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
 /// Turns the updates of a group into the notifications for one receiver.
@@ -42,6 +43,7 @@ struct HeldChanges {
     before: Tree,
     last: Arc<SharedUpdate>,
     churn: Churn,
+    churn_permit: Option<OwnedSemaphorePermit>,
     /// Counts the old data. Its release asks to free them.
     retained: Retained<()>,
 }
@@ -181,12 +183,13 @@ impl DatastoreSubscription {
             self.send_changes(&update, out).await;
         } else {
             self.resume(out);
-            self.hold(update, since, out.session).await;
+            self.hold(update, since, out).await;
         }
     }
 
     /// Keeps an update back until the dampening period ends.
-    async fn hold(&mut self, update: Arc<SharedUpdate>, since: u64, session: &ClientSession) {
+    async fn hold(&mut self, update: Arc<SharedUpdate>, since: u64, out: &mut Outbox<'_>) {
+        let session = out.session;
         let last = Arc::clone(&update);
         let mut held = match self.held.take() {
             Some(earlier) => {
@@ -196,14 +199,20 @@ impl DatastoreSubscription {
             None => {
                 let before = update.data.before.clone();
                 let retained = self.watch.retain(vec![before.clone()], since);
-                HeldChanges { before, last, churn: Churn::default(), retained }
+                HeldChanges { before, last, churn: Churn::default(), churn_permit: None, retained }
             }
         };
 
         let schema = Arc::clone(session.schema());
         let find_edits = move |steps: &Steps<'_>| edits(&schema, &update.data, steps);
         held.churn.add(session.within(PUSH_UPDATE_BYTES_MAX, find_edits).await);
+
+        let readers = &session.service.publisher.readers;
+        let fits = readers.cover_churn(&mut held.churn_permit, held.churn.bytes());
         self.held = Some(held);
+        if !fits {
+            self.free_held(out).await;
+        }
     }
 
     /// Frees the held changes, because the node needs their memory.

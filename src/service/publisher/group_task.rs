@@ -4,7 +4,7 @@ use super::dispatch::changed_in_reports;
 use super::inbox::{Inbox, SourceChange, Sources};
 use super::sample::{PermittedSelection, PolledState};
 use super::watch::SharedUpdate;
-use crate::limits::{PUSH_QUEUE_MAX, PUSH_QUEUE_MS};
+use crate::limits::{PUSH_GRAFTS_MAX, PUSH_QUEUE_MAX, PUSH_QUEUE_MS};
 use crate::runtime::clock;
 use crate::runtime::memory;
 use crate::service::ClientSession;
@@ -57,6 +57,14 @@ struct OnChangeState {
     polled_roots: Vec<KeyPath>,
     /// True before the first selection, and after a failed one.
     is_stale: bool,
+    /// Counts the changed subtrees up to `PUSH_GRAFTS_MAX`.
+    grafts: usize,
+}
+
+/// The subtrees in which a selection must be repeated.
+struct Changes {
+    roots: Vec<KeyPath>,
+    has_drifted: bool,
 }
 
 impl GroupTask {
@@ -102,7 +110,8 @@ impl GroupTask {
 
         // This future outlives the rounds of the loop, so that a change does not cancel a poll.
         let mut next_poll = Box::pin(self.poll_later(poll_period_ms, polled.clone()));
-        let mut state = OnChangeState { polled, polled_roots: Vec::new(), is_stale: true };
+        let mut state =
+            OnChangeState { polled, polled_roots: Vec::new(), is_stale: true, grafts: 0 };
 
         loop {
             // The timer repeats a failed selection, and frees old updates.
@@ -134,8 +143,14 @@ impl GroupTask {
         }
 
         if state.is_stale || !change.roots.is_empty() {
-            let roots = if state.is_stale { None } else { Some(change.roots) };
-            let result = Box::pin(self.refresh(&change.sources, &state.polled, roots)).await;
+            state.grafts += change.roots.len();
+            let has_drifted = state.grafts >= PUSH_GRAFTS_MAX;
+            if has_drifted {
+                state.grafts = 0;
+            }
+
+            let changes = (!state.is_stale).then_some(Changes { roots: change.roots, has_drifted });
+            let result = Box::pin(self.refresh(&change.sources, &state.polled, changes)).await;
             state.is_stale = result.is_err();
             if let Err(error) = result {
                 self.published.send_modify(|published| published.add(Err(error), 0));
@@ -195,12 +210,12 @@ impl GroupTask {
         Box::pin(self.session.poll_state(selection, &last)).await
     }
 
-    /// Selects again at `roots`, or without them everywhere. Publishes the data if they differ.
+    /// Selects again at `changes`, or without them everywhere. Publishes the data if they differ.
     async fn refresh(
         &self,
         sources: &Sources,
         polled: &PolledState,
-        roots: Option<Vec<KeyPath>>,
+        changes: Option<Changes>,
     ) -> Result<(), RequestError> {
         let selection = &self.permitted.selection;
         let last = self.published.borrow().newest.after.clone();
@@ -215,7 +230,8 @@ impl GroupTask {
             Vec::new()
         };
 
-        let earlier = roots.map(|roots| EarlierResult {
+        let earlier = changes.map(|Changes { roots, has_drifted }| EarlierResult {
+            has_drifted,
             tree: last.clone(),
             touched: roots.into_iter().collect(),
             conditions,

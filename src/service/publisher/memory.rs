@@ -18,6 +18,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(super) struct ReaderMemory {
     /// One permit for each byte of a long update that is kept.
     pub(super) budget: Arc<Semaphore>,
+    /// One permit for each byte of the paths that dampening periods remember.
+    churn_budget: Arc<Semaphore>,
     /// Samples that are being sent.
     samples: Mutex<BTreeMap<SampleKey, Weak<DataUpdate>>>,
 }
@@ -42,10 +44,25 @@ impl AsRef<[u8]> for CountedPiece {
 
 impl ReaderMemory {
     pub(super) fn new() -> Self {
+        let shares = crate::runtime::memory::shares();
         Self {
-            budget: Arc::new(Semaphore::new(crate::runtime::memory::shares().updates())),
+            budget: Arc::new(Semaphore::new(shares.updates())),
+            churn_budget: Arc::new(Semaphore::new(shares.churn())),
             samples: Mutex::default(),
         }
+    }
+
+    /// Lets `permit` cover so many bytes of churn. Returns `false` if the budget has no room for them.
+    pub(super) fn cover_churn(
+        &self,
+        permit: &mut Option<OwnedSemaphorePermit>,
+        bytes: usize,
+    ) -> bool {
+        drop(permit.take());
+        let budget = Arc::clone(&self.churn_budget);
+        *permit =
+            u32::try_from(bytes).ok().and_then(|bytes| budget.try_acquire_many_owned(bytes).ok());
+        permit.is_some()
     }
 
     /// Returns an earlier sample that is still being sent. If there is none, remembers this one.

@@ -97,7 +97,7 @@ impl Container {
     }
 
     /// Returns whether all its values are in one text.
-    pub(crate) fn is_packed(&self) -> bool {
+    pub fn is_packed(&self) -> bool {
         self.open_body().is_none()
     }
 

@@ -6,6 +6,7 @@ use crate::support::access::nacm;
 use crate::support::agent::{Agent, PASSWORD, PASSWORD_HASH, Settings, root};
 use crate::support::needs;
 use crate::support::session::{Session, Speaks};
+use crate::support::socket::{Socket, await_listed};
 use crate::support::{http, ssh};
 use serde_json::json;
 use std::net::Ipv4Addr;
@@ -85,6 +86,25 @@ fn change(old: &str, new: &str) -> String {
     format!(
         "<change-password xmlns='urn:quorate:netconf'><old-password>{old}</old-password><new-password>{new}</new-password></change-password>"
     )
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_user_changes_its_own_password_while_a_validator_is_away() {
+    let agent = start("");
+    let subscriptions = json!([{ "path": "/ietf-system:system" }]);
+    let params =
+        json!({ "phases": ["validate"], "deadline-ms": 300, "subscriptions": subscriptions });
+    Socket::attach(&agent, "guard", params).expect("voting");
+    await_listed(&agent, "guard", "presence", "absent".into());
+
+    agent
+        .session()
+        .edit("running", &system(&eve("$0$first-password")))
+        .fails_with("resource-denied");
+    let (mut own, _connection) = log_in(&agent, "eve", PASSWORD);
+    own.ok(&change(PASSWORD, "second-password"));
+    assert_eq!(status(&agent, "second-password"), 200);
 }
 
 #[test]

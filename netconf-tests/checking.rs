@@ -2,6 +2,8 @@
 
 use crate::shell::Outcome;
 use crate::support::agent::{Agent, Settings, program};
+use crate::support::socket::Socket;
+use serde_json::json;
 use std::fs::write;
 
 fn set_model(agent: &Agent, leaf_type: &str) {
@@ -63,4 +65,24 @@ fn a_budget_that_is_too_small_for_running_gives_a_warning() {
     check(&agent, "memory-mib = 128").ok();
     let small = check(&agent, "memory-mib = 56");
     assert!(small.status == 0 && small.errors.contains("raise memory-mib"), "{small:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn new_models_give_a_warning_for_each_validator_that_is_not_retired() {
+    let mut agent =
+        Agent::stopped(Settings { modules: Some(vec!["m".to_owned()]), ..Settings::default() });
+    agent.add_arguments(&["--yang-dir", agent.path("").to_str().unwrap()]);
+    set_model(&agent, "string");
+    agent.run();
+    agent.session().edit("running", "<a>7</a>").ok();
+    let params = json!({ "phases": ["validate"], "subscriptions": [{ "path": "/m:a" }] });
+    Socket::attach(&agent, "guard", params).expect("voting");
+    assert!(agent.terminate().success());
+
+    let warns = |settings| check(&agent, settings).errors.contains("--release guard");
+    assert!(!warns(""));
+    set_model(&agent, "uint8");
+    assert!(warns(""));
+    assert!(!warns("applications.retired = ['guard']"));
 }

@@ -2,7 +2,8 @@
 
 use super::plant::{self, PORT, replacement, set};
 use crate::shell::script;
-use crate::support::agent::{Agent, Settings};
+use crate::support::access::{People, nacm};
+use crate::support::agent::{Agent, Settings, instead};
 use crate::support::alarms::{await_alarm, await_no_alarm};
 use crate::support::cluster::Cluster;
 use crate::support::eventually;
@@ -232,9 +233,16 @@ fn one_copy_is_enough_and_any_member_releases_those_of_a_dead_one() {
 #[ignore = "slow"]
 fn a_required_application_is_released_with_an_alarm_until_it_works() {
     let file = "[[applications.required]]\nname = 'guard'\npaths = ['/plant:plant/port']\n";
-    let mut agent = Agent::start_with(Settings { file: file.to_owned(), ..plant::settings() });
+    let mut settings = plant::settings();
+    settings.file += file;
+    let mut agent = Agent::start_with(settings);
     let reply = agent.session().request(&replacement("running", "lan lan/a1"));
     assert!(reply.raw.contains("quorate:refused") && reply.raw.contains(WAY_OUT), "{}", reply.raw);
+
+    let mut people = People::at(&agent);
+    people.session("root").edit("running", &nacm("deny read /n:nacm; permit *")).ok();
+    people.ask("ann", "c:release-application{name=guard}").fails_with("access-denied");
+    drop(people);
 
     release(&agent, "guard");
     agent.kill();
@@ -251,4 +259,21 @@ fn a_required_application_is_released_with_an_alarm_until_it_works() {
     eventually("a refusal", || {
         (!session.request(&replacement("running", "lan lan/a3")).is_ok()).then_some(())
     });
+}
+
+#[test]
+#[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
+fn the_end_of_an_upgrade_names_the_validators_that_now_block() {
+    let earlier = instead(&std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER"));
+    let mut cluster = Cluster::start_like(1, &Settings { runner: earlier, ..plant::settings() });
+    let agent = &mut cluster.nodes[0].agent;
+    assert!(agent.terminate().success());
+    agent.settings().runner.clear();
+    agent.run();
+
+    crash(agent, "guard", guard(agent));
+    assert!(set(&mut agent.session(), "lan lan/a1").raw.contains(SKIPPED));
+    let text = cluster.nodes[0].cluster_command(&["finish-upgrade"]);
+    assert!(text.contains(WAY_OUT), "{text}");
+    refuses(&mut cluster.session(0), "lan lan/a2");
 }

@@ -4,7 +4,7 @@ use super::{Client, settings};
 use crate::shell::script;
 use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
-use crate::support::socket::Socket;
+use crate::support::socket::{Socket, await_listed};
 use crate::support::{eventually, http};
 use quorate_model::management::app_tag::AppTag;
 use serde_json::json;
@@ -83,6 +83,20 @@ fn all_front_ends_report_a_refusal_as_final() {
         let (app_tag, text) = (AppTag::Refused, "not today");
         check(&agent, &mut gnmi, Expected { app_tag, status: 412, code: "INVALID_ARGUMENT", text });
     });
+}
+
+#[test]
+fn all_front_ends_invite_a_retry_while_a_validator_is_away() {
+    let agent = Agent::start_with(settings());
+    let mut gnmi = Client::at(&agent);
+    let subscriptions = json!([{ "path": "/openconfig-lab:box" }]);
+    let params =
+        json!({ "phases": ["validate"], "deadline-ms": 300, "subscriptions": subscriptions });
+    Socket::attach(&agent, "box", params).expect("voting");
+    await_listed(&agent, "box", "presence", "absent".into());
+
+    let (app_tag, text) = (AppTag::ValidatorMissing, "--release box");
+    check(&agent, &mut gnmi, Expected { app_tag, status: 503, code: "UNAVAILABLE", text });
 }
 
 /// A change that cannot be saved to startup is in running, so it has neither failed nor succeeded.

@@ -3,8 +3,8 @@
 use super::*;
 use crate::agent::question::RequiredData;
 use crate::limits::{
-    PREPARE_TIMEOUT_MS, REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX, VOTE_MARGIN_MS,
-    VOTER_AWAY_MS, VOTER_RECONNECT_MS,
+    PREPARE_TIMEOUT_MS, PROBATION_MS, REQUIRED_SEARCH_ENTRIES_MAX, REQUIRED_SEARCH_STEPS_MAX,
+    VOTE_MARGIN_MS, VOTER_AWAY_MS, VOTER_RECONNECT_MS,
 };
 use crate::replication::message::Room;
 use quorate_model::api::hook::{Attached, RequiredApplication, VoterEvent};
@@ -445,5 +445,23 @@ fn a_change_passes_the_required_application_of_a_silent_member_only_if_that_seem
             assert!(cluster.refusal(reply).ends_with("it did not vote in time"));
         }
         assert_eq!(cluster.running(leader).contains("a=x"), !is_alive);
+    }
+}
+
+#[test]
+fn a_release_ends_when_the_application_has_worked_for_ten_minutes() {
+    let mut cluster = Cluster::with_required(1, None);
+    let at = cluster.open(1);
+    let name = "a".to_owned();
+    cluster.cluster(at, ClusterRequest::ReleaseApplication { name, may_release_required: true });
+
+    for (worked_ms, is_still_released) in [(PROBATION_MS - 1_000, true), (PROBATION_MS, false)] {
+        let voter = cluster.attach(1, "a");
+        cluster.clock_ms += worked_ms;
+        cluster.wait(200);
+        cluster.voter_event(voter, VoterEvent::Gone);
+
+        let answer = cluster.write("a", &worked_ms.to_string());
+        assert_eq!(!matches!(answer, Some(Answer::Errors(_))), is_still_released, "{answer:?}");
     }
 }

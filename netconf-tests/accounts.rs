@@ -150,6 +150,28 @@ fn a_reader_changes_its_own_password_on_every_interface() {
 
 #[test]
 #[ignore = "slow"]
+fn an_own_password_must_match_the_pattern_of_its_leaf() {
+    let mut agent = Agent::stopped(settings(""));
+    let policy = r"module policy { yang-version 1.1; namespace urn:policy; prefix p;
+        import ietf-system { prefix sys; } import iana-crypt-hash { prefix hash; }
+        deviation /sys:system/sys:authentication/sys:user/sys:password {
+          deviate replace { type hash:crypt-hash { pattern '$[156]$.*|$0$.*[0-9].*'; } } } }";
+    std::fs::write(agent.path("policy.yang"), policy).unwrap();
+    agent.settings().modules.as_mut().unwrap().push("policy".to_owned());
+    agent.add_arguments(&["--yang-dir", agent.path("").to_str().unwrap()]);
+    agent.run();
+    agent.session().edit("running", &system(&eve(PASSWORD_HASH))).ok();
+
+    let (mut own, _connection) = log_in(&agent, "eve", PASSWORD);
+    let refusal = own.request(&change(PASSWORD, "no-digit"));
+    refusal.fails_with("invalid-value");
+    assert!(!refusal.raw.contains("no-digit"), "{}", refusal.raw);
+    own.ok(&change(PASSWORD, "1-digit"));
+    assert_eq!(status(&agent, "1-digit"), 200);
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_new_hash_of_the_same_password_ends_no_session() {
     let agent = start("");
     let (mut session, _connection) = log_in(&agent, "eve", PASSWORD);

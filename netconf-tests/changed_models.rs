@@ -1,5 +1,5 @@
-//! Changed YANG modules, for example after an upgrade. The device always starts, and data that do
-//! not fit the new modules are saved.
+//! Changed YANG modules, for example after an upgrade. The device always starts. Data that do not fit
+//! the new modules are saved, once the operator has accepted their loss.
 
 use crate::support::agent::{Agent, Settings};
 use crate::support::alarms::{await_alarm, await_no_alarm};
@@ -50,7 +50,7 @@ impl Device {
     #[track_caller]
     fn run_with(&mut self, leafs: &str) {
         self.write_module(leafs);
-        self.agent.run();
+        self.agent.run_accepting_loss();
     }
 
     fn write_module(&self, leafs: &str) {
@@ -93,6 +93,25 @@ fn set_aside(agent: &Agent) -> Vec<(String, String)> {
         .filter(|(name, _)| name.starts_with("set-aside-"))
         .map(|(name, file)| (name, std::fs::read_to_string(file).expect("text")))
         .collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn data_that_do_not_fit_keep_the_earlier_modules_until_the_printed_command() {
+    let mut device = Device::with_content("");
+    device.write_module("leaf b { type int32; } leaf new { type empty; }");
+    for _ in 0..2 {
+        device.agent.run();
+        device.agent.session().holds("running", CONTENT);
+        device.agent.await_log("quorate cluster switch-models --accept-loss --socket /");
+        assert!(device.set_aside().is_empty());
+        device.agent.kill();
+    }
+
+    // Modules that fit are in force as soon as the agent is ready.
+    device.write_module(&format!("{EARLIER} leaf new {{ type empty; }}"));
+    device.agent.run();
+    device.agent.session().edit("running", "<c xmlns='urn:changing'><new/></c>").ok();
 }
 
 /// The type of a leaf changes, or a leaf is removed. The rest of the data is served. When the
@@ -240,8 +259,9 @@ fn a_return_to_earlier_modules_on_a_full_disk_loses_no_data() {
         let mut device = Device::with_arguments(file, arguments, (EARLIER, CONTENT));
         disk.fill();
         disk.free_bytes(free);
-        device.run_with("leaf b { type int32; }");
-        device.agent.session().holds("running", "<c xmlns=\"urn:changing\"><b>500</b></c>");
+        device.write_module("leaf b { type int32; }");
+        device.agent.run();
+        device.agent.session().holds("running", CONTENT);
         assert!(device.agent.terminate().success());
         device.run_with(EARLIER);
         device.agent.session().holds("running", CONTENT);
@@ -292,16 +312,16 @@ fn a_second_upgrade_saves_the_parts_that_do_not_fit_again() {
 /// Another program has filled the disk, so nothing can be saved. The configuration must not be lost.
 #[test]
 #[ignore = "slow, needs mounts"]
-fn new_modules_are_refused_on_a_full_disk() {
-    are_refused("leaf b { type int32; }", "there is no space to save them. Free 3");
+fn a_switch_that_loses_data_waits_for_space_on_the_disk() {
+    is_refused("leaf b { type int32; }");
     // The log has no space for the part that fits.
-    are_refused("leaf a { type string; }", "under these YANG modules. Free 2");
+    is_refused("leaf a { type string; }");
 }
 
 #[track_caller]
-fn are_refused(later: &str, reason: &str) {
+fn is_refused(later: &str) {
     let disk = SmallDisk::mount();
-    let long = "A".repeat(3 << 20);
+    let long = "A".repeat(1 << 20);
     let content = format!("<c xmlns=\"urn:changing\"><a>{long}</a><b>1</b></c>");
     let arguments = vec!["--data-dir".to_owned(), disk.data().display().to_string()];
     let file = "[storage]\nreserve-mib = 0\n";
@@ -310,14 +330,15 @@ fn are_refused(later: &str, reason: &str) {
     eventually("the files are deleted", || {
         device.run_with(EARLIER);
         assert!(device.agent.terminate().success());
-        (disk_usage(&disk.data()) < 5 << 20).then_some(())
+        (disk_usage(&disk.data()) < 3 << 20).then_some(())
     });
     disk.fill();
     disk.free_bytes(256 << 10);
     device.write_module(later);
-    device.agent.spawn();
-    let refused = device.agent.await_ready().expect_err("a reason");
-    assert!(refused.log.contains(reason), "{}", refused.log);
+    device.agent.run();
+    let refusal = device.agent.accept_loss().expect("the advice");
+    assert!(String::from_utf8_lossy(&refusal.stderr).contains("has no space"), "{refusal:?}");
+    assert!(device.agent.terminate().success());
     device.run_with(EARLIER);
     device.agent.session().holds("running", &content);
     assert!(device.agent.terminate().success());

@@ -86,3 +86,18 @@ fn new_models_give_a_warning_for_each_validator_that_is_not_retired() {
     assert!(warns(""));
     assert!(!warns("applications.retired = ['guard']"));
 }
+
+#[test]
+#[ignore = "slow"]
+fn each_file_that_is_not_utf_8_is_named() {
+    let agent = Agent::stopped(Settings::default());
+    std::fs::create_dir(agent.path("files")).unwrap();
+    write(agent.path("files/old.xml"), b"<a>\n\xfc</a>").unwrap();
+    write(agent.path("m.yang"), b"module m { namespace urn:m; prefix m; } // f\xfcr alle").unwrap();
+
+    let outcome = check(&agent, "datastores.url-dir = 'files'");
+    for expected in ["old.xml: line 2: this is not valid UTF-8", "changes the schema-id", "iconv"] {
+        assert!(outcome.status == 0 && outcome.errors.contains(expected), "{outcome:?}");
+    }
+    check(&agent, "initial-config = 'files/old.xml'").fails_with("save the file as UTF-8");
+}

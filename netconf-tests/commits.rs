@@ -4,6 +4,7 @@
 
 mod access;
 mod front_ends;
+mod late_confirmation;
 mod restores;
 
 use self::front_ends::{Device, FrontEnd};

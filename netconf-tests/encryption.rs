@@ -307,7 +307,7 @@ fn data_that_do_not_fit_new_models_are_encrypted_and_come_back() {
     let mut agent = stopped("", KEY_A);
     fill(&mut agent);
     let modules = agent.settings().modules.replace(vec!["bench-routes".to_owned()]);
-    agent.run();
+    agent.run_accepting_loss();
     agent.session().holds("running", "");
     assert_eq!(readable(&agent.path("data")), "");
     check(&offline(&agent, &["decrypt"], "data/set-aside-2.xml"), 0, MARKER);

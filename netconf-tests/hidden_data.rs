@@ -1,104 +1,182 @@
-//! Replacements by a user who may delete data, but not read them.
+//! A replacement keeps the data that its user cannot read.
 
 use crate::gnmi;
 use crate::private_candidates::private;
 use crate::support::access::{self, People, xml};
-use crate::support::agent::{Agent, PASSWORD, Settings};
+use crate::support::agent::{Agent, PASSWORD, Settings, instead};
 use crate::support::cluster::Cluster;
-use crate::support::reply::Reply;
+use crate::support::session::{REPLACE, data, edit_config};
 use crate::support::ssh::Client;
 use crate::support::{eventually, http};
 use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-const MAY_DELETE: &str = "permit create,update,delete /a:box; write-default=permit";
-const WITH_VAULT: &str = "box{name=a vault{x=1} inner{x=1}}";
+const RULES: &str =
+    "deny read /a:box/a:item/a:y; permit create,update,delete /a:box; write-default=permit";
+const BEFORE: &str = "box{name=a inner{x=1} item{id=1 y=1} item{id=2 y=2} vault{x=1}}";
+const SENT: &str = "name=b item{id=1}";
+/// The second item has gone with its hidden leaf.
+const AFTER: &str = "box{name=b item{id=1 y=1} vault{x=1}}";
 
 fn settings() -> Settings {
     Settings { file: http::settings().file, ..access::settings() }
 }
 
-fn is_marked(reply: &Reply) -> bool {
-    reply.ok();
-    reply.raw.contains(r#"hidden-data="may-be-deleted""#)
+fn replacement() -> String {
+    xml(&format!("box@replace{{{SENT}}}"))
 }
 
-fn audited_losses(agent: &Agent) -> usize {
-    agent.log().matches(r#"hidden_data="deleted""#).count()
-}
-
-/// Another thread writes the log, so a line can come after the reply.
+/// Resets the data, lets `ann` replace them, and checks the result.
 #[track_caller]
-fn await_losses(agent: &Agent, expected: usize) {
-    let found =
-        eventually("audit lines", || Some(audited_losses(agent)).filter(|it| *it >= expected));
-    assert_eq!(found, expected);
+fn check(people: &mut People<'_>, replace: impl FnOnce(&mut People<'_>)) {
+    people.reset(RULES, BEFORE);
+    replace(people);
+    assert_eq!(people.ask("root", "read /a:box").data().canonical(), data(&xml(AFTER)));
+}
+
+fn check_netconf(people: &mut People<'_>) {
+    let all = format!("box{{{SENT}}}");
+    check(people, |people| people.session("ann").edit("running", &replacement()).ok());
+    check(people, |people| people.session("ann").ok(&edit_config("running", REPLACE, &xml(&all))));
+    check(people, |people| people.ask("ann", &format!("copy {all}")).ok());
+    check(people, |people| {
+        people.ask("ann", &format!("edit-data running config{{a:box@replace{{{SENT}}}}}")).ok();
+    });
+    check(people, |people| {
+        people.session("ann").edit("candidate", &replacement()).ok();
+        people.session("ann").ok("<commit/>");
+    });
 }
 
 #[test]
-fn the_reply_follows_from_the_rules_and_the_audit_line_from_the_data() {
+fn each_front_end_of_a_follower_keeps_hidden_data() {
     let cluster = Cluster::start_like(2, &settings());
     let agent = &cluster.nodes[cluster.follower()].agent;
     let mut people = People::at(agent);
+    check_netconf(&mut people);
 
-    for (rules, data, edit, expected, losses) in [
-        (MAY_DELETE, WITH_VAULT, "box@replace{name=b}", true, 1),
-        (MAY_DELETE, "box{name=a}", "box@replace{name=b}", true, 0),
-        (MAY_DELETE, WITH_VAULT, "box{inner@replace{y=2}}", false, 0),
-        (MAY_DELETE, WITH_VAULT, "box{name=b}", false, 0),
-        ("permit * /a:box", WITH_VAULT, "box@replace{name=b}", false, 0),
-        ("write-default=permit", "box{name=a}", "box@replace{name=b}", false, 0),
-        (
-            "deny read /a:box/a:item[a:id='1']; permit * /a:box",
-            "box{item{id=1}}",
-            "box@replace{name=b}",
-            true,
-            1,
-        ),
-    ] {
-        people.reset(rules, data);
-        let before = audited_losses(agent);
+    check(&mut people, |_| {
+        let mut client = Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST);
+        assert!(client.password("ann", PASSWORD));
+        let mut own = private(client.netconf());
+        own.edit("candidate", &replacement()).ok();
+        own.ok("<commit/>");
+    });
 
-        let reply = people.session("ann").edit("running", &xml(edit));
-        assert_eq!(is_marked(&reply), expected, "{rules}: {edit}");
-        await_losses(agent, before + losses);
+    let content = r#"{"name":"b","item":[{"id":"1"}]}"#;
+    for query in ["", "?comment=c"] {
+        check(&mut people, |_| {
+            let path = format!("/restconf/data/quorate-test-access:box{query}");
+            let body = format!(r#"{{"quorate-test-access:box":{content}}}"#);
+            let web = http::Client::at(agent).user("ann");
+            assert_eq!(
+                web.request("PUT", &path, &["Content-Type: application/json"], &body).status,
+                204
+            );
+        });
+    }
+
+    check(&mut people, |_| {
+        let script = format!("user ann\nset replace /quorate-test-access:box json_ietf:{content}");
+        gnmi::Client::at(agent).check(&script);
+    });
+}
+
+#[test]
+fn hidden_data_are_deleted_by_name_and_with_their_entry() {
+    let agent = Agent::start_with(settings());
+    let mut people = People::at(&agent);
+    people.check(&format!(
+        "data {BEFORE}
+        with {RULES}
+        ann edit box@replace{{item{{id=1 y@delete}} item{{id=2}} vault@delete}} => ok
+        root read /a:box => box{{item{{id=1}} item{{id=2 y=2}}}}
+        ann edit box@replace{{name=b}} => ok
+        root read /a:box => box{{name=b}}"
+    ));
+
+    let losses = || agent.log().matches(r#"hidden_data="deleted""#).count();
+    eventually("audit lines", || (losses() == 2).then_some(()));
+}
+
+#[test]
+fn a_reply_that_is_sent_back_with_its_mark_deletes_hidden_data_by_name() {
+    let agent = Agent::start_with(settings());
+    let mut people = People::at(&agent);
+    let edit = xml("box@replace{name=b item{id=1 y@delete} item{id=2} vault@remove}");
+    let marked = edit.replacen('>', " xmlns:partial=\"urn:quorate:partial\">", 1);
+
+    for target in ["running", "candidate"] {
+        people.reset(RULES, "box{name=a item{id=1 y=1} item{id=2 y=2} vault{x=1}}");
+        people.session("ann").edit(target, &marked).ok();
+        people.session("ann").ok("<commit/>");
+        people.check("root read /a:box => box{name=b item{id=1} item{id=2 y=2}}");
     }
 }
 
 #[test]
-fn each_front_end_marks_its_reply() {
-    let agent = Agent::start_with(settings());
+fn a_copy_to_startup_keeps_its_hidden_data() {
+    let mut settings = settings();
+    settings.file += "[datastores]\nstartup = true\n";
+    let mut agent = Agent::start_with(settings);
     let mut people = People::at(&agent);
-    let replacement = xml("box@replace{name=b}");
+    people.reset(RULES, BEFORE);
+    people.ask("root", "copy-config{target{startup} source{running}}").ok();
+    people
+        .ask(
+            "ann",
+            &format!("copy-config{{target{{startup}} source{{config{{a:box{{{SENT}}}}}}}}}"),
+        )
+        .ok();
+    drop(people);
 
-    people.reset(MAY_DELETE, WITH_VAULT);
-    assert!(is_marked(&people.session("ann").edit("candidate", &replacement)));
-    people.session("ann").ok("<commit/>");
-    await_losses(&agent, 1);
+    agent.crash();
+    assert_eq!(People::at(&agent).ask("root", "read /a:box").data().canonical(), data(&xml(AFTER)));
+}
 
-    people.reset(MAY_DELETE, WITH_VAULT);
-    let mut client = Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST);
-    assert!(client.password("ann", PASSWORD));
-    let mut own = private(client.netconf());
-    assert!(is_marked(&own.edit("candidate", &replacement)));
-    assert!(!is_marked(&own.edit("candidate", &xml("box{mode=m}"))));
-    assert!(is_marked(&own.request("<commit/>")));
-    own.edit("candidate", &xml("box{mode=n}")).ok();
-    assert!(!is_marked(&own.request("<commit/>")));
+#[test]
+#[ignore = "slow"]
+fn other_writers_neither_fail_a_replacement_nor_lose_hidden_data_to_it() {
+    let cluster = Cluster::start_like(3, &settings());
+    let mut people = People::at(&cluster.nodes[cluster.follower()].agent);
+    people.reset(RULES, BEFORE);
+    let is_done = AtomicBool::new(false);
 
-    let web = http::Client::at(&agent).user("ann");
-    for (method, query, expected) in [
-        ("PUT", "", Some("may-be-deleted")),
-        ("PUT", "?comment=c", Some("may-be-deleted")),
-        ("PATCH", "", None),
-    ] {
-        people.reset(MAY_DELETE, WITH_VAULT);
-        let path = format!("/restconf/data/quorate-test-access:box{query}");
-        let body = r#"{"quorate-test-access:box":{"name":"c"}}"#;
-        let response = web.request(method, &path, &["Content-Type: application/json"], body);
-        assert_eq!((response.status, response.header("quorate-hidden-data")), (204, expected));
-    }
+    std::thread::scope(|scope| {
+        let mut busy = cluster.session(cluster.leader());
+        let is_done = &is_done;
+        scope.spawn(move || {
+            for round in (0..).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+                busy.edit("running", &xml(&format!("box-two{{x={round}}}"))).ok();
+            }
+        });
 
-    let mut client = gnmi::Client::at(&agent);
-    client.check("user ann\nreplaced /quorate-test-access:box json_ietf:{} => quorate-hidden-data=may-be-deleted");
-    await_losses(&agent, 5);
+        let mut rival = cluster.session(cluster.leader());
+        let mut is_right = true;
+        for round in 0..30 {
+            rival.send(&edit_config(
+                "running",
+                "",
+                &xml(&format!("box{{item{{id=1 y={round}}}}}")),
+            ));
+            is_right &= people.session("ann").edit("running", &replacement()).is_ok();
+            is_right &= rival.reply().is_ok();
+            is_right &= rival.read("running").contains(&format!("y = {round}"));
+        }
+        is_done.store(true, Ordering::Relaxed);
+        assert!(is_right);
+    });
+}
+
+#[test]
+#[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
+fn hidden_data_stay_under_a_leader_of_the_last_release() {
+    let earlier = instead(&std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER"));
+    let mut cluster = Cluster::start_like(1, &Settings { runner: earlier, ..settings() });
+    let new = cluster.add_like(&settings());
+    cluster.start_node(new);
+    cluster.await_role(new, "voter");
+
+    assert_eq!(cluster.leader(), 0);
+    check_netconf(&mut People::at(&cluster.nodes[new].agent));
 }

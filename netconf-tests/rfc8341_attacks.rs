@@ -86,7 +86,8 @@ fn a_denial_does_not_vanish_when_its_module_is_renamed() {
     agent.settings().modules = Some(vec!["renamed".to_owned()]);
     let directory = agent.path("").display().to_string();
     agent.add_arguments(&["--yang-dir", &directory]);
-    agent.crash();
+    agent.kill();
+    agent.run_accepting_loss();
     People::at(&agent)
         .check("root get //c:access-control => c:cluster-state{access-control=needs-repair}");
     let mut health = std::process::Command::new(crate::support::agent::program());

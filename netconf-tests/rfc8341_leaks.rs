@@ -124,7 +124,7 @@ impl LeakSearch<'_> {
             self.provoke(&[&stage, "validate{source{candidate}}", "discard-changes"], error);
             self.provoke(&[&stage, "commit", "discard-changes"], error);
         }
-        self.provoke(&["copy maze{limit=1}"], "access-denied");
+        self.provoke(&["copy maze{limit=1}"], "must-violation");
         let rollback = format!("c:rollback-to-revision{{revision={}}}", self.people.revision());
         self.ask("root", "edit maze{vault{cell{x=MARKER-new}}}");
         self.provoke(&[&rollback], "access-denied");

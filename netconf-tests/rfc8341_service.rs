@@ -240,7 +240,7 @@ fn only_recovery_sessions_open_after_new_models_have_set_rules_aside() {
     std::fs::create_dir(&models).expect("a directory");
     std::fs::write(models.join("fewer.yang"), module).expect("a file");
     agent.add_arguments(&["--yang-dir", &models.to_string_lossy(), "--module", "fewer"]);
-    agent.run();
+    agent.run_accepting_loss();
     agent.crash();
     let mut client = Client::connect(agent.ssh_port(), Ipv4Addr::LOCALHOST);
     assert!(client.password("boss", PASSWORD));

@@ -63,7 +63,8 @@ fn a_permit_rule_that_no_longer_fits_is_removed_and_locks_nobody_out() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("permit * /a:box/b:added", "box{name=a}");
     agent.settings().modules = Some(vec!["quorate-test-access".to_owned()]);
-    agent.crash();
+    agent.kill();
+    agent.run_accepting_loss();
     People::at(&agent).check(
         "boss read /a:box => box{name=a}
          ann read /a:box => box{name=a}
@@ -78,7 +79,8 @@ fn only_recovery_sessions_are_served_after_rules_were_set_aside() {
     let mut agent = Agent::start_with(settings());
     People::at(&agent).reset("deny * /a:box/b:added", "box{name=a}");
     agent.settings().modules = Some(vec!["quorate-test-access".to_owned()]);
-    agent.crash();
+    agent.kill();
+    agent.run_accepting_loss();
     agent.crash();
     assert!(status(&agent).contains("delete its rule-list quorate-needs-repair"));
     let text = "critical cluster: Access rules did not fit new YANG models, so only root and the \

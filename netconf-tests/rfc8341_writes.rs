@@ -122,6 +122,7 @@ fn a_copy_needs_the_rights_for_its_changes() {
          ann copy-config{target{running} source{candidate}} => denied
          ann copy-config{target{candidate} source{running}} => ok
          root staged /a:box => box{name=n secret=s}
+         with deny * /a:box/a:secret; deny update /a:box/a:name; permit * /
          ann copy box{name=m} => denied
          with permit * /
          ann copy box{name=m} => ok",

@@ -2,7 +2,7 @@
 
 use crate::shell::{Outcome, script};
 use crate::support::access::{self, NMDA, People};
-use crate::support::agent::{Agent, PASSWORD};
+use crate::support::agent::{Agent, PASSWORD, Settings};
 use crate::support::session::{REPLACE, edit_config, get_config};
 
 /// Applies each edit to the result of the one before. The result is the set commands, or an error-tag.
@@ -79,6 +79,30 @@ fn repeated_containers_apply_in_order() {
             "bounds low 1; bounds high 3",
         )],
     );
+}
+
+#[test]
+fn only_the_dialect_of_confd_deletes_a_leaf_list_without_a_value() {
+    for (dialect, deletes_all) in [("standard", false), ("confd", true)] {
+        let modules = Some(["shapes", "quorate-test"].map(str::to_owned).to_vec());
+        let file = format!("dialect = '{dialect}'\n");
+        let agent = Agent::start_with(Settings { modules, file, ..Settings::default() });
+        let mut session = agent.session();
+        let values = |content: &str| format!("<values xmlns='urn:shapes'>{content}</values>");
+
+        for operation in ["delete", "remove"] {
+            session.edit("running", &(values("<v>1</v><v>2</v>") + "<tag/><tag>a</tag>")).ok();
+            let reply = session.edit("running", &values(&format!("<v operation='{operation}'/>")));
+            assert_eq!(reply.raw.contains("To delete all entries"), !deletes_all, "{}", reply.raw);
+            assert_eq!(session.read("running").contains("values"), !deletes_all);
+
+            // The empty string is a value of this leaf-list.
+            session.edit("running", &format!("<tag operation='{operation}'/>")).ok();
+            assert!(session.read("running").contains("tag = a"));
+        }
+
+        session.edit("running", "<values xmlns='urn:shapes' operation='remove'><v/></values>").ok();
+    }
 }
 
 #[test]

@@ -70,7 +70,7 @@ fn write_through_all_front_ends(agent: &Agent, ann: &mut Session) -> String {
     gnmi.check("user ann");
 
     let mut received = String::new();
-    for leaf in ["by-mark", "by-path", "by-type"] {
+    for leaf in ["by-mark", "by-path", "by-type", "psk"] {
         for (ending, is_valid) in [("", true), ("!is-not-a-word-and-is-too-long", false)] {
             let value = |front_end: &str| format!("{SECRET}{front_end}{leaf}{ending}");
 
@@ -116,8 +116,8 @@ fn no_output_has_a_secret_although_hooks_repeat_it() {
         (xml(&grant("a")), true),
         (xml(&grant("b")), false),
         (tunnel("n", "by-reference", SECRET), false),
-        (tunnel("n", "psk", GUESSED), true),
-        (tunnel("n", "psk", "replaced"), true),
+        (tunnel("n", "pin", GUESSED), true),
+        (tunnel("n", "pin", "replaced"), true),
         (tunnel("veto", "by-mark", &format!("{SECRET}refused")), false),
         (xml(&client), true),
     ] {
@@ -242,4 +242,26 @@ fn a_long_reason_does_not_make_a_committed_change_look_failed() {
     for number in 0..20 {
         client.check(&format!("set update /tunnels/tunnel[name=g]/note {number}"));
     }
+}
+
+#[test]
+fn the_start_names_the_leafs_that_it_hides_and_a_setting_shows_one_again() {
+    const PSK: &str = "/tunnels:tunnels/tunnel/psk";
+    let mut agent = Agent::start_with(settings());
+    agent.session().edit("running", &tunnel("a", "psk", SECRET)).ok();
+    agent.session().edit("running", &tunnel("a", "by-path", GUESSED)).ok();
+    let read = |agent: &Agent| People::at(agent).session("ann").read("running");
+    let schema_id = |agent: &Agent| script(agent, "show operational cluster-state schema-id").ok();
+
+    agent.await_log(PSK);
+    assert!(!read(&agent).contains(SECRET));
+    let id_before = schema_id(&agent);
+
+    let cancellations = format!("['!{PSK}', '!/tunnels:tunnels/tunnel/by-path', ");
+    agent.settings().file = settings().file.replacen('[', &cancellations, 1);
+    agent.crash();
+    agent.await_log("by-path\" shows nothing");
+    let shown = read(&agent);
+    assert!(shown.contains(SECRET) && !shown.contains(GUESSED), "{shown}");
+    assert_eq!(schema_id(&agent), id_before);
 }

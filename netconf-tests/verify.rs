@@ -307,7 +307,7 @@ fn data_that_do_not_fit_other_models_are_named_with_their_paths() {
     ] {
         write(&model(later));
         let text = verify(&agent, &data, &more, 0);
-        for part in [path, "does not fit the models", "saves these parts", "No damage found, but"] {
+        for part in [path, "does not fit the models", "--accept-loss", "No damage found, but"] {
             assert!(text.contains(part), "{part} is not in\n{text}");
         }
     }

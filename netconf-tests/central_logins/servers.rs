@@ -138,10 +138,10 @@ pub(super) fn write_service(agent: &Agent, service: &str) {
     fs::write(agent.path("pam.d/quorate"), service).unwrap();
 }
 
-/// Writes the settings as an editor of Windows would, with a comment in Latin-1.
+/// Writes the settings as an editor of Windows would.
 pub(super) fn write_settings(agent: &Agent, settings: &str) {
     let text = format!("\u{feff}pam-dir = 'pam.d'\n{settings}").replace('\n', "\r\n");
-    fs::write(agent.path("pam.toml"), [text.as_bytes(), b"\r\n# f\xfcr alle"].concat()).unwrap();
+    fs::write(agent.path("pam.toml"), text).unwrap();
 }
 
 pub(super) fn pam_command(agent: &Agent, settings: &str) -> Command {

@@ -8,6 +8,7 @@ mod lone_start;
 mod long;
 mod overlaps;
 mod slow_disk;
+mod stale_users;
 mod status;
 
 use self::chassis::{Chassis, Fence};

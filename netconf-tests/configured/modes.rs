@@ -105,7 +105,8 @@ fn a_subscription_survives_new_models_and_stops_if_its_filter_does_not_fit() {
         request("sn:subscriptions{subscription{id=1 yp:datastore-xpath-filter=/site:system}}");
     configure(&agent, &site);
     agent.settings().modules = settings().modules;
-    agent.crash();
+    agent.kill();
+    agent.run_accepting_loss();
     // Without its filter, it would send everything.
     await_alarm(
         &agent,

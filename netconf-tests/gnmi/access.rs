@@ -46,7 +46,7 @@ fn access_rules_apply_to_each_request_and_each_update() {
         subscribe on_change @*/config/mtu => @a/config/mtu=9000 sync
         set update @a/config/mtu 100 update /box/text x => PERMISSION_DENIED ~
         set delete @b/config/note => PERMISSION_DENIED ~
-        set replace /ports json:{} => PERMISSION_DENIED ~
+        set delete /ports => PERMISSION_DENIED ~
         set update @b/config/mtu 100 => PERMISSION_DENIED ~
         user boss
         set update @b/config/mtu 200

@@ -146,12 +146,6 @@ class Client:
         call = self.stub("Get").future(request, metadata=self.metadata)
         return [f"{name}={value}" for name, value in call.trailing_metadata()]
 
-    def replaced(self, path, value):
-        """Sends a Set with one replace, and returns its trailing metadata."""
-        request = {"replace": [{"path": parse_path(path), "val": parse_value(value)}]}
-        _, call = self.stub("Set").with_call(request, metadata=self.metadata)
-        return [f"{name}={value}" for name, value in call.trailing_metadata()]
-
     def results(self, *arguments, prefix="/", target="", seconds=None, **actions):
         """Sends a Set. Another option is an action of the extension commit, with the id."""
         duration = {"rollback_duration": {"seconds": int(seconds)}} if seconds else {}

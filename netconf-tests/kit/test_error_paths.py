@@ -17,9 +17,9 @@ def test_a_denial_names_what_the_client_has_sent(lab, unit):
     error = rpc_error(ann.dispatch, to_ele(element("reset")))
     assert error.tag == "access-denied" and error.path.endswith("/u:reset")
 
-    error = rpc_error(edit, ann, "system", "<label>a</label>", default_operation="replace")
-    assert (error.tag, error.path) == ("access-denied", "/u:system")
-    assert "vault" not in "".join(error.xml.itertext())
+    # A replacement keeps the hidden data, so there is nothing to deny.
+    edit(ann, "system", "<label>a</label>", default_operation="replace")
+    assert unit.get("/unit:vault/code") == "1"
 
 
 @pytest.mark.parametrize("tag", ["invalid-value", "access-denied"])

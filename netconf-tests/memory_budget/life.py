@@ -408,7 +408,7 @@ def prepare(card):
 
     settings = card.directory / "quorate.toml"
     settings.write_text(
-        f"http.listen = '127.0.0.1:{card.http_port}'\nmodel-switch = 'lossless'\n"
+        f"http.listen = '127.0.0.1:{card.http_port}'\n"
         f"{settings.read_text()}\n[[users]]\nname = '{READER}'\npassword-hash = '{hashed}'\n"
     )
 

@@ -60,18 +60,22 @@ fn an_unknown_element_names_its_namespace_or_feature() {
 
 #[test]
 #[ignore = "slow"]
-fn the_newest_file_is_read_in_any_encoding_or_named_in_an_error() {
+fn the_newest_file_is_read_or_named_in_an_error() {
     let old = module("m", "revision 2024-03-01;");
     let new = module("m", "revision 2026-05-01;\r\ncontainer c { description 'In °C.'; }");
     let with = |bytes: &[u8]| start(&[("m", old.as_bytes()), ("m@2026-05-01", bytes)]);
     let marked = format!("\u{feff}{new}");
-    for bytes in [
-        new.chars().map(|it| u8::try_from(it).unwrap()).collect(),
-        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        marked.into_bytes(),
-    ] {
+    for bytes in [marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), marked.into_bytes()] {
         assert!(super::schema_text(&mut with(&bytes).unwrap().session(), "m").contains("In °C."));
     }
+
+    let latin_1 = |text: &str| Vec::from_iter(text.chars().map(|it| u8::try_from(it).unwrap()));
+    let agent = with(&latin_1(&new)).unwrap();
+    agent.await_log("m@2026-05-01.yang:2: replaced bytes that are not valid UTF-8");
+    assert!(super::schema_text(&mut agent.session(), "m").contains("In \u{fffd}C."));
+    let log = with(&latin_1(&new.replace("description", "presence"))).err().unwrap().log;
+    assert!(log.contains("m@2026-05-01.yang:2: this is not valid UTF-8"), "{log}");
+
     let log = with(format!("{new}\0").as_bytes()).err().unwrap().log;
     assert!(log.contains("m@2026-05-01.yang: cannot be read: line 2"), "{log}");
 }

@@ -60,6 +60,8 @@ class Session:
     member: int
     # The private candidate, if it has one.
     private: "Candidate | None" = None
+    # True from its confirmed commit until it confirms that, or begins a new change.
+    awaits_confirmation: bool = False
 
 
 @dataclass(eq=False)
@@ -142,6 +144,9 @@ class Device:
         holder = self.candidate(session).holder if store == "candidate" else self.holders[store]
         return {"in-use"} if holder not in (None, session) else set()
 
+    def owns_pending(self, session):
+        return bool(self.pending and self.pending.owner is session)
+
     def cannot_write_running(self, session):
         # Standards: "an edit of running while a confirmed commit is pending".
         return self.in_use(session, "running") | ({"in-use"} if self.pending else set())
@@ -216,6 +221,7 @@ class Device:
 
         candidate.writes = {**candidate.writes, **writes}
         candidate.has_own_w |= "w" in writes
+        session.awaits_confirmation &= self.owns_pending(session)
         if is_retracted:
             candidate.retract_w(session)
 
@@ -275,6 +281,10 @@ class Device:
 
     def commit(self, session, kind="plain", persist_id=None):
         """`kind` is "plain", "confirmed", "persist" or "short"."""
+        # A late confirmation fails once. commits/late_confirmation.rs tests that.
+        if session.awaits_confirmation and not persist_id and not self.owns_pending(session):
+            raise Ambiguous
+
         candidate = self.candidate(session)
         writes = candidate.writes_for(session)
 
@@ -287,6 +297,7 @@ class Device:
         faults |= self.in_use(session, "candidate") | self.in_use(session, "running")
         refuse(faults | self.cannot_continue(session, persist_id))
 
+        session.awaits_confirmation = kind != "plain"
         if kind == "plain":
             self.pending = None
         else:

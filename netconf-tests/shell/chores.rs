@@ -51,7 +51,7 @@ fn a_failed_import_or_export_loses_nothing() {
     }
     script(&agent, "configure; load override bytes 99; commit\nset tag b").fails_with("too early");
     std::fs::write(agent.path("returns"), "# note\rset tag a\r").unwrap();
-    assert_eq!(quorate(&agent, "import --merge returns").ok(), "The changes have no effect.\n");
+    quorate(&agent, "import --merge returns").fails_with("save the file with LF or CRLF");
     script(&agent, "configure; set tag b; commit confirmed").ok();
     quorate(&agent, "import good").fails_with("waits for confirmation");
     agent.kill();

@@ -2,7 +2,7 @@
 
 use super::{Outcome, cli, quorate, script};
 use crate::support::agent::{Agent, Settings};
-use crate::support::eventually;
+use crate::support::{eventually, http};
 use std::fs::write;
 
 const MODEL: &str = "module m { namespace urn:m; prefix m;
@@ -55,11 +55,57 @@ fn check(files: &[Vec<u8>], expected: Result<(), &str>) {
 
 fn encodings(text: &str) -> [Vec<u8>; 3] {
     let marked = format!("\u{feff}{text}\r\n");
-    [
-        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        marked.into_bytes(),
-        text.chars().map(|it| it as u8).collect(),
-    ]
+    [marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), marked.into_bytes(), text.into()]
+}
+
+fn latin_1(text: &str) -> Vec<u8> {
+    text.chars().map(|character| u8::try_from(character).unwrap()).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_encoding_is_declared_and_never_guessed() {
+    let mut agent = stopped();
+    agent.run();
+    let import = |text: &str| {
+        write(agent.path("saved"), latin_1(text)).unwrap();
+        quorate(&agent, "import --merge saved")
+    };
+
+    let moscow = XML.replace("Büro", "Ìîñêâà");
+    import(&format!("\n{moscow}"))
+        .fails_with("line 2: this is not valid UTF-8; save the file as UTF-8");
+    let script_in_latin_1 = latin_1("configure\nset config name Büro\ncommit\n");
+    Outcome::of(cli(&agent), script_in_latin_1).fails_with("not valid UTF-8");
+    Outcome::of(cli(&agent), "# a comment\rconfigure\r").fails_with("carriage return");
+    assert!(!agent.session().read("running").contains("name = B"));
+
+    import(&format!("<?xml version='1.0' encoding='windows-1251'?>{moscow}")).ok();
+    assert!(agent.session().read("running").contains("Москва"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_request_must_be_utf_8() {
+    let mut agent = stopped();
+    agent.settings().file = http::settings().file;
+    agent.run();
+
+    let body = agent.path("body");
+    let patch = |bytes: Vec<u8>| {
+        write(&body, bytes).unwrap();
+        let options =
+            ["-X", "PATCH", "-H", "Content-Type: application/yang-data+xml", "--data-binary"];
+        let mut curl = http::Client::at(&agent).command("/restconf/data/m:config");
+        let output = curl.args(options).arg(format!("@{}", body.display())).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    script(&agent, "configure; set config name old; commit").ok();
+
+    assert!(patch(latin_1(XML)).contains("not valid UTF-8"));
+    assert!(agent.session().read("running").contains("name = old"));
+    patch(format!("\u{feff}{XML}").into());
+    assert!(agent.session().read("running").contains("Büro"));
 }
 
 #[test]

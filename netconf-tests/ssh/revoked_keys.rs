@@ -140,7 +140,7 @@ fn a_missing_line_end_hides_no_key() {
     check(&[
         (r"cat plain.pub b.pub a8-cert.pub | tr -d '\n' >list", "plain b7 a8", "spare"),
         ("(printf '# lost'; cat spare.pub) >list", "spare", "plain"),
-        (r"(echo '# lost'; cat plain.pub b.pub) | tr '\n' '\r' >list", "plain b7", "spare"),
+        (r"(echo '# lost'; cat plain.pub b.pub) | tr '\n' '\r' >list", "plain b7 spare", ""),
         (r"(printf '#'; cat plain.pub spare.pub) | tr -d '\n' >list", "spare", "plain"),
         ("(printf '# found: '; cat spare.pub plain.pub) >list", "plain", "spare"),
     ]);

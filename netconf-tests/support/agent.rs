@@ -451,6 +451,23 @@ impl Agent {
         }
     }
 
+    /// Starts the agent, and runs the command that it prints if its new models would lose data.
+    #[track_caller]
+    pub(crate) fn run_accepting_loss(&mut self) {
+        self.run();
+        if let Some(output) = self.accept_loss() {
+            assert!(output.status.success(), "{output:?}");
+        }
+    }
+
+    /// Runs that command, if the log has it.
+    pub(crate) fn accept_loss(&self) -> Option<std::process::Output> {
+        let log = self.log();
+        let (_, advice) = log.split_once("To switch without it: quorate ")?;
+        let words = advice.lines().next().expect("a line").split(' ');
+        Some(Command::new(program()).args(words).output().expect("a process"))
+    }
+
     /// Kills the process with SIGKILL, and starts it again.
     #[track_caller]
     pub(crate) fn crash(&mut self) {

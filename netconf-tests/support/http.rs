@@ -35,7 +35,7 @@ impl Client {
     pub(crate) fn at(agent: &Agent) -> Self {
         let origin = super::eventually("the agent listens for HTTPS", || {
             let log = agent.log();
-            let line = log.lines().find(|line| line.contains("listening for HTTPS"))?;
+            let line = log.lines().rfind(|line| line.contains("listening for HTTPS"))?;
             let address = line.split_once("address=")?.1.split_whitespace().next()?;
             Some(format!("https://{}", address.trim_matches('"')))
         });

@@ -36,7 +36,7 @@ impl DecryptArguments {
             .and_then(|stored| settings.storage_keys.decrypted(stored))
             .with_context(|| format!("cannot read {name}"))?;
         anyhow::ensure!(
-            quorate_model::base::text::decode(&content).is_ok_and(|text| !text.contains('\0')),
+            quorate_model::base::text::decode_lossy(&content).is_ok(),
             "{name} is no text file: `quorate verify --save` reads the configuration in a data directory or a backup"
         );
 

@@ -2,7 +2,8 @@
 
 use crate::limits::IMPORT_BYTES_MAX;
 use anyhow::{Context, bail, ensure};
-use quorate_model::base::text::{decode, line_at};
+use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::line_at;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -18,7 +19,7 @@ pub(super) fn read_text(path: &Path) -> anyhow::Result<String> {
     };
     read.with_context(|| format!("cannot read {name}"))?;
     ensure!(bytes.len() <= IMPORT_BYTES_MAX, "{name} has more than {} MiB", IMPORT_BYTES_MAX >> 20);
-    let text = decode(&bytes).with_context(|| name.to_string())?;
+    let text = decode_file(&bytes).with_context(|| name.to_string())?;
     if let Some(at) = quorate_model::xml::first_forbidden(&text) {
         bail!(
             "{name}: line {}: a configuration cannot contain this control character",

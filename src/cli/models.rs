@@ -21,6 +21,7 @@ If no modules are named, it checks all that are in the directories. Each finding
   cost     a constraint whose cost grows with the configuration
   ignored  an extension that has no effect
   secret   a leaf whose name suggests a secret, and that every user may read
+  hidden   a leaf that is secret only because of its name
   misfit   data that do not fit the modules
 
 The exit status is 1 if there is an error or a misfit, and otherwise 0.
@@ -40,7 +41,7 @@ pub(super) enum ModelsCommand {
     Generate(super::generate::GenerateArguments),
 }
 
-/// List errors, costly constraints, ignored extensions, readable secrets, and data that would not fit.
+/// List errors, costly constraints, ignored extensions, secrets, and data that would not fit.
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP)]
 pub(super) struct ModelCheckArguments {
@@ -151,6 +152,7 @@ impl ModelCheckArguments {
             (FindingKind::Cost, "cost", "costly constraints"),
             (FindingKind::Ignored, "ignored", "ignored extensions"),
             (FindingKind::Secret, "secret", "readable secrets"),
+            (FindingKind::Hidden, "hidden", "leafs hidden by name"),
             (FindingKind::Misfit, "misfit", "misfits"),
         ] {
             let Some(lines) = findings.get(&kind) else { continue };

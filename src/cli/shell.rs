@@ -7,6 +7,7 @@ use clap::Args;
 use quorate_model::base::screen::ScreenSize;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{OptionalActions, Termios, isatty, tcgetattr, tcgetwinsize, tcsetattr};
+use std::env::VarError;
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
@@ -66,9 +67,10 @@ impl ShellArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
         let screen = (isatty(io::stdin()) && isatty(io::stdout())).then(screen_size);
         let command = match self.forced {
-            true => {
-                std::env::var_os("SSH_ORIGINAL_COMMAND").map(|it| it.to_string_lossy().into_owned())
-            }
+            true => match std::env::var("SSH_ORIGINAL_COMMAND") {
+                Err(VarError::NotUnicode(_)) => anyhow::bail!("the command is not valid UTF-8"),
+                command => command.ok(),
+            },
             false => (!self.commands.is_empty()).then(|| self.commands.join(" ")),
         };
         let socket = connect(&self.socket, &ShellRequest { screen, command, end: None })?;

@@ -5,12 +5,11 @@ mod tests;
 
 use super::split_list::SplitList;
 use p256::pkcs8::{AssociatedOid, PrivateKeyInfoRef};
-use quorate_model::base::text::decode;
+use quorate_model::base::text::decode_lossy;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sec1::EcPrivateKey;
 use x509_parser::asn1_rs::{self, Any, Class, FromDer, Tag};
 use x509_parser::error::X509Error;
-use x509_parser::pem::Pem;
 use x509_parser::prelude::X509Certificate;
 
 /// The tag of the field `content` in a `ContentInfo` (RFC 5652, 3).
@@ -29,8 +28,8 @@ const PEM_BEGIN: &str = "-----BEGIN ";
 /// the file or leaf before the text.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CredentialError {
-    #[error("a block {label} is damaged or incomplete")]
-    DamagedPem { label: String },
+    #[error("a block of PEM is damaged or incomplete")]
+    DamagedPem,
     #[error("a part in DER is damaged or incomplete")]
     DamagedDer,
     #[error("it is no X.509 certificate: {0}")]
@@ -73,34 +72,26 @@ impl From<CredentialError> for String {
 /// Returns the blocks of PEM whose label has one of these endings. Other data count as one block of
 /// DER.
 fn blocks(bytes: &[u8], endings: &[&str]) -> Result<Vec<Vec<u8>>, CredentialError> {
-    let text = match decode(bytes) {
-        Ok(text) if text.contains(PEM_BEGIN) => text,
+    let text = match decode_lossy(bytes) {
+        Ok(mended) if mended.text.contains(PEM_BEGIN) => mended.text,
         _ if bytes.trim_ascii().is_empty() => return Ok(Vec::new()),
         _ => return Ok(vec![bytes.to_vec()]),
     };
 
-    // Files that were joined may lack a line break between them, and pasted ones may be indented.
-    let text = text.replace(PEM_BEGIN, &format!("\n{PEM_BEGIN}"));
-    let lines: String = text.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect();
-
+    // The library skips a last block without an end.
+    let all =
+        pem::parse_many(&*text).ok().filter(|all| all.len() == text.matches(PEM_BEGIN).count());
     let mut found = Vec::new();
-    for block in lines.split(PEM_BEGIN).skip(1) {
-        let label = block.split_once("-----").map_or("", |(label, _)| label);
-        if !endings.iter().any(|ending| label.ends_with(ending)) {
+    for block in all.ok_or(CredentialError::DamagedPem)? {
+        if !endings.iter().any(|ending| block.tag().ends_with(ending)) {
             continue;
         }
-        // PKCS #8 has this word in the label, and the older formats have it in a header.
-        if block.contains("ENCRYPTED") {
+        // PKCS #8 says so in the label, and the older formats in a header.
+        if block.tag().starts_with("ENCRYPTED") || block.headers().get("Proc-Type").is_some() {
             return Err(CredentialError::EncryptedKey);
         }
-
-        let whole = format!("{PEM_BEGIN}{block}");
-        let Some(Ok(pem)) = Pem::iter_from_buffer(whole.as_bytes()).next() else {
-            return Err(CredentialError::DamagedPem { label: label.to_owned() });
-        };
-        found.push(pem.contents);
+        found.push(block.into_contents());
     }
-
     Ok(found)
 }
 
@@ -163,7 +154,7 @@ pub(crate) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
 
 /// Checks certificates that other users can read. A file for a server often has the key too.
 pub(crate) fn check_public(bytes: &[u8]) -> Result<(), CredentialError> {
-    if decode(bytes).is_ok_and(|text| text.contains("PRIVATE KEY-----")) {
+    if decode_lossy(bytes).is_ok_and(|mended| mended.text.contains("PRIVATE KEY-----")) {
         return Err(CredentialError::ExposedKey);
     }
 
@@ -282,8 +273,8 @@ pub(crate) fn host_key(bytes: &[u8]) -> Result<russh::keys::PrivateKey, Credenti
 
 /// Returns a block of PEM (RFC 7468).
 pub(crate) fn pem(label: &'static str, der: &[u8]) -> String {
-    // Encoding fails only for an invalid label.
-    pem_rfc7468::encode_string(label, pem_rfc7468::LineEnding::LF, der).unwrap_or_default()
+    let with_line_feeds = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    pem::encode_config(&pem::Pem::new(label, der), with_line_feeds)
 }
 
 /// Returns the revocation lists in PEM, DER or CMS, each in DER.

@@ -1,10 +1,11 @@
 //! The parts of a process that outlast one start of its node.
 
-use super::configuration::Settings;
-use super::configuration::served::ModelSwitch;
+use super::configuration::value::UnixListen;
+use super::configuration::{DEFAULT_SOCKET, Settings};
 use super::engine::EngineError;
 use super::linked::Application;
 use super::linked::server::LinkedSocket;
+use super::migration::conversion::{KeepsModels, WouldLose};
 use super::node::RunningNode;
 use super::startup::compiled::Compiler;
 use super::startup::served::NodeModels;
@@ -12,7 +13,9 @@ use crate::device::delivery::linked::Registered;
 use crate::limits::RESUME_WAIT_S;
 use crate::runtime::disk::{OpenError, RealDisk};
 use crate::runtime::{allocator, clock};
+use quorate_model::base::advice::shell_flag;
 use quorate_model::base::growth::NoMemory;
+use std::path::Path;
 use std::time::Duration;
 
 /// The settings and the linked code of a process. It starts its node again after a switch to new models, and after
@@ -56,9 +59,12 @@ impl Program {
         let (mut models, cache) =
             allocator::on_passing_thread(|| NodeModels::choose(settings, compiler, before))??;
         let node = match RunningNode::start(self, &models) {
-            Err(error) if error.is::<NoMemory>() && self.settings.model_switch.is_none() => {
-                tracing::warn!("too little memory to convert the configuration to the new models");
-                self.settings.model_switch = Some(ModelSwitch::Lossless);
+            Err(error)
+                if (error.is::<NoMemory>() || error.is::<KeepsModels>())
+                    && self.settings.converts_at_start =>
+            {
+                warn_of_earlier_models(&self.settings, &error);
+                self.settings.converts_at_start = false;
                 drop(models);
                 return self.start();
             }
@@ -111,4 +117,24 @@ impl Program {
             *first = bound;
         }
     }
+}
+
+/// Says why a single node goes on with its earlier models, and how to switch nevertheless.
+fn warn_of_earlier_models(settings: &Settings, error: &anyhow::Error) {
+    let cause = error.root_cause();
+    if !error.is::<WouldLose>() {
+        return tracing::warn!("keeping the earlier YANG modules for now: {cause}");
+    }
+
+    let socket = match &settings.unix.path {
+        UnixListen::At(path) if path != Path::new(DEFAULT_SOCKET) => {
+            let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+            format!(" {}", shell_flag("--socket", &path.to_string_lossy()))
+        }
+        UnixListen::At(_) | UnixListen::Off => String::new(),
+    };
+    tracing::warn!(
+        "keeping the earlier YANG modules, because {cause}. `quorate cluster status{socket}` names it. \
+         To switch without it: quorate cluster switch-models --accept-loss{socket}"
+    );
 }

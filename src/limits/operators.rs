@@ -35,3 +35,7 @@ pub(crate) const RECENT_LINE_BYTES_MAX: usize = 2 << 10;
 pub(crate) const SUPPORT_ARCHIVE_BYTES_MAX: usize = 4 << 20;
 /// Seconds for which a command that concerns all members waits for one of them.
 pub(crate) const MEMBER_ANSWER_S: u64 = 10;
+/// The leafs that a start names as hidden because of their names.
+pub(crate) const LOGGED_GUESSES_MAX: usize = 100;
+/// The files of `url-dir` whose encoding `quorate run --check` checks.
+pub(crate) const CHECKED_FILES_MAX: usize = 1_000;

@@ -11,18 +11,21 @@ use quorate_model::base::growth::{self, NoMemory};
 use quorate_model::base::identity::Identity;
 use quorate_model::base::steps::Stopped;
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
-use quorate_model::datastore::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue};
+use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
+use quorate_model::datastore::unseen_removals::{SplitEdit, split_unseen_removals};
 use quorate_model::management::changes::{ChangeKind, TreeChange, changes};
 use quorate_model::management::editing::edit_between;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::export_mark::PartialMark;
 use quorate_model::management::instances::instance_steps;
+use quorate_model::management::path_edit::in_sequence;
 use quorate_model::nacm::configuration::{Nacm, has_rules};
 use quorate_model::nacm::readable::Readable;
 use quorate_model::nacm::rights::{Rights, UserClass};
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::schema::{NodeId, Schema};
 use quorate_model::yang::tree::{KeyPath, Tree};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The facts about one replacement.
@@ -46,30 +49,19 @@ pub(crate) fn replaces(edit: &Edit) -> bool {
         || edit.nodes.iter().any(|top| top.operation == EditOperation::Replace)
 }
 
-/// Returns the outermost containers and entries that an edit replaces.
-pub(crate) fn replaced_paths(edit: &Edit) -> Vec<KeyPath> {
-    let mut paths = Vec::new();
-    add_replaced(&edit.nodes, &KeyPath::default(), &mut paths);
-    paths
-}
-
-/// The recursion is as deep as the schema.
-fn add_replaced(edits: &[EditNode], parent: &KeyPath, paths: &mut Vec<KeyPath>) {
-    let has_children =
-        |edit: &&EditNode| matches!(edit.value, EditValue::Container(_) | EditValue::Entry(_));
-
-    for edit in edits.iter().filter(has_children) {
-        let path = parent.child(edit.node, edit.key());
-        if edit.operation == EditOperation::Replace {
-            paths.push(path);
-        } else {
-            add_replaced(edit.opened().children(), &path, paths);
-        }
+/// Returns the subtrees that an edit can change.
+pub(crate) fn affected_tops(edit: &Edit) -> Vec<KeyPath> {
+    if edit.default_operation == DefaultOperation::Replace {
+        return vec![KeyPath::default()];
     }
+
+    let tops: BTreeSet<_> = edit.nodes.iter().map(|top| top.node).collect();
+    tops.into_iter().map(|top| KeyPath(vec![(top, None)])).collect()
 }
 
 impl Restore {
-    /// Returns an edit that has the effect of `edit` on the readable data, and touches no others.
+    /// Returns an edit that has the effect of `edit` on the readable data, and touches only those others
+    /// that it names.
     ///
     /// # Errors
     /// The edit is a partial export, and would delete data that its exporter may not have seen.
@@ -78,10 +70,17 @@ impl Restore {
         for top in &self.cleared {
             start.root.remove(*top);
         }
-        let wanted = apply_as_written(&self.schema, &start, edit)?.tree;
+        let SplitEdit { rest, removals } = split_unseen_removals(&self.schema, edit, &self.shown);
+        let seen = Edit { nodes: rest, default_operation: edit.default_operation };
+        let wanted = apply_as_written(&self.schema, &start, &seen)?.tree;
 
-        self.check_deletions(edit, &wanted)?;
-        edit_between(&self.schema, &self.shown, &wanted)
+        self.check_deletions(&seen, &wanted)?;
+        let mut narrowed = edit_between(&self.schema, &self.shown, &wanted)?;
+        if !removals.is_empty() {
+            let all = narrowed.nodes.into_iter().chain(removals);
+            narrowed.nodes = in_sequence(&self.schema, all, EditOperation::Merge)?;
+        }
+        Ok(narrowed)
     }
 
     /// Checks that `wanted` lacks no readable data that may have been hidden from this export.

@@ -21,6 +21,11 @@ pub(crate) trait LoginCheck: Send + Sync {
     /// Checks the login. `own_hash` is that of a new password which the asking session has set.
     fn state<'a>(&'a self, own_hash: Option<&'a str>) -> LoginChecking<'a>;
 
+    /// Returns whether the settings file defines the user, so that no commit can delete it.
+    fn is_of_settings_file(&self) -> bool {
+        false
+    }
+
     /// Returns the password, if the client has logged in with one.
     #[cfg(feature = "gnmi")]
     fn password(&self) -> Option<&str> {
@@ -45,6 +50,11 @@ impl Login {
     /// Returns whether a change of the accounts can end this login.
     pub(crate) fn can_end(&self) -> bool {
         self.check.is_some()
+    }
+
+    /// Returns whether the settings file defines the user.
+    pub(crate) fn is_of_settings_file(&self) -> bool {
+        self.check.as_ref().is_some_and(|check| check.is_of_settings_file())
     }
 
     /// Does what `LoginCheck::state` does.

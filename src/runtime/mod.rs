@@ -11,6 +11,7 @@ pub(crate) mod disk;
 pub(crate) mod fair_queue;
 pub(crate) mod handle;
 pub(crate) mod host;
+pub(crate) mod key_material;
 pub(crate) mod login;
 pub(crate) mod lone_start;
 pub(crate) mod lookup;

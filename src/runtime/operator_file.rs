@@ -5,12 +5,12 @@ use quorate_model::base::text;
 use std::fs::File;
 use std::io::{self, Read};
 
-/// Returns the text of a file, in any encoding that `text::decode` knows.
+/// Returns the text of a file.
 ///
 /// # Errors
 /// If the file cannot be read, is not text, or is longer than `OPERATOR_FILE_BYTES_MAX`.
 pub(crate) fn read(file: File) -> io::Result<String> {
-    decode(&read_bytes(file)?)
+    Ok(text::decode(&read_bytes(file)?).map_err(io::Error::other)?.into_owned())
 }
 
 /// Returns the bytes of a file that is not longer than `OPERATOR_FILE_BYTES_MAX`.
@@ -24,7 +24,7 @@ pub(crate) fn read_bytes(file: File) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns the text in the bytes of a file.
-pub(crate) fn decode(bytes: &[u8]) -> io::Result<String> {
-    Ok(text::decode(bytes).map_err(io::Error::other)?.into_owned())
+/// Returns the text of a file with keys. Stray bytes in its comments are replaced.
+pub(crate) fn decode_keys(bytes: &[u8]) -> io::Result<String> {
+    Ok(text::decode_lossy(bytes).map_err(io::Error::other)?.text.into_owned())
 }

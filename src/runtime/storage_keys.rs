@@ -2,7 +2,7 @@
 
 use super::disk::RealDisk;
 use super::disk::read_only::ReadOnlyDisk;
-use super::{operator_file, random};
+use super::{key_material, operator_file, random};
 use anyhow::Context;
 use quorate_cluster::storage::{Cipher, StorageKey};
 use std::fs::File;
@@ -113,7 +113,8 @@ impl StorageKeys {
         }
 
         let bytes = File::open(path).and_then(operator_file::read_bytes);
-        let secret = secret_in(bytes.map_err(|error| unusable(&error.to_string()))?);
+        let secret =
+            key_material::storage_secret(bytes.map_err(|error| unusable(&error.to_string()))?);
         if secret.len() < SECRET_BYTES_MIN {
             return Err(unusable(&format!(
                 "it needs {SECRET_BYTES_MIN} random characters or more: `head -c 32 /dev/urandom | base64` prints some"
@@ -132,12 +133,3 @@ impl PartialEq for StorageKeys {
 }
 
 impl Eq for StorageKeys {}
-
-/// Returns the secret in a key file. The encoding and the white space of a text do not count, so that an
-/// editor cannot change the key. In a binary file, all bytes count.
-fn secret_in(bytes: Vec<u8>) -> Vec<u8> {
-    match operator_file::decode(&bytes) {
-        Ok(text) if text.is_ascii() => text.split_whitespace().flat_map(str::bytes).collect(),
-        Ok(_) | Err(_) => bytes,
-    }
-}

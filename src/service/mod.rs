@@ -97,6 +97,8 @@ pub(crate) struct ReadPolicy {
     /// The time that a read waits for a read lease or a confirmed read index.
     pub(crate) wait: Duration,
     pub(crate) without_lease: MinorityReads,
+    /// True if users of the datastore get nothing until this card has led or followed since its start.
+    pub(crate) doubts_stored_users: bool,
     /// The default for clients that do not state how new the data must be.
     pub(crate) consistency: Consistency,
 }

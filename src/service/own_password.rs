@@ -85,6 +85,10 @@ impl ClientSession {
         let Some(edit) = PathEdit::at(leaf, EditOperation::Merge, Some(value)) else {
             unreachable!("the path of a leaf is not empty")
         };
+        self.schema().check_clear_password(edit.target.node, new).map_err(|error| {
+            let message = format!("the new password is not accepted: {}", error.message);
+            RequestError::new(ErrorType::Application, ErrorTag::InvalidValue, message)
+        })?;
 
         // The commit must not undo the deletion of the user, or a password that an administrator
         // sets meanwhile.

@@ -15,7 +15,8 @@ use quorate_model::base::ids::Revision;
 use quorate_model::base::time::Timestamp;
 use quorate_model::management::access::{check_operation, operation_denied};
 use quorate_model::management::alarms::transports::{TransportSource, TransportState};
-use quorate_model::management::error::RequestError;
+use quorate_model::management::app_tag::AppTag;
+use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -82,6 +83,7 @@ impl ClientSession {
             return Err(with_takeover_advice(disk_full(), self.service.cluster().pair.as_ref()));
         }
         self.keep_up().await?;
+        self.check_user_is_current()?;
 
         let owns_pending_commit = || {
             let cluster = self.service.cluster();
@@ -95,6 +97,26 @@ impl ClientSession {
             None,
             "this login has ended: its user, password, key or certificate is no longer accepted",
         ))
+    }
+
+    /// Refuses a user who may have been deleted while this card was out.
+    pub(super) fn check_user_is_current(&self) -> Result<(), RequestError> {
+        let is_doubted = self.service.limits.reads.doubts_stored_users
+            && !self.is_recovery()
+            && !self.is_relayed
+            && self.application.is_none()
+            && !self.client.login.is_of_settings_file();
+        if !is_doubted || !self.service.agent.view().is_recovering {
+            return Ok(());
+        }
+
+        let cause = "this card has not caught up with its partner since its start, so it serves only \
+                     the users of its settings file";
+        let error =
+            RequestError::new(ErrorType::Application, ErrorTag::ResourceDenied, "try again")
+                .tagged(AppTag::NoQuorum);
+        let error = with_takeover_advice(error, self.service.cluster().pair.as_ref());
+        Err(RequestError { message: format!("{cause}: {}", error.message), ..error })
     }
 
     /// Returns the permit for a subscription that this operation has begun.
@@ -201,7 +223,8 @@ impl ClientSession {
             || watch.answered_at.is_some_and(|time| clock::now().ms_since(time) < LAST_REPLY_MS)
     }
 
-    fn must_confirm(&self) -> bool {
+    /// Returns whether this session owns the pending confirmed commit.
+    pub(super) fn must_confirm(&self) -> bool {
         let cluster = self.service.cluster();
         cluster.confirmed.as_ref().is_some_and(|pending| Some(pending.owner.session) == self.id())
     }

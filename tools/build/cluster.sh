@@ -40,7 +40,6 @@ yang-dirs = ["models", $directories]
 modules = [$modules]
 features = [$features]
 initial-config = "../initial.xml"
-model-switch = "lossless"
 
 [ssh]
 listen = "127.0.0.1:$((port + number))"

@@ -1,5 +1,6 @@
 //! `quorate attend`: holds virtual addresses, and runs hooks, a health check and the fence.
 
+mod polarity;
 mod process;
 
 use crate::cli::attend::process::{AttendSettings, FenceSettings, attend};
@@ -95,6 +96,7 @@ impl AttendArguments {
             partner_wait_s: self.partner_wait_s,
         };
         logging::start(LogSettings { level: LogLevel::Info, format: LogFormat::Text })?;
+        polarity::warn_if_unstated();
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
             let mut signals = Signals::catch()?;
             let stop =

@@ -4,7 +4,7 @@ mod cluster_state;
 
 use crate::agent::Agent;
 use crate::agent::capacity::Headroom;
-use crate::agent::context::Context;
+use crate::agent::context::{Context, Phase};
 use crate::agent::session::candidate::NodeCandidate;
 use crate::agent::split::ForeignMembers;
 use crate::limits::REFUSAL_COUNTS_MS;
@@ -113,6 +113,7 @@ impl Agent {
             web_origin: None,
             is_open: self.around.is_open,
             misses_commits: self.around.peers.misses_commits(),
+            is_recovering: self.around.phase == Phase::Recovering,
             // Without a leader, readers may see another revision.
             versions: self
                 .member

@@ -47,6 +47,8 @@ pub(crate) enum KeyRevocationsError {
          hashes need a KRL of ssh-keygen -k"
     )]
     NotAKey { line: usize },
+    #[error("line {line}: {}", text::LONE_RETURN)]
+    LoneReturn { line: usize },
 }
 
 impl KeyRevocations {
@@ -57,15 +59,14 @@ impl KeyRevocations {
             return krl::parse(content).map_err(KeyRevocationsError::Krl);
         }
 
-        let text = text::decode(bytes)?;
+        let text = text::decode_lossy(bytes)?.text;
         let mut list = Self::default();
-        for (index, line) in text.lines().enumerate() {
-            for part in line.split('\r') {
-                let blobs =
-                    blobs_in(part).ok_or(KeyRevocationsError::NotAKey { line: index + 1 })?;
-                for blob in blobs {
-                    list.add_key(&blob);
-                }
+        for (line, content) in (1..).zip(text.lines()) {
+            if content.trim_end().contains('\r') {
+                return Err(KeyRevocationsError::LoneReturn { line });
+            }
+            for blob in blobs_in(content).ok_or(KeyRevocationsError::NotAKey { line })? {
+                list.add_key(&blob);
             }
         }
 

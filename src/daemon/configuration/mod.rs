@@ -4,6 +4,7 @@
 mod applications;
 pub(crate) mod audit;
 mod classes;
+mod cluster;
 mod common;
 mod datastores;
 mod file;
@@ -36,11 +37,8 @@ use crate::peer::authority::fingerprint;
 use crate::runtime::storage_keys::StorageKeys;
 use crate::service::MinorityReads;
 use crate::service::write::startup::STARTUP_NEEDS_SINGLE;
-use quorate_cluster::limits::{READ_WAIT_MS, SESSION_LEASE_S};
 use quorate_cluster::replication::message::CommonSettings;
-use quorate_model::base::limits::{
-    RECEIVED_BYTES_MAX, ROUND_TRIP_MS, SESSIONS_MAX, SSH_UNAUTHENTICATED_MAX,
-};
+use quorate_model::base::limits::{RECEIVED_BYTES_MAX, SESSIONS_MAX, SSH_UNAUTHENTICATED_MAX};
 use quorate_model::base::token::JoinToken;
 use quorate_model::management::read::Consistency;
 use quorate_model::management::server::{Dialect, YangPush};
@@ -57,8 +55,6 @@ const DEFAULT_DATA_DIR: &str = "/var/lib/quorate";
 pub(crate) const DEFAULT_SOCKET: &str = "/run/quorate/netconf.sock";
 /// The port for NETCONF over SSH (RFC 6242, 4).
 const DEFAULT_SSH_PORT: u16 = 830;
-/// The default port for connections between members. It is not registered with IANA.
-const DEFAULT_PEER_PORT: u16 = 8830;
 /// The file name of the default host key in the data directory.
 const HOST_KEY_NAME: &str = "ssh_host_key";
 
@@ -81,7 +77,9 @@ pub(crate) struct Settings {
     /// The program that converts stored data when the models have changed.
     pub(crate) data_converter: Option<PathBuf>,
     pub(crate) data_converter_timeout_s: u64,
-    pub(crate) model_switch: Option<served::ModelSwitch>,
+    pub(crate) model_switch: served::ModelSwitch,
+    /// True while a single node may try to convert its data to new models before it serves anybody.
+    pub(crate) converts_at_start: bool,
     /// `None` means that it follows from the control group or the machine.
     pub(crate) memory_mib: Option<u64>,
     pub(crate) ssh: SshTransportSettings,
@@ -193,6 +191,8 @@ pub(crate) struct ClusterSettings {
     /// The consistency of reads whose client does not request one.
     pub(crate) reads: Consistency,
     pub(crate) minority_reads: MinorityReads,
+    /// True for a card of a pair, unless `minority-reads` is explicitly `allow`.
+    pub(crate) doubts_stored_users: bool,
     pub(crate) read_wait_ms: u64,
     /// The expected round-trip time between members.
     pub(crate) round_trip_ms: u64,
@@ -316,10 +316,7 @@ impl Settings {
             flags.data_dir.or(file.data_dir).unwrap_or_else(|| PathBuf::from(DEFAULT_DATA_DIR));
         let storage_keys = file.storage.keys(&overrides, &data_dir);
         let unix = LocalSocketSettings::merge(flags.unix, &file.unix, &file.tcp)?;
-        if cluster.is_attended && unix.path == UnixListen::Off {
-            let key = if cluster.is_pair() { "cluster.pair" } else { "cluster.attended" };
-            return Err(format!("{key}: `quorate attend` needs the local socket, which is off"));
-        }
+        check_attended(&cluster, &unix)?;
         let datastores = DatastoreSettings::merge(&file.datastores)?;
         let has_partners = cluster.join.is_some() || cluster.seeds.is_some();
         if datastores.startup == StartupChoice::Distinct && has_partners {
@@ -351,7 +348,8 @@ impl Settings {
                 file.initial_config.map(|mut it| it.paths().to_vec()),
             ),
             record: flags.record,
-            model_switch: file.model_switch,
+            model_switch: file.model_switch.unwrap_or_default(),
+            converts_at_start: file.model_switch != Some(served::ModelSwitch::Manual),
             data_converter: file.data_converter,
             data_converter_timeout_s: file
                 .data_converter_timeout_s
@@ -379,6 +377,14 @@ impl Settings {
             compared: CommonSettings::new(),
         })
     }
+}
+
+fn check_attended(cluster: &ClusterSettings, unix: &LocalSocketSettings) -> Result<(), String> {
+    if cluster.is_attended && unix.path == UnixListen::Off {
+        let key = if cluster.is_pair() { "cluster.pair" } else { "cluster.attended" };
+        return Err(format!("{key}: `quorate attend` needs the local socket, which is off"));
+    }
+    Ok(())
 }
 
 impl SshTransportSettings {
@@ -441,81 +447,6 @@ impl SessionSettings {
             hello_timeout_s: file.hello_timeout_s.map_or(HELLO_TIMEOUT_S, |s| s.get()),
             idle_timeout_s: file.idle_timeout_s.map_or(0, |s| s.get()),
             filter_budget_ms: file.filter_budget_ms.map_or(FILTER_BUDGET_MS, |ms| ms.get()),
-        }
-    }
-}
-
-impl ClusterSettings {
-    fn merge(flags: &Overrides, file: file::ClusterTable) -> Result<Self, String> {
-        let local_data =
-            if flags.discard_local_data { LocalData::Discard } else { LocalData::Keep };
-        let join = flags.join.as_ref().map(|member| Join {
-            member: member.to_string(),
-            token: flags.token,
-            local_data,
-        });
-        if join.is_none() && (flags.token.is_some() || flags.discard_local_data) {
-            return Err("--token and --discard-local-data need --join".to_owned());
-        }
-        let seeds = seeds::SeedSettings::merge(flags, &file)?;
-        let is_pair = seeds.as_ref().is_some_and(|seeds| seeds.is_pair);
-        // A card that waits for its partner is the only place where clients can still read.
-        let minority_reads = if is_pair { MinorityReads::Allow } else { MinorityReads::Deny };
-        let text = |value: &dyn std::fmt::Display| value.to_string();
-        let node_name = flags.node_name.as_ref().or(file.node_name.as_ref());
-        let listen = flags.peer.as_ref().or(file.listen.as_ref());
-        let advertise = flags.advertise.as_ref().or(file.advertise.as_ref());
-        Ok(Self {
-            host_name: None,
-            site: file.site.as_ref().map(|site| text(site)),
-            node_name: node_name.map(|name| text(name)),
-            listen: listen.map(|it| it.address).or_else(|| seeds.as_ref()?.listen()),
-            listen_with_zone_name: listen.and_then(|it| it.with_zone_name.clone()),
-            seeds,
-            advertise: advertise.map(|address| text(address)),
-            contacts: file.contacts.iter().map(|address| text(address)).collect(),
-            leads: file.leads.unwrap_or(true),
-            preference: file.leader_preference.unwrap_or(0),
-            is_attended: is_pair || file.attended.unwrap_or(false),
-            reads: file.reads.unwrap_or(Consistency::Leased),
-            minority_reads: file.minority_reads.unwrap_or(minority_reads),
-            read_wait_ms: file.read_wait_ms.map_or(READ_WAIT_MS, |ms| ms.get()),
-            round_trip_ms: file.round_trip_ms.map_or(ROUND_TRIP_MS, |ms| ms.get()),
-            session_lease_s: file.session_lease_s.map_or(SESSION_LEASE_S, |s| s.get()),
-            join,
-        })
-    }
-
-    /// Returns the address where this node listens for other members, or will listen when it is a
-    /// member.
-    pub(crate) fn listen_or_default(&self) -> SocketAddr {
-        let any = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), DEFAULT_PEER_PORT);
-        self.listen.unwrap_or(any)
-    }
-
-    /// Returns whether this node is a card of a pair.
-    pub(crate) fn is_pair(&self) -> bool {
-        self.seeds.as_ref().is_some_and(|seeds| seeds.is_pair)
-    }
-
-    /// Returns the name of this node.
-    pub(crate) fn name_or_default(&self) -> String {
-        self.node_name.clone().unwrap_or_else(|| self.host())
-    }
-
-    fn host(&self) -> String {
-        self.host_name.clone().unwrap_or_else(crate::runtime::host::name)
-    }
-
-    /// Returns the `host:port` where other members reach this node. `listen` is the address where
-    /// it listens.
-    pub(crate) fn advertise_or_default(&self, listen: SocketAddr) -> String {
-        match &self.advertise {
-            Some(address) => address.clone(),
-            None if listen.ip().is_unspecified() => {
-                format!("{}:{}", self.host(), listen.port())
-            }
-            None => self.listen_with_zone_name.clone().unwrap_or_else(|| listen.to_string()),
         }
     }
 }

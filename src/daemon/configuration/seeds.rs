@@ -1,14 +1,16 @@
 //! The settings with which a cluster forms by itself.
 
-use super::{Overrides, file, list, read};
+use super::{Overrides, file, list};
 use crate::limits::{LEARNER_TIMEOUT_S, SEED_SECRET_BYTES_MIN};
 use crate::peer::authority::fingerprint;
 use crate::peer::seeds::ClusterSecret;
 use crate::runtime::host::has_dual_stack;
+use crate::runtime::{key_material, operator_file};
 use anyhow::Context;
 use quorate_model::base::limits::MEMBERS_MAX;
 use quorate_model::management::input::cluster::is_cluster_name;
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
 
@@ -79,9 +81,10 @@ impl SeedSettings {
     /// If the file cannot be read, or is too short.
     pub(crate) fn secret(&self) -> anyhow::Result<ClusterSecret> {
         let name = self.secret_file.display();
-        let text = read(&self.secret_file)
+        let bytes = File::open(&self.secret_file)
+            .and_then(operator_file::read_bytes)
             .with_context(|| format!("cannot read the secret-file {name}"))?;
-        let text: String = text.split_whitespace().collect();
+        let text = key_material::seed_secret(&bytes).unwrap_or_default();
         anyhow::ensure!(
             text.len() >= SEED_SECRET_BYTES_MIN,
             "the secret-file {name} needs {SEED_SECRET_BYTES_MIN} random characters or more: `head -c 32 /dev/urandom | base64` prints some"

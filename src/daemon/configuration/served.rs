@@ -6,11 +6,12 @@ use crate::daemon::startup::served::NodeModels;
 use crate::daemon::startup::server_models;
 use quorate_model::management::streams::EventPattern;
 
-/// The setting `model-switch`. Without it, a single node uses new models at its start, whatever is lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+/// The setting `model-switch`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ModelSwitch {
     /// The switch is automatic if it loses nothing.
+    #[default]
     Lossless,
     /// Only a command switches.
     Manual,

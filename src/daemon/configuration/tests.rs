@@ -281,8 +281,7 @@ fn the_sample_contains_exactly_the_existing_settings() {
 
 #[test]
 fn the_sample_shows_the_defaults() {
-    // Only new installations get this setting.
-    let defaults = load("model-switch = 'lossless'", Overrides::default()).unwrap();
+    let defaults = load("", Overrides::default()).unwrap();
     assert_eq!(load(SAMPLE, Overrides::default()).unwrap(), defaults);
     let all = load(&sample_with_all(), Overrides::default()).unwrap();
     let own = super::SshTransportSettings { has_own_keys: true, ..defaults.ssh };
@@ -342,6 +341,7 @@ fn every_setting_is_read_from_the_file() {
         is_attended: true,
         reads: Consistency::Linearizable,
         minority_reads: MinorityReads::Allow,
+        doubts_stored_users: false,
         read_wait_ms: 7,
         round_trip_ms: 100,
         session_lease_s: 8,

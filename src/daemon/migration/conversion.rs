@@ -1,9 +1,8 @@
 //! Converts stored data that were written under other models, before the agent starts.
 //!
-//! New models prevent a start only if the data directory cannot be read or written, or if a full disk
-//! has no space to save the parts of the data that do not fit them, which would be lost, or for the
-//! converted data. The operator can provide a program that converts the data. The parts that still
-//! do not fit the models are saved to a file with their paths, and the rest is served. These parts
+//! The operator can provide a program that converts the data. If parts still do not fit the models,
+//! the node keeps its earlier ones until the operator accepts the loss. Then these parts
+//! are saved to a file with their paths, and the rest is served. They
 //! are as small as possible. If no valid rest is found, the node serves the initial configuration,
 //! or nothing.
 //!
@@ -84,6 +83,16 @@ pub(in crate::daemon) struct ModelChange<'a> {
     pub(in crate::daemon) lineage: Lineage,
 }
 
+/// The context of an error after which a single node starts again, with its earlier models.
+#[derive(Debug, thiserror::Error)]
+#[error("the stored data cannot be converted")]
+pub(in crate::daemon) struct KeepsModels;
+
+/// Parts of the configuration do not fit the new models.
+#[derive(Debug, thiserror::Error)]
+#[error("configuration would be lost")]
+pub(in crate::daemon) struct WouldLose;
+
 /// A configuration that is not validated yet, and the parts that could not be parsed.
 struct ParsedConfiguration {
     tree: Tree,
@@ -135,7 +144,7 @@ impl ModelChange<'_> {
     ///
     /// # Errors
     /// If the data directory cannot be read or written, or if there are no stored data and the
-    /// initial configuration is not valid. After `NoMemory`, the node must serve its earlier models.
+    /// initial configuration is not valid. After `KeepsModels`, the node must serve its earlier models.
     pub(in crate::daemon) fn prepare(
         &self,
         raft: &RecoveredLog,
@@ -159,11 +168,16 @@ impl ModelChange<'_> {
 
         let can_go_back = terms.switch.is_some() && state.former.is_some();
         let terms = StartTerms { switch: terms.switch.filter(|_| can_go_back), ..terms };
-        let convert = || self.convert(&state, initial.as_ref(), terms);
 
-        // A single node without `model-switch` can start again with its earlier models, too.
-        let may_refuse =
-            can_go_back || state.former.is_some() && self.settings.model_switch.is_none();
+        // A single node can start again with its earlier models, too.
+        let is_attempt = !can_go_back
+            && state.former.is_some()
+            && self.settings.converts_at_start
+            && terms.is_alone;
+        let refuses_loss = is_attempt || terms.switch == Some(OnLoss::Refuse);
+        let convert = || self.convert(&state, initial.as_ref(), terms, refuses_loss);
+
+        let may_refuse = can_go_back || is_attempt;
         let converted =
             if may_refuse { memory::watched_for_stored_data(convert) } else { convert() };
         match converted {
@@ -174,6 +188,7 @@ impl ModelChange<'_> {
                 tracing::warn!("this node does not convert its data to the new models: {error:#}");
                 Ok(StartData { conversion: None, initial, cannot_convert: true })
             }
+            Err(error) if is_attempt => Err(error.context(KeepsModels)),
             Err(error) => Err(error),
         }
     }
@@ -220,6 +235,7 @@ impl ModelChange<'_> {
         state: &State,
         initial: Option<&Edit>,
         terms: StartTerms,
+        refuses_loss: bool,
     ) -> anyhow::Result<Conversion> {
         anyhow::ensure!(
             terms.switch.is_none() || terms.has_own_models,
@@ -227,10 +243,7 @@ impl ModelChange<'_> {
         );
 
         let mut prepared = self.prepared(state, initial, terms.prepared)?;
-        anyhow::ensure!(
-            terms.switch != Some(OnLoss::Refuse) || prepared.loss().is_none(),
-            "configuration would be lost"
-        );
+        anyhow::ensure!(!refuses_loss || prepared.loss().is_none(), WouldLose);
 
         if terms.switch.is_some() {
             prepared.set_unsaved_aside(state, &state.shared_models(self.schema));

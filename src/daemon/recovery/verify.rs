@@ -503,9 +503,8 @@ impl Verification<'_> {
             }));
             if let Some(last) = notes.last_mut() {
                 last.push_str(
-                    ". In a cluster, or with model-switch, the earlier models stay in force. Otherwise, \
-                     the next start serves the configuration without the parts that do not fit. It \
-                     saves these parts, and the whole configuration for the earlier models, to files",
+                    ". The earlier models stay in force until this configuration is changed, or until \
+                     `quorate cluster switch-models --accept-loss` saves it to a file and serves the rest",
                 );
             }
             self.report.misfit_reasons.extend(misfits.iter().map(|it| format!("{name}: {it}")));

@@ -12,13 +12,16 @@ use crate::daemon::logging;
 use crate::daemon::migration::former;
 use crate::daemon::recovery::verify::{VerificationReport, verify_disk};
 use crate::device::delivery::remembered::remembered_validators;
+use crate::limits::{CHECKED_FILES_MAX, IMPORT_BYTES_MAX};
 use crate::runtime::disk::read_only::ReadOnlyDisk;
 use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
+use anyhow::Context;
 use anyhow::{anyhow, ensure};
 use quorate_cluster::level::{self, FeatureLevel};
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::storage::{Disk, IDENTITY_FILE};
+use quorate_model::base::encoding::decode_file;
 use quorate_model::base::validators::release_command;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::yang::schema::Schema;
@@ -53,6 +56,7 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
     problems.extend(settings.applications.required_in(&schema).err());
     problems.extend(settings.audit.check().err());
     problems.extend(super::stores::check_url_dir(settings).err());
+    problems.extend(check_encodings(settings).err());
     problems.extend(settings.streams_in(&schema).err());
     problems.extend(settings.product_in(&schema).1);
     problems.extend(listeners::check_ssh(settings).err());
@@ -99,6 +103,26 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
         }
     }
     Ok(StartCheck { problems, update })
+}
+
+/// Checks that the files which the agent reads later are text. Only startup is needed for a start.
+fn check_encodings(settings: &Settings) -> anyhow::Result<()> {
+    let check = |path: &Path| -> anyhow::Result<()> {
+        let size = path.metadata().ok().filter(|file| file.is_file()).map(|file| file.len());
+        if size.is_some_and(|size| size <= u64::try_from(IMPORT_BYTES_MAX).unwrap_or(u64::MAX))
+            && let Ok(bytes) =
+                std::fs::read(path).and_then(|stored| settings.storage_keys.decrypted(stored))
+        {
+            decode_file(&bytes).with_context(|| format!("cannot use {}", path.display()))?;
+        }
+        Ok(())
+    };
+
+    let files = settings.datastores.url_dir.iter().flat_map(std::fs::read_dir).flatten().flatten();
+    for error in files.take(CHECKED_FILES_MAX).filter_map(|file| check(&file.path()).err()) {
+        tracing::warn!("{error:#}");
+    }
+    check(&settings.data_dir.join("startup.xml"))
 }
 
 /// Warns that the validators of this node may be on trial until the switch of models.

@@ -5,7 +5,7 @@ use super::{models, trial};
 use crate::daemon::configuration::value::{FeatureChoice, ModuleChoice};
 use crate::daemon::configuration::{Overrides, Settings};
 use anyhow::{Context, ensure};
-use quorate_model::base::text::decode;
+use quorate_model::base::encoding::decode_file;
 use quorate_model::yang::libyang::examination::unusable_modules;
 use quorate_model::yang::libyang::{CompileError, CompileOptions, compile, top_statements};
 use quorate_model::yang::schema::Schema;
@@ -72,7 +72,7 @@ pub(crate) fn revision_at(path: &Path, imports: &[PathBuf]) -> anyhow::Result<Co
 
     let name = path.display();
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {name}"))?;
-    let text = decode(&bytes).with_context(|| name.to_string())?;
+    let text = decode_file(&bytes).with_context(|| name.to_string())?;
     let statements = top_statements(&text);
     let module = statements.first().filter(|it| it.0 == "module").map(|it| it.1.clone());
     let module = module.with_context(|| format!("{name} is no well-formed YANG module"))?;

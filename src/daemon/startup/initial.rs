@@ -3,7 +3,7 @@
 use crate::daemon::configuration::Settings;
 use crate::service::auth::hashing;
 use anyhow::{Context, anyhow};
-use quorate_model::base::text::decode;
+use quorate_model::base::encoding::decode_file;
 use quorate_model::datastore::apply::apply_edit;
 use quorate_model::datastore::edit::{DefaultOperation, Edit};
 use quorate_model::document::{Operations, confd, read_text};
@@ -41,7 +41,7 @@ fn read_file(
     let bytes = std::fs::read(path)
         .and_then(|stored| settings.storage_keys.decrypted(stored))
         .with_context(|| format!("cannot read the initial configuration {}", path.display()))?;
-    let text = decode(&bytes).map_err(|error| not_valid(path, &error))?;
+    let text = decode_file(&bytes).map_err(|error| not_valid(path, &error))?;
     let (text, warnings) = confd::adapted(&text, schema);
     for warning in warnings {
         tracing::warn!(file = %path.display(), "{warning}");

@@ -59,6 +59,7 @@ pub(crate) fn sessions(settings: &Settings, parts: NodeParts) -> anyhow::Result<
     let reads = ReadPolicy {
         wait: Duration::from_millis(settings.cluster.read_wait_ms),
         without_lease: settings.cluster.minority_reads,
+        doubts_stored_users: settings.cluster.doubts_stored_users,
         consistency: settings.cluster.reads,
     };
     let ssh = ssh_settings(settings).map(|_| HomeTransport::Ssh);

@@ -4,11 +4,13 @@ use super::compiled::{self, CacheUpdate, Compiler};
 use super::push_models;
 use super::recipe::{ModelRecipe, OWN_MODULES};
 use crate::daemon::configuration::Settings;
+use crate::limits::LOGGED_GUESSES_MAX;
 use quorate_model::base::limits::VALIDATION_STEPS_MAX;
 use quorate_model::base::steps::Steps;
 use quorate_model::datastore::layout::Layout;
 use quorate_model::yang::error::DataError;
 use quorate_model::yang::path_text;
+use quorate_model::yang::schema::NodeKind;
 use quorate_model::yang::schema::Schema;
 use quorate_model::yang::tree::DiffBase;
 use quorate_model::yang::tree::Tree;
@@ -68,7 +70,34 @@ pub(super) fn check(settings: &Settings, schema: &Schema) -> anyhow::Result<()> 
 
     let warnings = schema.warnings.iter().map(ToString::to_string);
     warnings.chain(lacking(settings, schema)).for_each(|warning| tracing::warn!("{warning}"));
+    log_guessed_secrets(schema);
     Ok(())
+}
+
+/// Returns the paths of the data that are hidden because of their names.
+pub(super) fn guessed_secrets(schema: &Schema) -> impl Iterator<Item = String> {
+    let is_operation =
+        |id| matches!(schema.node(id).kind, NodeKind::Rpc { .. } | NodeKind::Action { .. });
+    let data =
+        schema.secrets.guessed.iter().filter(move |id| !schema.ancestors(**id).any(is_operation));
+    data.map(|id| schema.path_names(*id))
+}
+
+fn log_guessed_secrets(schema: &Schema) {
+    let paths = Vec::from_iter(guessed_secrets(schema));
+    for path in paths.iter().take(LOGGED_GUESSES_MAX) {
+        tracing::info!(
+            path,
+            "hiding a leaf because of its name: to show it, add \"!PATH\" to secret-paths"
+        );
+    }
+    if paths.len() > LOGGED_GUESSES_MAX {
+        let count = paths.len() - LOGGED_GUESSES_MAX;
+        tracing::info!(
+            count,
+            "hiding further leafs because of their names: `quorate models check` lists them"
+        );
+    }
 }
 
 /// Checks the places of the extension `node-local`.

@@ -8,6 +8,8 @@ use crate::daemon::configuration::value::ModuleChoice;
 use crate::runtime::progress_line;
 use anyhow::{Context, ensure};
 use quorate_cluster::misfits::misfits_of_text;
+use quorate_model::base::encoding::decode_file;
+use quorate_model::base::text::decode_lossy;
 use quorate_model::yang::libyang::CompileError;
 use quorate_model::yang::libyang::examination::{Examination, examine};
 use quorate_model::yang::schema::Schema;
@@ -23,6 +25,7 @@ pub(crate) enum FindingKind {
     Cost,
     Ignored,
     Secret,
+    Hidden,
     Misfit,
 }
 
@@ -80,6 +83,12 @@ pub(crate) fn review(
             format!("{path}: every user may read it: add it to secret-paths if it is a secret");
         findings.entry(FindingKind::Secret).or_default().push(line);
     }
+    for path in models::guessed_secrets(&schema) {
+        let line = format!(
+            "{path}: its name makes it a secret: if it is none, add \"!{path}\" to secret-paths"
+        );
+        findings.entry(FindingKind::Hidden).or_default().push(line);
+    }
     if let Some(data) = data {
         progress_line::step("Checking the data");
         findings.insert(
@@ -103,10 +112,9 @@ fn misfits_in(
     let bytes = (!data.is_dir())
         .then(|| settings.storage_keys.decrypted(std::fs::read(data)?))
         .transpose()?;
-    let text = bytes
-        .as_deref()
-        .and_then(|it| quorate_model::base::text::decode(it).ok())
-        .filter(|it| !it.contains('\0'));
+    // A backup has zero bytes, and a text in another encoding has none.
+    let file = bytes.as_deref().filter(|bytes| decode_lossy(bytes).is_ok());
+    let text = file.map(decode_file).transpose()?;
     let Some(text) = text else {
         let previous = PreviousModels::for_command(settings, schema);
         let report = check::stored(data, schema, &settings.storage_keys, &previous)?;

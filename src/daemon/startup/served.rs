@@ -147,7 +147,7 @@ fn wanted(
     Ok(schema_id.map(|it| (it, disk)))
 }
 
-/// Returns the last models in the log, or `None` for a single node that uses those in its files at once.
+/// Returns the last models in the log, or `None` for a single node that tries those in its files at once.
 fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<ServedModels>> {
     let Some(identity) = MemberIdentity::read(&**disk)? else { return Ok(None) };
     let log = verify(&**disk)?.raft;
@@ -155,7 +155,7 @@ fn in_log(settings: &Settings, disk: &Arc<dyn Disk>) -> anyhow::Result<Option<Se
         |data: &[u8]| matches!(Entry::decode(data), Ok(Entry { body: Body::Decision(_), .. }));
     let has_data =
         || log.snapshot.is_some() || log.entries.iter().any(|entry| is_decision(&entry.data));
-    if is_alone(&identity, &log) && (settings.model_switch.is_none() || !has_data()) {
+    if is_alone(&identity, &log) && (settings.converts_at_start || !has_data()) {
         forget_note(&**disk)?;
         return Ok(None);
     }

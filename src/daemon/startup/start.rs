@@ -152,6 +152,7 @@ pub(crate) fn start(
     let terms = StartTerms {
         switch: models.switch(&*disk),
         has_own_models: models.offered.is_none(),
+        is_alone: is_alone(&identity, &raft),
         prepared,
     };
     let kept_state = (!model_change.needs_memory_of(&state, &raft)).then(|| state.clone());
@@ -244,7 +245,7 @@ pub(crate) fn start(
         common: settings.common(),
         seeds,
         models: ModelParameters {
-            is_manual: settings.model_switch == Some(ModelSwitch::Manual),
+            is_manual: settings.model_switch == ModelSwitch::Manual,
             cannot_convert,
             kept: ended.map(|ended| ended.kept_for(schema)).unwrap_or_default(),
             ..models.parameters(&*disk)
@@ -508,6 +509,7 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         changed_bytes: 0,
         replaced_bytes: 0,
         misses_commits: false,
+        is_recovering: true,
         leader_term: None,
         leads: false,
         sessions: Arc::default(),

@@ -12,7 +12,7 @@ use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use quorate_model::base::ids::RequestDigest;
 use quorate_model::base::limits::{SHORT_MESSAGE_BYTES, TRANSACTION_ID_CHARS_MAX};
-use quorate_model::base::text::decode;
+use quorate_model::base::text::decode_request;
 use quorate_model::management::passwords::{CLEAR, with_prefixes};
 use quorate_model::management::request::ClientName;
 use quorate_protocols::restconf::body::{DataBody, with_advice};
@@ -77,7 +77,7 @@ impl Exchange<'_> {
         let bytes = self.body.clone();
         let schema = Arc::clone(self.session.schema());
         let task = move || {
-            let text = decode(&bytes).map_err(HttpFault::malformed)?;
+            let text = decode_request(&bytes).map_err(HttpFault::malformed)?;
             let body = DataBody { schema: &schema, encoding, text: &text };
             parse(body).map_err(|fault| with_advice(fault, encoding))
         };
@@ -122,7 +122,7 @@ impl Exchange<'_> {
         let body = self.body.clone();
         let schema = Arc::clone(self.session.schema());
         let task = move || {
-            let text = decode(&body).unwrap_or_default();
+            let text = decode_request(&body).unwrap_or_default();
             request_digest(&line, &with_prefixes(&schema, &text))
         };
 

@@ -10,6 +10,7 @@ use crate::service::write::candidate::{
 use crate::service::write::conflict;
 use crate::service::write::requests::{NotAccepted, RequestOptions};
 use crate::service::write::resources::plain_commit;
+use quorate_model::base::encoding::decode_file;
 use quorate_model::management::request::{RevisionName, ViewScope};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::restconf::commit_options::CommitOptions;
@@ -77,7 +78,13 @@ impl Exchange<'_> {
             }
             (None, Some(mode)) => {
                 let bytes = self.body.to_vec();
-                let text = LoadedText { bytes, level: InstancePath::default(), mode, part };
+                let text = LoadedText {
+                    bytes,
+                    decode: decode_file,
+                    level: InstancePath::default(),
+                    mode,
+                    part,
+                };
                 let warnings = candidate.load(text).await.map_err(|error| match error {
                     LoadError::Text(fault) => HttpFault::invalid(fault.messages.join("\n")),
                     LoadError::Refused(error) => error.into(),

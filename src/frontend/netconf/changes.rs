@@ -6,6 +6,7 @@ use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::read::compare::ComparedData;
 use crate::service::write::candidate::{Extent, PrivateCandidate};
+use crate::service::write::confirmation::ConfirmationStep;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::datastore::ages::{ClientEtags, Etag};
 use quorate_model::management::compare::Compare;
@@ -68,8 +69,25 @@ impl<'a> Conversation<'a> {
         content.map(Some)
     }
 
-    /// Carries out a request.
+    /// Carries out a request, unless it confirms a commit too late.
     pub(super) async fn ask(
+        &mut self,
+        request: Request,
+        options: RequestOptions,
+    ) -> Result<Accepted, NotAccepted> {
+        let (session, step) = (self.session, ConfirmationStep::from_request(&request));
+        if let Err(error) = self.confirmation.check(session, step).await {
+            drop(self.machine.take_txid());
+            session.note_refusal("commit", error.tag);
+            return Err(error.into());
+        }
+
+        let result = self.carry_out(request, options).await;
+        self.confirmation.follow(session, step, &result).await?;
+        result
+    }
+
+    async fn carry_out(
         &mut self,
         request: Request,
         mut options: RequestOptions,

@@ -19,7 +19,7 @@ use crate::service::read::reads::ReadOptions;
 use crate::service::relay::RelayKind;
 use crate::service::subscription::Subscription;
 use crate::service::write::candidate::{Extent, PrivateCandidate};
-use crate::service::write::requests::MAY_BE_DELETED;
+use crate::service::write::confirmation::Confirmation;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::agent::event::EndCause;
@@ -82,6 +82,7 @@ async fn serve_with(
             dynamic: DynamicSubscriptions::new(session, vec![PushEncoding::Xml], None),
             private: None,
             staged: ClientEtags::new(),
+            confirmation: Confirmation::default(),
         }
         .run()
     };
@@ -106,6 +107,7 @@ struct Conversation<'a> {
     private: Option<Box<PrivateCandidate<'a>>>,
     /// The transaction ids in this session's edits of the candidate.
     staged: ClientEtags,
+    confirmation: Confirmation,
 }
 
 /// The result of waiting for input.
@@ -256,9 +258,6 @@ impl Conversation<'_> {
         }
         if let Ok(Accepted { unchecked_by: Some(validators), .. }) = &result {
             self.machine.not_checked_by(validators);
-        }
-        if let Ok(Accepted { may_delete_hidden: true, .. }) = &result {
-            self.machine.mark_hidden_data(MAY_BE_DELETED);
         }
         let reply = match result {
             Ok(Accepted { is_provisional: true, .. }) => self.machine.answered_provisionally(),

@@ -60,6 +60,7 @@ fn limits() -> SessionLimits {
         reads: ReadPolicy {
             wait: Duration::from_secs(1),
             without_lease: MinorityReads::Deny,
+            doubts_stored_users: false,
             consistency: Consistency::Leased,
         },
     }

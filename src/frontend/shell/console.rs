@@ -1,11 +1,12 @@
 //! The input and the output of a command line, with or without a terminal.
 
+use super::script_decoder::ScriptDecoder;
 use crate::frontend::ending::{Ending, write_all};
 use crate::limits::{SHELL_LOAD_BYTES_MAX, SHELL_PASTE_PAUSE_MS};
 use crate::runtime::admission::MemoryAccount;
 use crate::service::ClientSession;
 use quorate_model::base::screen::ScreenSize;
-use quorate_model::base::text::{decode, is_utf16, utf8_or_latin1};
+use quorate_model::base::text::{LONE_RETURN, decode_request};
 use quorate_model::yang::path::InstancePath;
 use quorate_protocols::limits::{REPLY_CHUNK_BYTES, SHELL_LINE_BYTES_MAX};
 use quorate_protocols::shell::keys::{KeyDecoder, TerminalKey};
@@ -46,8 +47,8 @@ pub(super) struct Console<'a> {
     input: VecDeque<u8>,
     /// True if the last input was a Ctrl-C alone. So it was typed, even if a paste has lost its end.
     has_typed_cancel: bool,
-    /// True if the encoding of a script is known.
-    has_begun: bool,
+    /// Turns the input into UTF-8, from the first line of a script on.
+    script: Option<ScriptDecoder>,
     /// True if the client has stopped sending.
     pub(super) has_ended: bool,
     /// The number of lines that a script has sent.
@@ -99,7 +100,7 @@ impl<'a> Console<'a> {
             memory,
             input,
             has_typed_cancel: false,
-            has_begun: false,
+            script: None,
             has_ended: false,
             lines_read: 0,
             output,
@@ -147,7 +148,7 @@ impl<'a> Console<'a> {
         let mut buffer = Vec::with_capacity(READ_BYTES);
         self.has_ended = self.reader.read_buf(&mut buffer).await? == 0;
         self.has_typed_cancel = buffer == [CTRL_C];
-        self.input.extend(buffer);
+        self.add_input(&buffer);
         // The input of a killed client may be cut. Only an empty write tells at once whether a local one
         // is still there. SSH has different messages for the two cases.
         if self.has_ended
@@ -159,9 +160,17 @@ impl<'a> Console<'a> {
         Ok(())
     }
 
+    fn add_input(&mut self, bytes: &[u8]) {
+        match &mut self.script {
+            Some(script) => script.decode(bytes, self.has_ended, &mut self.input),
+            None => self.input.extend(bytes),
+        }
+    }
+
     /// Returns the next byte, or `None` at the end of the input.
     async fn next_byte(&mut self) -> Result<Option<u8>, Ending> {
-        if self.input.is_empty() && !self.has_ended {
+        // The bytes that have come may be only a part of a character.
+        while self.input.is_empty() && !self.has_ended {
             self.flush().await?;
             yield_now().await;
             let (mut shutdown, shortage) =
@@ -220,6 +229,12 @@ impl<'a> Console<'a> {
     }
 
     async fn script_line(&mut self, limit: usize, held: usize) -> Result<Typed, Ending> {
+        if self.script.is_none() {
+            self.script = Some(ScriptDecoder::new());
+            let received = Vec::from(std::mem::take(&mut self.input));
+            self.add_input(&received);
+        }
+
         let mut line = Vec::new();
         self.lines_read += 1;
         loop {
@@ -232,23 +247,13 @@ impl<'a> Console<'a> {
             if line.len() > SHELL_LINE_BYTES_MAX && self.input.is_empty() {
                 self.memory.hold(held + line.len(), false);
             }
-            if line.len() == 2 && !self.has_begun && is_utf16(&line) {
-                self.has_begun = true;
-                line.extend(self.read_bytes(2 * SHELL_LOAD_BYTES_MAX, held).await?);
-                match decode(&std::mem::take(&mut line)) {
-                    _ if !self.has_ended => {
-                        return Ok(Typed::Unusable(
-                            "the input is too long for UTF-16: save it as UTF-8".to_owned(),
-                        ));
-                    }
-                    Ok(text) => self.input = text.bytes().collect(),
-                    Err(error) => return Ok(Typed::Unusable(error.to_string())),
-                }
-            }
         }
-        self.has_begun = true;
-        line.pop_if(|last| *last == b'\r');
-        Ok(Typed::Line(utf8_or_latin1(&line).trim_start_matches('\u{feff}').to_owned()))
+
+        Ok(match decode_request(&line) {
+            Ok(text) if text.trim_end().contains('\r') => Typed::Unusable(LONE_RETURN.to_owned()),
+            Ok(text) => Typed::Line(text.strip_suffix('\r').unwrap_or(&text).to_owned()),
+            Err(error) => Typed::Unusable(error.reason.into_owned()),
+        })
     }
 
     /// Returns the next `count` bytes, or fewer at the end of the input. The session holds `held` bytes
@@ -285,7 +290,7 @@ impl<'a> Console<'a> {
                 return Ok(Some(Typed::Help));
             } else if key == TerminalKey::Enter {
                 self.leave_row(prompt);
-                return Ok(self.editor.take().map(Typed::Line));
+                return Ok(self.editor.take().map(typed_line));
             }
             let is_end = key == TerminalKey::EndOrDelete && self.editor.is_empty();
             if !is_end && key != TerminalKey::Cancel {
@@ -490,4 +495,11 @@ impl<'a> Console<'a> {
 
 pub(super) fn too_long(limit: usize) -> Typed {
     Typed::Unusable(format!("a line can have at most {limit} bytes"))
+}
+
+fn typed_line(line: String) -> Typed {
+    if line.contains(char::REPLACEMENT_CHARACTER) {
+        return Typed::Unusable("this is not valid UTF-8; set your terminal to UTF-8".to_owned());
+    }
+    Typed::Line(line)
 }

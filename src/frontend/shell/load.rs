@@ -6,6 +6,7 @@ use crate::limits::{FREE_GROWTH_BYTES, IMPORT_BYTES_MAX, SHELL_LOAD_BYTES_MAX};
 use crate::runtime::memory_turns::{ImportTurn, TURNS};
 use crate::runtime::{clock, memory};
 use crate::service::write::candidate::LoadedText;
+use quorate_model::base::text::decode;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
 use quorate_protocols::shell::words::{ends_in_quotes, printable};
@@ -31,7 +32,8 @@ impl ShellSession<'_> {
         self.console.memory.hold(held, false);
 
         let level = self.configuring()?.level.clone();
-        for warning in self.candidate.load(LoadedText { bytes: text?, level, mode, part }).await? {
+        let text = LoadedText { bytes: text?, decode, level, mode, part };
+        for warning in self.candidate.load(text).await? {
             self.complain(format!("warning: {}", printable(&warning)));
         }
         if mode == LoadMode::Override

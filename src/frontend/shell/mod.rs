@@ -11,6 +11,7 @@ mod paged_table;
 mod print;
 mod questions;
 pub(super) mod relayed;
+mod script_decoder;
 mod watch;
 
 use self::configure::Configuring;

@@ -3,6 +3,7 @@
 pub mod advice;
 pub mod binary;
 pub mod compact;
+pub mod encoding;
 pub mod growth;
 pub mod host_keys;
 pub mod identity;

@@ -1,51 +1,82 @@
-//! Decodes the text files of users, in whatever encoding their tools have saved them.
+//! Turns bytes into text, and compares texts. No encoding is ever guessed.
 
+use encoding_rs::{Encoding, UTF_8};
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-/// The reason why the bytes of a file are no text.
+/// The reason why bytes are no text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason}")]
 pub struct NotText {
     pub(crate) line: usize,
-    reason: &'static str,
+    pub reason: Cow<'static, str>,
 }
 
 /// The first line of a file that the agent has encrypted.
 pub const ENCRYPTED_LINE: &[u8] = b"Encrypted by Quorate: see `quorate decrypt`\n";
 
-/// The characters that Windows-1252 has in the place of the control characters of Latin-1.
-const WINDOWS: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+/// The reason for a line with a carriage return inside. A comment would hide all that follows it.
+pub const LONE_RETURN: &str = "a carriage return alone ends no line; save the file with LF or CRLF";
 
-/// Returns the text of a file, without a byte order mark. The file is UTF-8 or UTF-16. Bytes that
-/// are not valid UTF-8 count as Latin-1, with the additions of Windows.
+/// A text in which invalid bytes may have been replaced by U+FFFD.
+pub struct MendedText<'a> {
+    pub text: Cow<'a, str>,
+    /// The line of the first such byte.
+    pub stray_line: Option<usize>,
+}
+
+/// Returns the text of a file or a script. It is UTF-8, unless a byte order mark says otherwise.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    if bytes.starts_with(ENCRYPTED_LINE) {
-        let reason = "the file is encrypted; `quorate decrypt FILE` prints its content";
-        return Err(NotText { line: 1, reason });
-    }
+    decode_as(UTF_8, bytes)
+}
 
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] | rest @ [1..=255, 0, ..] => {
-            utf16(rest, u16::from_le_bytes)?.into()
-        }
-        [0xfe, 0xff, rest @ ..] | rest @ [0, 1..=255, ..] => {
-            utf16(rest, u16::from_be_bytes)?.into()
-        }
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => utf8_or_latin1(rest),
-    };
-    match text.find('\0') {
-        Some(at) => Err(NotText {
-            line: line_at(&text, at),
-            reason: "a zero byte is not text; save the file as UTF-8",
+/// Does the same for a file that has declared its encoding.
+pub(crate) fn decode_as<'a>(
+    encoding: &'static Encoding,
+    bytes: &'a [u8],
+) -> Result<Cow<'a, str>, NotText> {
+    let (text, used, has_errors) = encoding.decode(bytes);
+    let MendedText { text, stray_line } = checked(bytes, text, has_errors)?;
+    let Some(line) = stray_line else { return Ok(text) };
+
+    let reason = format!("this is not valid {}; save the file as UTF-8", used.name());
+    Err(NotText { line, reason: reason.into() })
+}
+
+/// Does the same as `decode` for a kind of file in whose comments stray bytes are common.
+pub fn decode_lossy(bytes: &[u8]) -> Result<MendedText<'_>, NotText> {
+    let (text, _, has_errors) = UTF_8.decode(bytes);
+    checked(bytes, text, has_errors)
+}
+
+/// Returns the text of a request, which must be UTF-8 (RFC 6241, 3; RFC 8040, 5.2).
+pub fn decode_request(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
+    let (text, has_errors) = UTF_8.decode_with_bom_removal(bytes);
+    match checked(bytes, text, has_errors)? {
+        MendedText { text, stray_line: None } => Ok(text),
+        MendedText { stray_line: Some(line), .. } => Err(NotText {
+            line,
+            reason: "this is not valid UTF-8; save or send it as UTF-8".into(),
         }),
-        None => Ok(text),
     }
 }
 
-/// Returns whether `decode` takes a file that begins with these two bytes for UTF-16.
-pub fn is_utf16(beginning: &[u8]) -> bool {
-    matches!(beginning, [0xff, 0xfe] | [0xfe, 0xff] | [1..=255, 0] | [0, 1..=255])
+fn checked<'a>(
+    bytes: &[u8],
+    text: Cow<'a, str>,
+    has_errors: bool,
+) -> Result<MendedText<'a>, NotText> {
+    if bytes.starts_with(ENCRYPTED_LINE) {
+        let reason = "the file is encrypted; `quorate decrypt FILE` prints its content".into();
+        return Err(NotText { line: 1, reason });
+    }
+    if let Some(at) = text.find('\0') {
+        let reason = "a zero byte is not text; save the file as UTF-8".into();
+        return Err(NotText { line: line_at(&text, at), reason });
+    }
+
+    let stray = has_errors.then(|| text.find(char::REPLACEMENT_CHARACTER)).flatten();
+    Ok(MendedText { stray_line: stray.map(|at| line_at(&text, at)), text })
 }
 
 /// Compares texts as people sort them: `Ethernet2` comes before `Ethernet10`.
@@ -71,58 +102,43 @@ pub fn line_at(text: &str, offset: usize) -> usize {
     1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count()
 }
 
-/// Reads bytes as UTF-8 where they are valid, and otherwise as Latin-1.
-pub fn utf8_or_latin1(bytes: &[u8]) -> Cow<'_, str> {
-    if let Ok(text) = str::from_utf8(bytes) {
-        return text.into();
-    }
-    let latin1 = |byte: &u8| {
-        let added = byte.checked_sub(0x80).and_then(|at| WINDOWS.chars().nth(at.into()));
-        added.unwrap_or(char::from(*byte))
-    };
-    let chunks = bytes.utf8_chunks();
-    chunks
-        .flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().map(latin1)))
-        .collect()
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (pairs, rest) = bytes.as_chunks();
-    let broken = |text: &str| NotText {
-        line: line_at(text, text.len()),
-        reason: "this is not valid UTF-16; save the file as UTF-8",
-    };
-    let mut text = String::with_capacity(pairs.len());
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(character.ok().ok_or_else(|| broken(&text))?);
-    }
-    if rest.is_empty() { Ok(text) } else { Err(broken(&text)) }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::{decode, decode_lossy, decode_request};
+
     #[track_caller]
     fn check(bytes: &[u8], expected: Result<&str, usize>) {
-        assert_eq!(super::decode(bytes).as_deref().map_err(|error| error.line), expected);
+        assert_eq!(decode(bytes).as_deref().map_err(|error| error.line), expected);
     }
 
     #[test]
-    fn every_encoding_gives_the_same_text() {
+    fn a_byte_order_mark_names_the_encoding_of_a_file() {
         let text = "a “ü”\n€";
-        for marked in [text.to_owned(), format!("\u{feff}{text}")] {
-            check(marked.as_bytes(), Ok(text));
-            for order in [u16::to_le_bytes, u16::to_be_bytes] {
-                check(&marked.encode_utf16().flat_map(order).collect::<Vec<_>>(), Ok(text));
-            }
+        let marked = format!("\u{feff}{text}");
+        check(text.as_bytes(), Ok(text));
+        check(marked.as_bytes(), Ok(text));
+        assert_eq!(decode_request(marked.as_bytes()).as_deref(), Ok(text));
+
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let wide = Vec::from_iter(marked.encode_utf16().flat_map(order));
+            check(&wide, Ok(text));
+            assert!(decode_request(&wide).is_err());
         }
-        check(b"a \x93\xfc\x94\n\x80", Ok(text));
-        check(b"a \x93\xc3\xbc\x94\n\x80", Ok(text));
     }
 
     #[test]
     fn other_bytes_are_refused_with_their_line() {
+        check(b"a\n\xcc\xee\xf1\xea\xe2\xe0", Err(2));
         check(b"ab\ncd\0", Err(2));
+        check(b"a\0b\0", Err(1));
         check(b"\xff\xfea\0\n\0b", Err(2));
         check(b"\xff\xfe\0\xd8a\0", Err(1));
+    }
+
+    #[test]
+    fn stray_bytes_can_be_replaced() {
+        let mended = decode_lossy(b"a\n# \xfc").unwrap();
+        assert_eq!((&*mended.text, mended.stray_line), ("a\n# \u{fffd}", Some(2)));
+        assert_eq!(decode_lossy("\u{fffd}".as_bytes()).unwrap().stray_line, None);
     }
 }

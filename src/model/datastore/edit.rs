@@ -276,7 +276,6 @@ impl EditNode {
     }
 
     /// Returns the child nodes, or `None` if the node cannot have any.
-    #[cfg(test)]
     pub(crate) fn children_mut(&mut self) -> Option<&mut Box<[EditNode]>> {
         match &mut self.value {
             EditValue::Container(children) => Some(children),

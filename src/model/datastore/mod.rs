@@ -20,12 +20,13 @@ pub mod layout;
 pub mod merge;
 pub mod named_footprint;
 pub mod new_values;
-mod operation;
+pub(crate) mod operation;
 pub mod overlay;
 pub mod partial_locks;
 pub mod running;
 pub mod stated;
 pub mod store;
+pub mod unseen_removals;
 
 #[cfg(test)]
 mod apply_tests;

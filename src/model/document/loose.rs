@@ -28,18 +28,9 @@ pub(super) fn without_last_commas(json: &str) -> Cow<'_, str> {
     mended
 }
 
-/// Returns XML from its declaration on, if only comments come before that, and the text before it.
-pub(super) fn at_declaration(xml: &str) -> Option<(&str, &str)> {
-    let mut rest = xml.trim_start();
-    while let Some(comment) = rest.strip_prefix("<!--") {
-        rest = comment.split_once("-->")?.1.trim_start();
-    }
-    rest.starts_with("<?xml").then_some((rest, xml.strip_suffix(rest)?))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{at_declaration, without_last_commas};
+    use super::without_last_commas;
 
     #[test]
     fn only_commas_after_a_last_value_go() {
@@ -47,12 +38,5 @@ mod tests {
         for unchanged in [r#"{"a":",}","b":"\",]"}"#, "[,]", r#"{"a":"\\","b":1}"#] {
             assert_eq!(without_last_commas(unchanged), unchanged);
         }
-    }
-
-    #[test]
-    fn only_comments_may_precede_the_declaration() {
-        assert_eq!(at_declaration("<!-- a -->\n<?xml?>"), Some(("<?xml?>", "<!-- a -->\n")));
-        assert_eq!(at_declaration("<a/><?xml?>"), None);
-        assert_eq!(at_declaration("<!-- <?xml?>"), None);
     }
 }

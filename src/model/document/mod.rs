@@ -14,8 +14,9 @@ pub(crate) mod testing;
 pub mod xml;
 
 use crate::base::BASE_NAMESPACE;
+use crate::base::encoding::decode_file;
 use crate::base::limits::VALIDATION_ERRORS_MAX;
-use crate::base::text::{NotText, decode, line_at};
+use crate::base::text::{NotText, line_at};
 use crate::datastore::edit::{DefaultOperation, Edit};
 pub use crate::document::payload::{Misfit, Operations};
 use crate::document::payload::{read_config, read_config_beside, read_fitting_config};
@@ -60,7 +61,7 @@ impl From<NotText> for DocumentError {
 
 /// Parses a file with a whole configuration. Operation attributes are not allowed.
 pub fn read_document(bytes: &[u8], schema: &Schema) -> Result<Edit, DocumentError> {
-    read_text(&decode(bytes)?, schema, Operations::Forbidden)
+    read_text(&decode_file(bytes)?, schema, Operations::Forbidden)
 }
 
 /// Does the same. Entries in XML that equal those in `running` share their memory.
@@ -69,7 +70,7 @@ pub fn read_document_beside(
     schema: &Schema,
     running: &Tree,
 ) -> Result<Edit, DocumentError> {
-    read_text_beside(&decode(bytes)?, schema, Operations::Forbidden, running)
+    read_text_beside(&decode_file(bytes)?, schema, Operations::Forbidden, running)
 }
 
 /// Does the same for a decoded text.
@@ -116,7 +117,9 @@ pub fn read_text(
 /// # Errors
 /// The document is not well-formed.
 pub fn read_fitting(bytes: &[u8], schema: &Schema) -> Result<(Edit, Vec<Misfit>), DocumentError> {
-    xml::read(&decode(bytes)?, schema, |reader, text| read_fitting_config(reader, text, schema))
+    xml::read(&decode_file(bytes)?, schema, |reader, text| {
+        read_fitting_config(reader, text, schema)
+    })
 }
 
 /// Does the same for XML or JSON, and only describes the first parts that do not fit.

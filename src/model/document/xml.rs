@@ -13,18 +13,6 @@ const ROOT: &str = "<quorate-file>";
 const ROOT_END: &str = "</quorate-file>";
 /// A shorter export gets that root too, which gives clearer errors about its end.
 const COPIED_BYTES_MAX: usize = 1 << 20;
-/// The encodings that `base::text::decode` recognizes.
-const ENCODINGS: [&str; 9] = [
-    "utf8",
-    "utf16",
-    "utf16le",
-    "utf16be",
-    "usascii",
-    "iso88591",
-    "latin1",
-    "windows1252",
-    "cp1252",
-];
 
 /// Calls `content` with a reader in front of the top-level nodes, and with the text of this reader.
 pub fn read<T>(
@@ -73,20 +61,8 @@ fn with_root(text: &str) -> Result<Cow<'_, str>, DocumentError> {
         return Ok(text.into());
     }
 
-    let declared = super::loose::at_declaration(text);
-    let (declaration, content) =
-        declared.and_then(|it| it.0.split_once("?>")).unwrap_or(("", text));
-    let encoding = declaration.split_once("encoding").and_then(|it| it.1.split(['"', '\'']).nth(1));
-    if let Some(name) = encoding
-        && !ENCODINGS.contains(&&*name.to_lowercase().replace(['-', '_'], ""))
-        && !text.is_ascii()
-    {
-        return Err(DocumentError::at(
-            text,
-            0,
-            &format!("the encoding {name} is not supported: save the file as UTF-8"),
-        ));
-    }
+    let declared = crate::base::encoding::at_declaration(text);
+    let content = declared.and_then(|(xml, _)| xml.split_once("?>")).map_or(text, |(_, rest)| rest);
 
     growth::take(text.len()).map_err(|refusal| DocumentError(refusal.to_string()))?;
     let lines: String = text.strip_suffix(content).unwrap_or_default().matches('\n').collect();

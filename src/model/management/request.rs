@@ -234,10 +234,6 @@ pub struct Transaction {
     pub may_end: MayEnd,
     /// The parameters of a `<commit>` of NETCONF. They replace `persist` and `may_end`.
     pub commit: Option<Commit>,
-    /// True if an edit of the candidate may have deleted data that its user cannot read. Only the reply
-    /// needs it.
-    #[serde(skip)]
-    pub may_delete_hidden: bool,
 }
 
 impl Transaction {

@@ -121,6 +121,8 @@ pub enum Dialect {
     /// A reply has the prefix of its request, and the default operation `replace` keeps the
     /// top-level nodes that an edit lacks.
     Netopeer2,
+    /// The deletion of a leaf-list without a value deletes all its entries.
+    Confd,
 }
 
 impl Dialect {

@@ -134,6 +134,7 @@ pub fn view() -> View {
         changed_bytes: 0,
         replaced_bytes: 0,
         misses_commits: false,
+        is_recovering: false,
         leader_term: None,
         leads: true,
         running: Tree::empty(Seed::default()),

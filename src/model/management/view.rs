@@ -68,6 +68,8 @@ pub struct View {
     /// True if the cluster has committed changes for which the disk of this member had no room.
     /// They may have ended any login.
     pub misses_commits: bool,
+    /// True until this node has led or followed since its start. It may have missed any change.
+    pub is_recovering: bool,
     /// True if the rules in `/nacm` of running apply.
     pub has_access_control: bool,
     /// True if `cluster` lists applications of other members. Reading that takes longer.

@@ -4,7 +4,6 @@ use super::place::RulePlace;
 use super::rights::Rights;
 use super::rule::Access;
 use crate::base::steps::{Steps, Stopped};
-use crate::datastore::edit::{DefaultOperation, Edit, EditNode, EditOperation, EditValue};
 use crate::yang::changes::{ChangedContent, Effect, Unchanged};
 use crate::yang::schema::{NodeId, Schema};
 use crate::yang::tree::{Tree, diff_within};
@@ -17,21 +16,6 @@ struct HiddenSearch<'a> {
 }
 
 impl Rights {
-    /// Returns whether an edit replaces a node in which the user could delete hidden data. It looks at no
-    /// stored data, so the user may learn the result.
-    ///
-    /// # Errors
-    /// `steps` are used up.
-    pub fn may_delete_hidden(&self, edit: &Edit, steps: &Steps<'_>) -> Result<bool, Stopped> {
-        let mut search = HiddenSearch { schema: &self.schema, place: RulePlace::top(self), steps };
-
-        if edit.default_operation == DefaultOperation::Replace {
-            search.may_lose_any(&self.schema.top, false)
-        } else {
-            search.replaces_hidden(&edit.nodes, false)
-        }
-    }
-
     /// Returns whether data that the user may not read are missing after a change.
     ///
     /// # Errors
@@ -46,62 +30,6 @@ impl Rights {
 
 impl HiddenSearch<'_> {
     /// `is_hidden` states whether a rule hides an ancestor with everything in it.
-    fn replaces_hidden(&mut self, edits: &[EditNode], is_hidden: bool) -> Result<bool, Stopped> {
-        for edit in edits {
-            self.steps.take(1)?;
-            let has_children = matches!(edit.value, EditValue::Container(_) | EditValue::Entry(_));
-            if !has_children || !self.is_at_risk(edit.node, is_hidden) {
-                continue;
-            }
-
-            let outside = self.place.enter_selected(edit.node, &edit.selector());
-            let is_hidden = is_hidden || self.place.hides(edit.node);
-            let is_found = match edit.operation {
-                EditOperation::Replace => {
-                    self.may_lose_any(&self.schema.node(edit.node).children, is_hidden)?
-                }
-                EditOperation::Merge | EditOperation::None => {
-                    self.replaces_hidden(edit.opened().children(), is_hidden)?
-                }
-                EditOperation::Create | EditOperation::Delete | EditOperation::Remove => false,
-            };
-            self.place.leave(outside);
-
-            if is_found {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Returns whether the user could delete a hidden instance of one of these nodes, or below one.
-    fn may_lose_any(&self, nodes: &[NodeId], is_hidden: bool) -> Result<bool, Stopped> {
-        for id in nodes.iter().copied() {
-            self.steps.take(1)?;
-            let node = self.schema.node(id);
-            if !node.config || node.is_key() || !self.is_at_risk(id, is_hidden) {
-                continue;
-            }
-
-            // The rules for single entries could apply to any of them.
-            let is_hidden = is_hidden || self.place.hides(id);
-            let is_lost = !node.is_non_presence_container()
-                && (is_hidden || !self.place.may(Access::Read, id))
-                && self.place.may(Access::Delete, id);
-            if is_lost
-                || self.place.has_entry_rules(id)
-                || self.may_lose_any(&node.children, is_hidden)?
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    fn is_at_risk(&self, node: NodeId, is_hidden: bool) -> bool {
-        self.may_hide(node, is_hidden) && self.place.whole(Access::Delete, node) != Some(false)
-    }
-
     fn may_hide(&self, node: NodeId, is_hidden: bool) -> bool {
         is_hidden || self.place.whole(Access::Read, node) != Some(true)
     }

@@ -14,6 +14,7 @@ mod notifications;
 mod oracle;
 mod place;
 pub mod readable;
+pub mod replacing;
 pub mod rights;
 pub mod rule;
 #[cfg(test)]

@@ -60,7 +60,7 @@ pub(super) fn nacm(content: &str) -> Tree {
 }
 
 /// Returns a configuration with rules for all groups, each as `ACTION OPERATION PATH`.
-fn rules(rules: &[&str]) -> Tree {
+pub(super) fn rules(rules: &[&str]) -> Tree {
     nacm(&rule_list("*", rules))
 }
 

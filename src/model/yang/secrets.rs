@@ -2,10 +2,12 @@
 
 pub mod degrees;
 mod escapes;
+pub(super) mod guesses;
 pub mod paths;
 mod suspects;
 pub mod values;
 
+use self::guesses::{CANCEL, is_cancelled, is_guessed};
 use super::hashes::{is_hash, respelled};
 use super::path_text::parse_schema_path;
 use super::schema::{NodeId, NodeKind, Schema, StringForm, Type, TypeId};
@@ -23,7 +25,7 @@ pub(super) const OPENCONFIG_EXTENSIONS: &str = "openconfig-extensions";
 /// The extension for leafs that get a password in clear text, and store its hash.
 pub(super) const HASHED_VALUE: &str = "openconfig-hashed-value";
 
-/// OpenConfig has many secrets of the type `string`. Their names end with these words.
+/// Many secrets have the type `string`. In OpenConfig, all names with these endings are those of secrets.
 const SECRET_ENDINGS: [&str; 12] = [
     "authentication-key",
     "ha-key",
@@ -44,7 +46,9 @@ const SECRET_ENDINGS: [&str; 12] = [
 pub struct SecretNodes {
     /// The setting `secret-paths`.
     pub(super) paths: BTreeSet<String>,
-    /// The paths that name no node.
+    /// The leafs that are hidden only because of their names.
+    pub guessed: BTreeSet<NodeId>,
+    /// The paths that name no node, or cancel no guess.
     pub(super) unknown_paths: Vec<String>,
     /// The leafs with `HASHED_VALUE` that can store a hash, and those of `of_logins` that are no `crypt-hash`.
     pub hashed: BTreeSet<NodeId>,
@@ -68,7 +72,7 @@ impl SecretNodes {
     /// Examines a schema that is otherwise complete.
     pub(super) fn of(schema: &Schema, paths: &BTreeSet<String>) -> Self {
         let mut found = Self { paths: paths.clone(), ..Self::default() };
-        for path in paths {
+        for path in paths.iter().filter(|path| !path.starts_with(CANCEL)) {
             let named: Vec<_> = node_ids(schema).filter(|id| is_at(schema, *id, path)).collect();
             if named.is_empty() {
                 found.unknown_paths.push(path.clone());
@@ -97,7 +101,31 @@ impl SecretNodes {
                 found.all.insert(id);
             }
         }
+
+        found.add_guesses(schema);
         found
+    }
+
+    fn add_guesses(&mut self, schema: &Schema) {
+        let is_open = |id: &NodeId| !self.all.contains(id) && is_guessed(schema, *id);
+        let guesses = Vec::from_iter(node_ids(schema).filter(is_open));
+
+        for path in &self.paths {
+            if let Some(cancelled) = path.strip_prefix(CANCEL)
+                && !guesses.iter().any(|id| is_at(schema, *id, cancelled))
+            {
+                self.unknown_paths.push(path.clone());
+            }
+        }
+
+        self.guessed =
+            guesses.into_iter().filter(|id| !is_cancelled(schema, *id, &self.paths)).collect();
+        self.all.extend(&self.guessed);
+    }
+
+    /// Adds the leafs that refer to secret ones. Call it when all others are known.
+    pub(super) fn add_references(&mut self, schema: &Schema) {
+        guesses::add_references(schema, &mut self.all);
     }
 
     /// Adds the leaf with the passwords of users, if these models have it.
@@ -112,6 +140,7 @@ impl SecretNodes {
         }
 
         self.all.insert(leaf);
+        self.guessed.remove(&leaf);
         self.hashed.insert(leaf);
         self.unhashable.remove(&leaf);
         if !can_store_hash(schema, leaf)

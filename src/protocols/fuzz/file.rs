@@ -2,7 +2,7 @@
 
 use crate::shell::command::LoadMode;
 use crate::shell::load;
-use quorate_model::base::text::decode;
+use quorate_model::base::encoding::decode_file;
 use quorate_model::datastore::testing::schema;
 use quorate_model::document::read_document;
 use quorate_model::fuzz::{Chance, FuzzTarget, run};
@@ -24,7 +24,7 @@ fn check(input: &[u8], _: &mut Chance) -> bool {
     let schema = schema();
     let read = read_document(input, &schema);
     assert!(read.as_ref().err().is_none_or(|error| error.to_string().starts_with("line ")));
-    let Ok(text) = decode(input) else { return false };
+    let Ok(text) = decode_file(input) else { return false };
     let utf16: Vec<u8> =
         format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read_document(&utf16, &schema), read);

@@ -5,7 +5,7 @@ use super::proto::typed_value::Value;
 use super::without_module;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate_model::base::text::decode;
+use quorate_model::base::text::decode_request;
 use quorate_model::management::export_mark::ExportMarks;
 use quorate_model::yang::build::{ParsedContent, add_entry};
 use quorate_model::yang::error::{DataError, DataErrorKind};
@@ -174,7 +174,7 @@ impl<'a> SetValue<'a> {
 
 /// Decodes the bytes of a JSON value.
 fn text_of(bytes: Vec<u8>) -> Result<String, Status> {
-    match decode(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))? {
+    match decode_request(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))? {
         // Plain UTF-8 is not copied, because a value can be a whole configuration.
         Cow::Borrowed(text) if text.len() == bytes.len() => {}
         converted => return Ok(converted.into_owned()),

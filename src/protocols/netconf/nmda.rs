@@ -6,8 +6,8 @@
 use super::parameters::DEFAULT_OPERATIONS;
 use super::rpc::{RpcFault, RpcInput};
 use super::with_defaults;
+use quorate_model::document::Operations;
 use quorate_model::document::filter::{self, FilterTarget};
-use quorate_model::document::payload::Operations;
 use quorate_model::management::access::{BASE_MODULE, NMDA_MODULE, operation_node};
 use quorate_model::management::error::RequestError;
 use quorate_model::management::filter::Filter;
@@ -159,7 +159,11 @@ impl RpcInput<'_, '_> {
                 }
                 "config" => {
                     let default_operation = default_operation.unwrap_or(input.default_operation);
-                    edit = Some(input.config(Operations::Allowed(default_operation))?);
+                    edit =
+                        Some(input.config(Operations::for_edit(
+                            input.features.dialect,
+                            default_operation,
+                        ))?);
                 }
                 _ => return Err(unknown_element(name).into()),
             }

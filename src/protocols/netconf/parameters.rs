@@ -147,7 +147,11 @@ impl RpcInput<'_, '_> {
                 "url" => file = Some(input.url()?),
                 "config" => {
                     let default_operation = default_operation.unwrap_or(input.default_operation);
-                    edit = Some(input.config(Operations::Allowed(default_operation))?);
+                    edit =
+                        Some(input.config(Operations::for_edit(
+                            input.features.dialect,
+                            default_operation,
+                        ))?);
                 }
                 _ => return Err(unknown_element(name).into()),
             }

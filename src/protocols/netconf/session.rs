@@ -369,13 +369,6 @@ impl Session {
         }
     }
 
-    /// Lets it say what its change may have done to data that the user cannot read.
-    pub fn mark_hidden_data(&mut self, fate: &str) {
-        if let Some(OpenRpc { attributes, .. }) = &mut self.asked {
-            attributes.add_own("hidden-data", fate);
-        }
-    }
-
     /// Processes the output of the agent for `SessionStep::AskCluster`. `elements` contains names
     /// and texts. Returns the reply, which must be sent.
     pub fn output(&mut self, elements: &[(&'static str, String)]) -> Vec<u8> {

@@ -48,7 +48,7 @@ pub struct KeyDecoder {
     follows_return: bool,
     /// True between the two sequences around pasted text. All of that text is ordinary characters.
     pub is_pasting: bool,
-    /// Pasted bytes that looked like a sequence at first. Push them again before all others.
+    /// Bytes that looked like a part of a sequence or a character at first. Push them again before all others.
     pub unread: Vec<u8>,
 }
 
@@ -61,6 +61,13 @@ impl KeyDecoder {
         }
 
         if byte < b' ' || byte == 0x7f && self.unfinished != [ESCAPE] {
+            // Half a character must not vanish from the line.
+            if self.unfinished.first().is_some_and(|first| *first != ESCAPE) {
+                self.unfinished.clear();
+                self.unread = vec![byte];
+                return Some(TerminalKey::Character(char::REPLACEMENT_CHARACTER));
+            }
+
             self.unfinished.clear();
             self.unfinished.extend((byte == ESCAPE).then_some(byte));
             if self.is_pasting && !matches!(byte, b'\r' | b'\n' | ESCAPE) {

@@ -6,7 +6,7 @@ use super::names::{Reach, fault_of};
 use super::parser::{WordParser, WordResult, last_node};
 use super::words::{Word, ends_in_quotes, joined_lines, split};
 use quorate_model::base::growth;
-use quorate_model::base::text::line_at;
+use quorate_model::base::text::{LONE_RETURN, line_at};
 use quorate_model::datastore::apply::{apply_as_written, tree_of};
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use quorate_model::document::{Operations, read_text_beside};
@@ -95,11 +95,10 @@ fn without_block_comments(text: &str) -> WordResult<Cow<'_, str>> {
                 let line = line_at(text, text.len() - open.len());
                 ShellFault::new(format!("line {line}: this comment has no */"))
             })?;
-            kept.extend(comment.matches(['\n', '\r']));
+            kept.extend(comment.matches('\n'));
             rest = after;
         } else {
-            let (line, after) =
-                rest.split_at(rest.find(['\n', '\r']).map_or(rest.len(), |at| at + 1));
+            let (line, after) = rest.split_at(rest.find('\n').map_or(rest.len(), |at| at + 1));
             kept.push_str(line);
             is_in_quotes = ends_in_quotes(line.trim_end(), is_in_quotes);
             rest = after;
@@ -119,10 +118,7 @@ fn has_only_comments(text: &str) -> bool {
         rest = after.trim_start();
     }
     rest != EXPORT_HEADING
-        && rest
-            .split(['\n', '\r'])
-            .map(str::trim)
-            .all(|line| line.is_empty() || line.starts_with('#'))
+        && rest.lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#'))
 }
 
 fn replacements(schema: &Schema, root: ContainerRef<'_>) -> Vec<PathEdit> {
@@ -153,6 +149,10 @@ fn parse_lines(
     mode: LoadMode,
     text: &str,
 ) -> WordResult<Loaded> {
+    if let Some(at) = text.lines().position(|line| line.trim_end().contains('\r')) {
+        return Err(ShellFault::new(format!("line {}: {LONE_RETURN}", at + 1)));
+    }
+
     let mut whole = Tree::default();
     let mut reader = StatementReader {
         schema,
@@ -162,8 +162,7 @@ fn parse_lines(
         replaced: BTreeSet::new(),
         edits: Vec::new(),
     };
-    // A carriage return alone ends a line, too. Otherwise a comment would hide the rest of the text.
-    for (number, line) in joined_lines(text.lines().flat_map(|line| line.split('\r'))) {
+    for (number, line) in joined_lines(text.lines()) {
         reader.line(&line).map_err(|fault| {
             ShellFault::new(format!("line {number}: {}", fault.messages.concat()))
         })?;

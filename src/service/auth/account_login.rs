@@ -169,6 +169,10 @@ impl Accounts {
 }
 
 impl LoginCheck for AccountLogin {
+    fn is_of_settings_file(&self) -> bool {
+        self.defined_in == Some(DefinedIn::File)
+    }
+
     fn state<'a>(&'a self, own_hash: Option<&'a str>) -> LoginChecking<'a> {
         Box::pin(async move {
             if self.accounts.login_epoch(&self.identity.user) > self.epoch {

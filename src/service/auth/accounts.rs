@@ -265,7 +265,8 @@ pub(crate) fn read_keys_file(path: &Path) -> io::Result<AuthorizedKeys> {
             format!("all users can change the file (mode {mode:o}): run `chmod o-w` on it");
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
     }
-    Ok(AuthorizedKeys::parse(&operator_file::read(file)?))
+    let bytes = operator_file::read_bytes(file)?;
+    Ok(AuthorizedKeys::parse(&operator_file::decode_keys(&bytes)?))
 }
 
 #[cfg(test)]

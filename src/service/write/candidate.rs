@@ -22,7 +22,7 @@ use crate::policy::startup::Save;
 use crate::runtime::memory;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
-use crate::service::write::hidden::may_delete_hidden;
+use crate::service::write::hidden::{narrowed, replaces_hidden};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::base::ids::{Digest, Revision};
 use quorate_model::base::limits::SHORT_EDIT_NODES;
@@ -45,6 +45,7 @@ use quorate_model::management::request::{
 };
 use quorate_model::management::view::{ClusterView, View};
 use quorate_model::nacm::configuration::has_rules;
+use quorate_model::nacm::replacing::NarrowedEdit;
 use quorate_model::yang::error::DataError;
 use quorate_model::yang::path::Selector;
 use quorate_model::yang::schema::Schema;
@@ -69,8 +70,6 @@ pub(crate) struct PrivateCandidate<'a> {
     pub(crate) bytes_max: usize,
     /// The size of the last rollback. The memory budget lets it pass, so that a deletion can be undone.
     rollback_bytes: usize,
-    /// The number of its edits that may have deleted data that the user cannot read.
-    risky_edits: u64,
     /// True after a `<lock>`, which keeps nobody out.
     is_locked: bool,
     /// The view of running that it follows.
@@ -96,7 +95,6 @@ impl ClientSession {
             bytes: 0,
             bytes_max,
             rollback_bytes: 0,
-            risky_edits: 0,
             is_locked: false,
             scope: ViewScope::default(),
             lifetime: Lifetime::Request,
@@ -167,7 +165,6 @@ impl PrivateCandidate<'_> {
         self.candidate = Candidate::default();
         self.parking = Parking::InUse;
         self.bytes = 0;
-        self.risky_edits = 0;
         self.unconfirmed = None;
     }
 
@@ -401,11 +398,7 @@ impl PrivateCandidate<'_> {
             result => drop(result?),
         }
 
-        let transaction = Transaction {
-            candidate: self.candidate.clone(),
-            may_delete_hidden: self.risky_edits > 0,
-            ..transaction
-        };
+        let transaction = Transaction { candidate: self.candidate.clone(), ..transaction };
         Ok(Request::Transact(Box::new(transaction)))
     }
 
@@ -451,12 +444,21 @@ impl PrivateCandidate<'_> {
         edit: Edit,
         earlier_bytes: usize,
     ) -> Result<(), RequestError> {
-        let mut edit = self.session.hashed(edit).await?;
-        let is_risky = may_delete_hidden(self.session, &access, &mut edit).await;
+        let session = self.session;
+        let mut edit = session.hashed(edit).await?;
+        let mut roots = Vec::new();
+        if replaces_hidden(session, &access, &mut edit).await {
+            let content = self.candidate.tree().clone();
+            let narrow = narrowed(session, &access, Datastore::Candidate, content, Arc::new(edit));
+            NarrowedEdit { edit, roots } = Box::pin(narrow).await?;
+        }
 
         let before = SizedCandidate { candidate: self.candidate.clone(), bytes: earlier_bytes };
         self.apply(access, before, edit, Candidate::edit).await?;
-        self.risky_edits += u64::from(is_risky);
+        // Data that others add meanwhile must not outlive the replacement.
+        for root in roots {
+            self.touch(root);
+        }
         Ok(())
     }
 

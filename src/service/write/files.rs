@@ -7,7 +7,7 @@ use crate::runtime::random;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use quorate_model::base::BASE_NAMESPACE;
-use quorate_model::base::text::decode;
+use quorate_model::base::encoding::decode_file;
 use quorate_model::datastore::edit::Edit;
 use quorate_model::document::{DocumentError, Operations, read_text};
 use quorate_model::management::access::{BASE_MODULE, check_operation};
@@ -74,7 +74,8 @@ impl ClientSession {
             let bytes = files
                 .read(&file, MESSAGE_BYTES_MAX)
                 .map_err(|error| FileAction::Read.failed(&file, &error))?;
-            let text = decode(&bytes).map_err(|error| invalid_file(&file, &error.to_string()))?;
+            let text =
+                decode_file(&bytes).map_err(|error| invalid_file(&file, &error.to_string()))?;
 
             // A transfer that has failed must not delete everything.
             if text.trim().is_empty() {

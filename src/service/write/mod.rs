@@ -3,6 +3,7 @@
 pub(crate) mod attempts;
 pub(crate) mod candidate;
 pub(crate) mod commit;
+pub(crate) mod confirmation;
 mod files;
 mod flip;
 mod hidden;

@@ -16,7 +16,6 @@ use crate::service::auth::host_keys;
 use crate::service::secrets::mask_vetoes;
 use crate::service::write::commit::changes_running;
 use crate::service::write::flip::SiteFlip;
-use crate::service::write::hidden::puts_hidden_at_risk;
 use crate::service::write::restoring::pass_on;
 use crate::service::write::startup::{STARTUP_NEEDS_SINGLE, Startup};
 use quorate_cluster::agent::event::{Answer, Fresh, SessionEvent};
@@ -36,11 +35,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The value of the attribute and of the header field for `Accepted::may_delete_hidden`.
-pub(crate) const MAY_BE_DELETED: &str = "may-be-deleted";
-#[cfg(feature = "gnmi")]
-const HIDDEN_DATA_WARNING: &str = "it may have deleted data that this user cannot read";
 
 /// The properties of a request beside its content.
 #[derive(Clone)]
@@ -87,8 +81,6 @@ pub(crate) struct Accepted {
     pub(crate) unapplied: Option<Unapplied>,
     /// The validators that no member could ask about it, separated by spaces.
     pub(crate) unchecked_by: Option<String>,
-    /// True if the rules let it delete data that the user cannot read. The data do not decide this.
-    pub(crate) may_delete_hidden: bool,
 }
 
 /// The reason why a request has no ok.
@@ -106,10 +98,8 @@ impl Accepted {
     #[cfg(feature = "http")]
     pub(crate) fn warning_fields(&self) -> Vec<(&'static str, String)> {
         let unchecked = self.unchecked_by.clone().map(|names| ("quorate-unchecked", names));
-        let hidden = self.may_delete_hidden.then(|| ("quorate-hidden-data", MAY_BE_DELETED.into()));
-
         let unapplied = self.unapplied.iter().flat_map(Unapplied::header_fields);
-        unapplied.chain(unchecked).chain(hidden).collect()
+        unapplied.chain(unchecked).collect()
     }
 
     /// Returns the same in one sentence.
@@ -117,9 +107,8 @@ impl Accepted {
     pub(crate) fn warning(&self) -> Option<String> {
         let unchecked = self.unchecked_by.as_ref().map(|names| format!("not checked by {names}"));
         let unapplied = self.unapplied.as_ref().map(Unapplied::summary);
-        let hidden = self.may_delete_hidden.then(|| HIDDEN_DATA_WARNING.to_owned());
 
-        let facts = Vec::from_iter([unchecked, unapplied, hidden].into_iter().flatten());
+        let facts = Vec::from_iter([unchecked, unapplied].into_iter().flatten());
         (!facts.is_empty()).then(|| format!("committed, but {}", facts.join(", and ")))
     }
 }
@@ -193,9 +182,8 @@ impl ClientSession {
         if request.changes_running() {
             self.ensure_startup().await?;
         }
-        let mut request = self.hash_passwords(request).await?;
+        let request = self.hash_passwords(request).await?;
         self.check_subscriptions(&access, &request).await?;
-        let may_delete_hidden = puts_hidden_at_risk(self, &access, &mut request).await;
 
         let reads_candidate = matches!(request, Request::Commit(_))
             || request.source() == Some(&ConfigSource::Datastore(Datastore::Candidate));
@@ -211,7 +199,7 @@ impl ClientSession {
         {
             changes.add_to(error, session.id);
         }
-        Ok(Accepted { may_delete_hidden, ..result? })
+        result
     }
 
     /// Returns the etags of running, as far as this node knows it.

@@ -1,18 +1,21 @@
-//! Carries out the requests that replace data by a partial export.
+//! Carries out the replacements that do not see all data, because of their user or of a partial export.
 
 use crate::policy::incoming::Admitted;
-use crate::policy::restore::{Restore, replaces};
+use crate::policy::restore::{Restore, affected_tops, replaces};
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
+use crate::service::write::hidden::{narrowed, replaces_hidden};
 use crate::service::write::is_conflict;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use quorate_model::datastore::apply::tree_of;
+use quorate_model::datastore::conditions::digest_at;
 use quorate_model::datastore::edit::{DefaultOperation, Edit, EditOperation};
 use quorate_model::management::error::RequestError;
 use quorate_model::management::export_mark::PartialMark;
 use quorate_model::management::path_edit::in_sequence;
 use quorate_model::management::request::{Datastore, Request, ViewScope};
-use quorate_model::yang::tree::{KeyPath, Tree};
+use quorate_model::nacm::replacing::NarrowedEdit;
+use quorate_model::yang::tree::Tree;
 use std::sync::Arc;
 
 /// Passes an admitted request to the agent.
@@ -24,15 +27,16 @@ pub(super) async fn pass_on(
 ) -> Result<Accepted, NotAccepted> {
     let Admitted { content: mut request, partial } = admitted;
 
-    if let Some(mark) = partial
-        && let Some(target) = request.target()
-        && let Some(edit) = request.edit_mut().filter(|edit| replaces(edit))
+    if let Some(target @ (Datastore::Running | Datastore::Candidate)) = request.target()
+        && let Some(edit) = request.edit_mut()
+        && let mark = partial.filter(|_| replaces(edit))
+        && (mark.is_some() || replaces_hidden(session, &access, edit).await)
     {
-        let export = Arc::new(std::mem::take(edit));
-        let restore = PartialRestore { session, access, mark, export, request };
+        let edit = Arc::new(std::mem::take(edit));
+        let replacement = Replacement { session, access, mark, edit, request };
         return match target {
-            Datastore::Running => Box::pin(restore.replace_running(options)).await,
-            _ => Box::pin(restore.replace_candidate(options)).await,
+            Datastore::Running => Box::pin(replacement.replace_running(options)).await,
+            _ => Box::pin(replacement.replace_candidate(options)).await,
         };
     }
     session.ask_agent(access, request, options).await
@@ -57,17 +61,19 @@ pub(super) async fn facts(
     })
 }
 
-/// A request whose partial export has been taken out of it.
-struct PartialRestore<'a> {
+/// A request whose edit has been taken out of it.
+struct Replacement<'a> {
     session: &'a ClientSession,
     access: Authorized,
-    mark: PartialMark,
-    export: Arc<Edit>,
+    /// The mark of a partial export.
+    mark: Option<PartialMark>,
+    edit: Arc<Edit>,
     request: Request,
 }
 
-impl PartialRestore<'_> {
-    /// The verdict holds for one content of running, so it begins again if others commit first.
+impl Replacement<'_> {
+    /// The edit is right for one content of the replaced data, so it begins again if others change
+    /// these first.
     async fn replace_running(self, options: RequestOptions) -> Result<Accepted, NotAccepted> {
         let session = self.session;
         let mut attempts = session.attempts();
@@ -75,21 +81,22 @@ impl PartialRestore<'_> {
         loop {
             let view = attempts.next_view().await?;
             let content = view.running_in(&options.scope)?;
-            let whole = view.running_in(&ViewScope { is_local: false, ..options.scope.clone() })?;
-            let restore = self.facts(Datastore::Running, content.clone()).await?;
-
-            let export = Arc::clone(&self.export);
-            let decide = move || -> Result<_, RequestError> {
-                let narrowed = restore.narrowed(&export)?;
-                // The right to `<copy-config>` is enough only for the request as it came.
-                let edit = if restore.shown == content { (*export).clone() } else { narrowed };
-                Ok((edit, whole.digest(&*restore.schema)))
+            let NarrowedEdit { edit, roots } = match self.mark {
+                Some(_) => self.export_for_running(content).await?,
+                None => self.narrowed(Datastore::Running, content).await?,
             };
-            let (edit, digest) = session.work(decide).await?;
 
             let mut conditional = options.clone();
             if session.has_conditions() {
-                conditional.conditions.contents.push((KeyPath::default(), digest));
+                let whole =
+                    view.running_in(&ViewScope { is_local: false, ..options.scope.clone() })?;
+                let schema = Arc::clone(session.schema());
+                let with_digest = move |root| {
+                    let digest = digest_at(&schema, &whole, &root);
+                    (root, digest)
+                };
+                let digests = move || Vec::from_iter(roots.into_iter().map(with_digest));
+                conditional.conditions.contents.extend(session.work(digests).await);
             }
 
             // A caller with conditions of its own must check them again.
@@ -105,9 +112,39 @@ impl PartialRestore<'_> {
     async fn replace_candidate(self, options: RequestOptions) -> Result<Accepted, NotAccepted> {
         let view = self.session.with_own_candidate(self.session.service.leased().await?);
         let content = view.datastore(Datastore::Candidate).cloned().unwrap_or_default();
-        let restore = self.facts(Datastore::Candidate, content).await?;
 
-        let export = Arc::clone(&self.export);
+        let edit = match self.mark {
+            Some(_) => self.export_for_candidate(content).await?,
+            None => self.narrowed(Datastore::Candidate, content).await?.edit,
+        };
+        self.submit(edit, options).await
+    }
+
+    async fn narrowed(
+        &self,
+        target: Datastore,
+        content: Tree,
+    ) -> Result<NarrowedEdit, RequestError> {
+        narrowed(self.session, &self.access, target, content, Arc::clone(&self.edit)).await
+    }
+
+    async fn export_for_running(&self, content: Tree) -> Result<NarrowedEdit, RequestError> {
+        let restore = self.facts(Datastore::Running, content.clone()).await?;
+        let export = Arc::clone(&self.edit);
+
+        let decide = move || -> Result<NarrowedEdit, RequestError> {
+            let narrowed = restore.narrowed(&export)?;
+            // The right to `<copy-config>` is enough only for the request as it came.
+            let edit = if restore.shown == content { (*export).clone() } else { narrowed };
+            Ok(NarrowedEdit { edit, roots: affected_tops(&export) })
+        };
+        self.session.work(decide).await
+    }
+
+    async fn export_for_candidate(&self, content: Tree) -> Result<Edit, RequestError> {
+        let restore = self.facts(Datastore::Candidate, content).await?;
+        let export = Arc::clone(&self.edit);
+
         let decide = move || -> Result<Edit, RequestError> {
             let schema = &restore.schema;
             let changes = restore.narrowed(&export)?;
@@ -118,13 +155,11 @@ impl PartialRestore<'_> {
             let both = changes.nodes.into_iter().chain(values.nodes);
             Ok(Edit { nodes: in_sequence(schema, both, EditOperation::Merge)?, ..Edit::default() })
         };
-        let edit = self.session.work(decide).await?;
-
-        self.submit(edit, options).await
+        self.session.work(decide).await
     }
 
     async fn facts(&self, target: Datastore, content: Tree) -> Result<Restore, RequestError> {
-        facts(self.session, &self.access, target, content, Some(self.mark.clone())).await
+        facts(self.session, &self.access, target, content, self.mark.clone()).await
     }
 
     async fn submit(&self, edit: Edit, options: RequestOptions) -> Result<Accepted, NotAccepted> {

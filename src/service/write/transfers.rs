@@ -8,6 +8,7 @@ use crate::service::ClientSession;
 use crate::service::access::Authorized;
 use crate::service::read::reads::ReadOptions;
 use crate::service::write::files::ExportedContent;
+use crate::service::write::hidden::{narrowed, replaces_hidden};
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::restoring::{facts, pass_on};
 use crate::service::write::startup::Startup;
@@ -113,7 +114,8 @@ impl ClientSession {
         match request {
             Request::Url(UrlRequest::Edit { file, target, test_option, default_operation }) => {
                 let dialect = self.service.server.features.dialect;
-                let imported = self.import(file, Operations::Allowed(default_operation)).await?;
+                let imported =
+                    self.import(file, Operations::for_edit(dialect, default_operation)).await?;
                 let edit = imported.map(|edit| dialect.meaning_of(edit));
                 return Ok(Some(edit.map(|edit| Request::EditConfig {
                     target,
@@ -229,6 +231,9 @@ impl ClientSession {
             let restore =
                 facts(self, access, Datastore::Startup, stored.clone(), source.partial).await?;
             edit = self.work(move || restore.narrowed(&edit)).await?;
+        } else if replaces_hidden(self, access, &mut edit).await {
+            let narrow = narrowed(self, access, Datastore::Startup, stored.clone(), Arc::new(edit));
+            edit = Box::pin(narrow).await?.edit;
         }
 
         // The leader never sees startup, so the session checks the rights to this change.

@@ -125,7 +125,7 @@ fn load(path: &Path, file: File, storage: &StorageKeys) -> Result<PrivateKey, Ho
     }
 
     let bytes = operator_file::read_bytes(file).and_then(|stored| storage.decrypted(stored));
-    let text = bytes.and_then(|bytes| operator_file::decode(&bytes)).map_err(unreadable)?;
+    let text = bytes.and_then(|bytes| operator_file::decode_keys(&bytes)).map_err(unreadable)?;
     // The library would skip lines with white space around them.
     let lines: Vec<_> = text.lines().map(str::trim).collect();
     let key = decode_secret_key(&lines.join("\n"), None);

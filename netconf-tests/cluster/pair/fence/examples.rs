@@ -1,7 +1,7 @@
 //! The two fences and the absence check in `conf`, with mocks of the programs that they call.
 
 use super::{await_lines, write_script};
-use crate::support::agent::root;
+use crate::support::agent::{program, root};
 use crate::support::eventually;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs;
@@ -95,16 +95,22 @@ impl Example {
 fn the_reset_line_succeeds_only_after_a_pulse_or_for_an_empty_slot() {
     let fence = Example::new("fence-reset-line");
     fence.check("", Ok(PULSE));
-    fence.check("FENCE_PRESENT_LINE=0", Ok("get gpiochip0 0\n"));
+    fence.check("FENCE_PRESENT_LINE=0 FENCE_ACTIVE_HIGH=0", Ok("get gpiochip0 0\n"));
+    for unclear in ["", "FENCE_ACTIVE_HIGH=10", "FENCE_ACTIVE_HIGH=0 FENCE_ACTIVE_LOW=0"] {
+        fence.check(&format!("FENCE_PRESENT_LINE=0 {unclear}"), Ok(PULSE));
+    }
     fence.check("FENCE_MASTER_LINE=1", Ok(&format!("get gpiochip0 1\n{PULSE}")));
     fence.check(
-        "VERSION=2.2 FENCE_PRESENT_LINE=1 FENCE_ACTIVE_LOW=3,17",
+        "VERSION=2.2 FENCE_PRESENT_LINE=1 FENCE_ACTIVE_HIGH=1 FENCE_ACTIVE_LOW=3,17",
         Ok("get --chip gpiochip0 --numeric 1\n\
             set --toggle 100ms,0 --active-low --chip gpiochip0 17=1\n"),
     );
 
     fence.check("FENCE_MASTER_LINE=0", Err("this card is not the master"));
-    fence.check("FENCE_PRESENT_LINE=2", Err("could not read line 2 of gpiochip0"));
+    fence.check(
+        "FENCE_PRESENT_LINE=2 FENCE_ACTIVE_HIGH=2",
+        Err("could not read line 2 of gpiochip0"),
+    );
     fence.check("STATUS=1", Err("could not pulse line 17 of gpiochip0"));
     fence.check("FENCE_RESET_LINE=", Err("FENCE_RESET_LINE is not set"));
     fence.check("FENCE_RESET_MS=0", Err("must be a positive number"));
@@ -157,12 +163,33 @@ fn a_fence_agent_is_not_called_with_missing_or_unsafe_settings() {
 #[ignore = "slow"]
 fn the_absence_check_succeeds_only_for_an_empty_slot() {
     let check = Example::new("slot-is-empty");
-    check.check("FENCE_PRESENT_LINE=0", Ok("get gpiochip0 0\n"));
+    check.check("FENCE_PRESENT_LINE=0 FENCE_ACTIVE_HIGH=0", Ok("get gpiochip0 0\n"));
+    for unclear in ["", "FENCE_ACTIVE_HIGH=0 FENCE_ACTIVE_LOW=0"] {
+        check.check(&format!("FENCE_PRESENT_LINE=0 {unclear}"), Err("or FENCE_ACTIVE_HIGH"));
+    }
     check.check(
         "VERSION=2.2 FENCE_PRESENT_LINE=0 FENCE_ACTIVE_LOW=0,17",
         Ok("get --active-low --chip gpiochip0 --numeric 0\n"),
     );
-    check.check("FENCE_PRESENT_LINE=1", Err("the other slot has a card"));
-    check.check("FENCE_PRESENT_LINE=2", Err("could not read line 2 of gpiochip0"));
+    check.check("FENCE_PRESENT_LINE=1 FENCE_ACTIVE_HIGH=1", Err("the other slot has a card"));
+    check.check(
+        "FENCE_PRESENT_LINE=2 FENCE_ACTIVE_HIGH=2",
+        Err("could not read line 2 of gpiochip0"),
+    );
     check.check("", Err("FENCE_PRESENT_LINE is not set"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn attend_warns_of_a_presence_line_without_a_polarity() {
+    let directory = tempfile::tempdir().unwrap();
+    for (active_low, warns) in [("17", true), ("17, 22", false)] {
+        // The missing fence ends the process.
+        let mut command = Command::new(program());
+        command.args(["attend", "--fence"]).arg(directory.path().join("missing"));
+        command.env("FENCE_PRESENT_LINE", "22").env("FENCE_ACTIVE_LOW", active_low);
+
+        let log = String::from_utf8(command.output().unwrap().stderr).unwrap();
+        assert_eq!(log.contains("polarity of FENCE_PRESENT_LINE"), warns, "{log}");
+    }
 }

@@ -50,9 +50,9 @@ impl ModelChange<'_> {
         if is_damaged
             && let Some(closed) = closed_for_repair(schema, &fitted.tree, Nacm::of(&from, stored))
         {
-            tracing::error!(
-                "access rules do not fit the models, so only root is served, on the local socket: \
-                 repair /nacm there, and delete its rule-list {NEEDS_REPAIR}"
+            tracing::warn!(
+                "access rules do not fit the new models. With these, only root is served, on the \
+                 local socket: repair /nacm there, and delete its rule-list {NEEDS_REPAIR}"
             );
             fitted.tree = closed;
         }

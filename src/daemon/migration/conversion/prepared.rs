@@ -44,6 +44,8 @@ pub(in crate::daemon) struct StartTerms {
     pub(in crate::daemon) switch: Option<OnLoss>,
     /// False if the models are not those in the files, for which the converter is made.
     pub(in crate::daemon) has_own_models: bool,
+    /// True if the node is not part of a cluster.
+    pub(in crate::daemon) is_alone: bool,
     /// The result of the last dry run.
     pub(in crate::daemon) prepared: Option<PreparedConversion>,
 }

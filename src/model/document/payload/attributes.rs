@@ -44,7 +44,7 @@ impl Payload<'_, '_> {
         }
         let mut placement = Placement::default();
         let mut has_tag = false;
-        let allowed = matches!(self.operations, Operations::Allowed(_));
+        let allowed = self.operations != Operations::Forbidden;
         for attribute in self.reader.attributes() {
             let known = match (attribute.namespace, attribute.name) {
                 (None | Some(NETCONF), "operation") if allowed => {
@@ -197,6 +197,17 @@ impl Payload<'_, '_> {
         }
         let values: Vec<_> = values.into_iter().collect::<Option<_>>()?;
         Some(self.schema.list_key(id, &values))
+    }
+
+    /// Returns the error for an empty element that is to delete an entry of a leaf-list.
+    pub(super) fn deletion_without_value(&self, id: NodeId) -> PayloadFault {
+        let message = format!(
+            "the value of the {} entry to delete is missing. To delete all entries, name each one, or \
+             replace the parent without them",
+            self.schema.node(id).name
+        );
+        let path = self.path().child(id, Selector::None);
+        Box::new(DataError::new(DataErrorKind::InvalidValue, message).at(path))
     }
 
     /// Returns the error for `insert` in an operation that removes all entries.

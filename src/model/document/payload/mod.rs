@@ -19,10 +19,12 @@
 mod attributes;
 mod checks;
 pub(super) mod names;
+mod operations;
 mod packing;
 #[cfg(test)]
 mod tests;
 
+pub use self::operations::Operations;
 use crate::base::growth;
 use crate::base::limits::{ENTRIES_PACKED_TOGETHER, MEMORY_OF_NODE};
 use crate::datastore::edit::{
@@ -36,23 +38,6 @@ use crate::yang::tree::{Key, Text, Tree};
 use attributes::EditAttributes;
 use smol_str::SmolStr;
 use std::ops::Range;
-
-/// The rule for the attributes `operation` and `insert` in a payload.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operations {
-    /// Both attributes are allowed, as in `edit-config`. The value is the default operation.
-    Allowed(DefaultOperation),
-    /// Both attributes are an `unknown-attribute`, as in `copy-config` and `validate`. The content
-    /// is a whole configuration.
-    Forbidden,
-}
-
-impl Operations {
-    /// Returns the operation of the nodes that have none of their own.
-    pub(super) fn default_operation(self) -> DefaultOperation {
-        if let Self::Allowed(default) = self { default } else { DefaultOperation::Replace }
-    }
-}
 
 /// The reason why a payload has no edit.
 #[derive(Debug, PartialEq, Eq)]
@@ -427,6 +412,11 @@ impl Payload<'_, '_> {
             Err(_) if removes(operation) && self.reader.text().is_empty() => {
                 if insert.is_some() {
                     return Err(self.insert_without_entry(id).into());
+                }
+                // A template with an empty variable must not delete all entries.
+                if matches!(self.operations, Operations::Strict(_)) && !removes(self.top.operation)
+                {
+                    return Err(self.deletion_without_value(id).into());
                 }
                 EditValue::Absent
             }

@@ -75,7 +75,7 @@ impl ReferredValues {
 }
 
 /// Returns the node that the path of a leafref in `leaf` names. Its predicates are ignored.
-fn target_of(schema: &Schema, leaf: NodeId, leafref: TypeId) -> Option<NodeId> {
+pub(crate) fn target_of(schema: &Schema, leaf: NodeId, leafref: TypeId) -> Option<NodeId> {
     let Type::Leafref { path, module, prefixes, .. } = schema.type_facts(leafref) else {
         return None;
     };

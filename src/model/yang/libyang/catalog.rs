@@ -5,11 +5,14 @@
 
 use super::outline::{module_name, newest_revision};
 use super::readings::{ModuleInput, ReadingLog};
+use super::stray_bytes::check_stray_bytes;
 use super::yin::yang_of_yin;
 use super::{CompileError, CompileOptions, confd};
+use crate::base::encoding::decode_file;
 use crate::base::ids::Digest;
 use crate::base::limits::{MODULE_BYTES_MAX, MODULE_FILES_MAX};
-use std::cell::OnceCell;
+use crate::base::text::{MendedText, decode_lossy};
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -26,6 +29,8 @@ pub(super) struct Catalog {
     all: OnceCell<ModuleFiles>,
     /// The files with another name than their module. They are looked for only if a module is missing.
     misnamed: OnceCell<ModuleFiles>,
+    /// The warnings for files that are not valid UTF-8, by their names.
+    stray_bytes: RefCell<BTreeMap<String, CompileError>>,
     /// The first directory, or file of a requested module, that could not be read.
     pub(super) unreadable: OnceCell<CompileError>,
 }
@@ -59,6 +64,7 @@ impl Catalog {
             direct,
             all,
             misnamed,
+            stray_bytes: RefCell::default(),
             unreadable,
         }
     }
@@ -164,12 +170,26 @@ impl Catalog {
             readings.note_file(path, bytes.as_deref().ok());
         }
 
-        let text = decoded(path, &bytes?)?;
-        if path.extension().is_some_and(|it| it == "yang") {
-            return Ok(text);
+        let bytes = bytes?;
+        let MendedText { text, stray_line } =
+            decode_lossy(&bytes).map_err(|error| failed(path, &error))?;
+        let origin = path.display().to_string();
+        let text = if path.extension().is_some_and(|extension| extension == "yang") {
+            text.into_owned()
+        } else {
+            yang_of_yin(&text).map_err(|(line, reason)| CompileError::at(&origin, line, &reason))?
+        };
+
+        if let Some(line) = stray_line {
+            let warning = check_stray_bytes(&origin, &text, line)?;
+            self.stray_bytes.borrow_mut().insert(origin, warning);
         }
-        yang_of_yin(&text)
-            .map_err(|(line, reason)| CompileError::at(&path.display().to_string(), line, &reason))
+        Ok(text)
+    }
+
+    /// Returns the warning for a file whose invalid bytes were replaced.
+    pub(super) fn stray_bytes_in(&self, origin: &str) -> Option<CompileError> {
+        self.stray_bytes.borrow().get(origin).cloned()
     }
 
     fn noted<T>(&self, result: Result<T, CompileError>) -> Option<T> {
@@ -251,7 +271,8 @@ fn names_digest(dir: &Path, files: &ModuleFiles) -> Digest {
 
 /// Returns the content of a file as a text.
 pub(super) fn read_text(path: &Path) -> Result<String, CompileError> {
-    decoded(path, &read_bytes(path)?)
+    let bytes = read_bytes(path)?;
+    Ok(decode_file(&bytes).map_err(|error| failed(path, &error))?.into_owned())
 }
 
 fn read_bytes(path: &Path) -> Result<Vec<u8>, CompileError> {
@@ -263,8 +284,4 @@ fn read_bytes(path: &Path) -> Result<Vec<u8>, CompileError> {
         return Err(failed(path, &format!("it has more than {MODULE_BYTES_MAX} bytes")));
     }
     Ok(bytes)
-}
-
-fn decoded(path: &Path, bytes: &[u8]) -> Result<String, CompileError> {
-    Ok(crate::base::text::decode(bytes).map_err(|error| failed(path, &error))?.into_owned())
 }

@@ -21,6 +21,7 @@ use crate::yang::schema::{
     ACCESS_CONTROL, Choice, Module, ModuleId, NameIndex, NodeId, RemovedNodes, Schema,
     SchemaIdentity, SchemaNode, SourceText, Submodule, Type, TypeId,
 };
+use crate::yang::secrets::guesses::CANCEL;
 use crate::yang::secrets::{HASHED_VALUE, SecretNodes};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -106,6 +107,7 @@ fn mark_secrets(schema: &mut Schema, options: &CompileOptions) {
     let mut secrets = SecretNodes::of(schema, &options.secret_paths);
     secrets.login_users.clone_from(&options.login_users);
     options.login_passwords.iter().for_each(|path| secrets.add_login_password(schema, path));
+    secrets.add_references(schema);
     for node in &secrets.unhashable {
         let reason = format!(
             "{} is stored in clear text: {HASHED_VALUE} needs a leaf that is no key, and whose type allows a hash",
@@ -115,8 +117,13 @@ fn mark_secrets(schema: &mut Schema, options: &CompileOptions) {
     }
     // This is no error, because the same settings must work with earlier and later models.
     for path in &secrets.unknown_paths {
+        let fault = if path.starts_with(CANCEL) {
+            "shows nothing, because no leaf with this path is hidden only by its name"
+        } else {
+            "hides nothing, because there is no such node"
+        };
         let reason = format!(
-            "secret-paths: {path:?} hides nothing, because there is no such node. Write paths without keys, as in /module:list/leaf"
+            "secret-paths: {path:?} {fault}. Write paths without keys, as in /module:list/leaf"
         );
         schema.warnings.push(CompileError::without_location(&reason));
     }

@@ -39,6 +39,7 @@ pub mod selection;
 mod size;
 mod sources;
 mod statements;
+mod stray_bytes;
 mod texts;
 mod typedefs;
 mod value;
@@ -212,6 +213,7 @@ fn convert(
         })
         .collect();
     schema.warnings.extend(tolerated.into_iter().chain(repaired).chain(sources.misnamed()));
+    schema.warnings.extend(sources.stray_bytes());
     Ok((schema, errors))
 }
 

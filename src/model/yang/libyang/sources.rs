@@ -163,6 +163,11 @@ impl Sources {
         })
     }
 
+    /// Returns a warning for each file that is not valid UTF-8.
+    pub(super) fn stray_bytes(&self) -> impl Iterator<Item = CompileError> {
+        self.served.iter().filter_map(|served| self.catalog.stray_bytes_in(&served.origin))
+    }
+
     /// Rewrites a text for libyang. A text that is not well-formed is not changed, so that libyang
     /// reports the error.
     fn for_libyang(&self, text: &str, is_raised: bool) -> Option<(CString, CrashSigns)> {

@@ -3,6 +3,7 @@
 use super::{CompileError, CompileOptions, compile};
 use crate::base::ids::Digest;
 use crate::yang::schema::{Module, Schema};
+use crate::yang::secrets::guesses::CANCEL;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -72,6 +73,7 @@ impl ModelTexts {
 
     /// Adds the secret paths of `current`. The stored ones stay, because `current` may lack their nodes.
     pub fn add_secret_paths(&mut self, current: &Schema) {
+        self.options.secret_paths.retain(|path| !path.starts_with(CANCEL));
         self.options.secret_paths.extend(current.secrets.paths.iter().cloned());
         self.options.login_passwords.extend(login_passwords(current));
     }

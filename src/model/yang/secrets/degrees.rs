@@ -3,12 +3,12 @@
 use super::{SECRET_ENDINGS, has_ending, holds_text, is_secret_in_model};
 use crate::yang::schema::{ACCESS_CONTROL, NacmExtension, NodeId, NodeKind, Schema, Type};
 
-/// The place from which a value is kept. The degrees differ on purpose: a guess from the name of a node
-/// may cover a value on a screen, but must not take it out of a read or a log.
+/// The place from which a value is kept. The degrees differ on purpose: a doubtful guess from the name
+/// of a node may cover a value on a screen, but must not take it out of a read or a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Secrecy {
-    /// A read needs a rule: passwords, the secrets of OpenConfig and ConfD, and `secret-paths`. Access
-    /// control treats the extensions of RFC 8341 by itself.
+    /// A read needs a rule: passwords, the secrets of OpenConfig and ConfD, unambiguous names,
+    /// `secret-paths`, and references to these. Access control treats the extensions of RFC 8341 by itself.
     Read,
     /// Audit lines and traces: the same, and all nodes with `default-deny-all`.
     Log,

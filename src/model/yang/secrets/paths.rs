@@ -129,7 +129,7 @@ mod tests {
     fn schema() -> Arc<Schema> {
         let model = "module m { yang-version 1.1; namespace m; prefix m;
             list grant { key 'name token'; leaf name { type string; } leaf token { type string; } }
-            list user { key hash; leaf hash { type string; } leaf-list psk { type string; } } }";
+            list user { key hash; leaf hash { type string; } leaf-list pin { type string; } } }";
         compile_for_test(&[("m", model)])
     }
 
@@ -142,7 +142,7 @@ mod tests {
             ("at /m:grant[name='a'][token='x]y'] [1]", "at /m:grant[name='a'][token='***'] [1]"),
             (r#""/m:grant[token=\"it's\"]/name""#, r#""/m:grant[token='***']/name""#),
             (r#"/m:grant[token=concat('a"', "'")]"#, "/m:grant[token='***']"),
-            ("/m:user[hash='h']/psk[.='x']", "/m:user[hash='h']/psk[.='***']"),
+            ("/m:user[hash='h']/pin[.='x']", "/m:user[hash='h']/pin[.='***']"),
             ("/m:grant[token='cut\nnext", "/m:grant[token='***'\nnext"),
             ("other[token='t'] [a=1] [", "other[token='t'] [a=1] ["),
         ] {

@@ -1,6 +1,7 @@
 //! Finds the nodes that look like secrets, for diagnostic output. Ordinary reads show them.
 
 use super::degrees::Secrecy;
+use super::guesses::{CONFIGURED_ENDINGS, FURTHER_ENDINGS, is_cancelled};
 use super::{SECRET_ENDINGS, has_ending, holds_text, hyphenated, node_ids};
 use crate::yang::schema::{NacmExtension, NodeId, NodeKind, Schema, Type};
 use crate::yang::tree::{Child, Container, Text};
@@ -10,24 +11,7 @@ use std::collections::BTreeSet;
 const MASK: &str = "********";
 
 /// Further endings that suggest a secret. They hide nothing.
-const SUSPECT_ENDINGS: [&str; 16] = [
-    "api-key",
-    "auth-key",
-    "cak",
-    "community-string",
-    "credentials",
-    "encryption-key",
-    "key-string",
-    "md5-key",
-    "passwd",
-    "password-hash",
-    "pin",
-    "preshared-key",
-    "priv-key",
-    "pwd",
-    "snmp-community",
-    "token",
-];
+const SUSPECT_ENDINGS: [&str; 3] = ["credentials", "pin", "token"];
 
 /// Words that suggest a secret anywhere in the name of a text leaf, as in `ospfv2-key`.
 const SUSPECT_WORDS: [&str; 13] = [
@@ -74,10 +58,7 @@ impl Schema {
         let name = &self.node(id).name;
 
         // BGP has communities too, so `readable_secrets` does not warn of this name.
-        has_ending(name, &SECRET_ENDINGS)
-            || has_ending(name, &SUSPECT_ENDINGS)
-            || **name == *"community"
-            || self.looks_secret(id)
+        has_suspect_ending(name) || **name == *"community" || self.looks_secret(id)
     }
 
     /// Returns whether the name and the type of a leaf suggest a secret.
@@ -86,7 +67,7 @@ impl Schema {
         if !holds_text(self, id) {
             return false;
         }
-        if has_ending(&node.name, &SECRET_ENDINGS) || has_ending(&node.name, &SUSPECT_ENDINGS) {
+        if has_suspect_ending(&node.name) {
             return true;
         }
 
@@ -172,9 +153,16 @@ impl Schema {
         node_ids(self).filter(move |id| {
             self.looks_secret(*id)
                 && !self.is_secret(*id, Secrecy::Read)
+                && !is_cancelled(self, *id, &self.secrets.paths)
                 && !self.ancestors(*id).chain([*id]).any(blocks_reading)
         })
     }
+}
+
+fn has_suspect_ending(name: &str) -> bool {
+    let lists: [&[&str]; 4] =
+        [&SECRET_ENDINGS, &FURTHER_ENDINGS, &CONFIGURED_ENDINGS, &SUSPECT_ENDINGS];
+    lists.iter().any(|endings| has_ending(name, endings))
 }
 
 fn has_suspect_word(name: &str) -> bool {
@@ -211,9 +199,7 @@ mod tests {
 
     #[test]
     fn the_keys_of_routing_protocols_are_suspect() {
-        for name in
-            ["key", "ospfv2-key", "md5-key-string", "keystring", "newPasswordConfirm", "key1"]
-        {
+        for name in ["key", "ospfv2-key", "md5-string", "keystring", "newPasswordConfirm", "key1"] {
             check(&format!("leaf {name} {{ type string; }}"), true);
         }
         check("container key-string { leaf hexadecimal-string { type string; } }", true);

@@ -57,6 +57,7 @@ pub use key::Key;
 pub use keypath::KeyPath;
 pub(crate) use names::DataKind;
 pub use names::{NodeNames, have_same_kinds};
+pub(crate) use order::kept;
 
 /// A canonical value. Short values are stored inline, longer ones are shared.
 pub type Text = smol_str::SmolStr;

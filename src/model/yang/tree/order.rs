@@ -3,7 +3,7 @@
 /// Returns which pieces keep their place when a sequence is reordered. `pieces` has the old
 /// position and the weight of each piece, in the new order. The pieces that stay are a heaviest
 /// subsequence that keeps the old order. All others have moved. The positions are distinct.
-pub(super) fn kept(pieces: &[(usize, usize)]) -> Vec<bool> {
+pub(crate) fn kept(pieces: &[(usize, usize)]) -> Vec<bool> {
     let mut ranks: Vec<usize> = pieces.iter().map(|(position, _)| *position).collect();
     ranks.sort_unstable();
     let mut best = PrefixMax::new(pieces.len());

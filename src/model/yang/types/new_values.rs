@@ -26,6 +26,19 @@ impl Schema {
         value.map(drop).map_err(|error| self.without_secret(leaf, error))
     }
 
+    /// Checks a password in clear text as an edit of `leaf` would.
+    ///
+    /// # Errors
+    /// The type does not allow it. The message does not contain it.
+    pub fn check_clear_password(&self, leaf: NodeId, password: &str) -> Result<(), ValueError> {
+        let Some(type_id) = self.type_of(leaf) else { return Ok(()) };
+        let prefix = if self.may_hold_passwords(type_id) { "$0$" } else { "" };
+
+        let value =
+            self.read_as(leaf, type_id, &format!("{prefix}{password}"), Strictness::Written);
+        value.map(drop).map_err(|error| self.without_secret(leaf, error))
+    }
+
     /// Returns whether the rules concern this node or one below it.
     pub(crate) fn has_rules_for_new(&self, node: NodeId) -> bool {
         let nodes = self.with_rules_for_new.get_or_init(|| {

@@ -4,7 +4,7 @@ use crate::policy::logins::LoginState;
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::login::{Login, LoginCheck, LoginChecking};
 use crate::service::access::Authorized;
-use crate::service::auth::accounts::Accounts;
+use crate::service::auth::accounts::{Accounts, DefinedIn};
 use crate::service::{ClientSession, SessionService};
 use quorate_cluster::replication::web_logins::WebLoginChange;
 use quorate_model::base::identity::{EXTERNAL_MARK, Identity};
@@ -22,6 +22,11 @@ struct OwnerLogin {
 }
 
 impl LoginCheck for OwnerLogin {
+    fn is_of_settings_file(&self) -> bool {
+        matches!(self.owner.kind, OwnerKind::Account)
+            && self.accounts.defined_in(&self.owner.user) == DefinedIn::File
+    }
+
     fn state<'a>(&'a self, _own_hash: Option<&'a str>) -> LoginChecking<'a> {
         let is_valid = identity_of(&self.accounts, &self.owner).as_ref() == Some(&self.identity);
         Box::pin(std::future::ready(if is_valid { LoginState::Valid } else { LoginState::Ended }))
@@ -63,6 +68,7 @@ pub(super) async fn session_of(
     // Unlike the start of a subscription, this check writes no audit line for each attempt.
     let mut session = ClientSession::new(service, client);
     session.is_configured = true;
+    session.check_user_is_current().map_err(|error| error.message)?;
     if !session.may_go_on(&session.stream_permit(Establish.qualified_name())).await {
         return Err(format!("its owner {user} may not use establish-subscription"));
     }

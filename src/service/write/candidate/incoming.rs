@@ -2,7 +2,7 @@
 
 use super::PrivateCandidate;
 use crate::policy::incoming::{Admitted, Incoming};
-use crate::policy::restore::{replaced_paths, replaces};
+use crate::policy::restore::replaces;
 use crate::service::access::Authorized;
 use crate::service::write::restoring::facts;
 use quorate_model::datastore::edit::Edit;
@@ -45,32 +45,10 @@ impl PrivateCandidate<'_> {
         self.session.admit(incoming, self.member())
     }
 
-    async fn edit_admitted(&mut self, edit: Admitted<Edit>) -> Result<(), RequestError> {
+    pub(super) async fn edit_admitted(&mut self, edit: Admitted<Edit>) -> Result<(), RequestError> {
         let (_, access) = self.begin("edit-config").await?;
         // The extra byte makes even an empty edit count.
         self.add_admitted(access, edit, self.bytes + 1).await
-    }
-
-    /// Makes an edit whose replacements keep the data that the user cannot read.
-    pub(super) async fn edit_readable(&mut self, edit: Admitted<Edit>) -> Result<(), RequestError> {
-        let (_, access) = self.begin("edit-config").await?;
-        if !access.is_partial() || edit.partial.is_some() && replaces(&edit.content) {
-            return self.add_admitted(access, edit, self.bytes + 1).await;
-        }
-
-        let content = self.candidate.tree().clone();
-        let restore = facts(self.session, &access, Datastore::Candidate, content, None).await?;
-        let narrow = move || -> Result<_, RequestError> {
-            let replaced = replaced_paths(&edit.content);
-            let is_plain = replaced.is_empty();
-            Ok((if is_plain { edit.content } else { restore.narrowed(&edit.content)? }, replaced))
-        };
-        let (narrowed, replaced) = self.session.work(narrow).await?;
-
-        self.add(access, narrowed, self.bytes + 1).await?;
-        // Data that others add meanwhile must not outlive the replacement.
-        replaced.into_iter().for_each(|path| self.touch(path));
-        Ok(())
     }
 
     pub(super) async fn replace_admitted(

@@ -2,7 +2,7 @@
 
 use super::PrivateCandidate;
 use crate::policy::incoming::{Admitted, Destination, Incoming};
-use quorate_model::base::text::decode;
+use quorate_model::base::text::NotText;
 use quorate_model::document::confd;
 use quorate_model::management::editing::edit_of;
 use quorate_model::management::error::RequestError;
@@ -11,11 +11,14 @@ use quorate_model::yang::path::InstancePath;
 use quorate_protocols::shell::ShellFault;
 use quorate_protocols::shell::command::{LoadMode, LoadedPart};
 use quorate_protocols::shell::load::{self, Loaded};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A text, and what to do with it.
 pub(crate) struct LoadedText {
     pub(crate) bytes: Vec<u8>,
+    /// A file can declare its encoding, but must not be decoded twice.
+    pub(crate) decode: fn(&[u8]) -> Result<Cow<'_, str>, NotText>,
     /// The place at which commands and braces begin.
     pub(crate) level: InstancePath,
     pub(crate) mode: LoadMode,
@@ -37,7 +40,7 @@ impl From<RequestError> for LoadError {
 impl PrivateCandidate<'_> {
     /// Changes the candidate by a text in any format. Returns warnings about what is left out.
     pub(crate) async fn load(&mut self, text: LoadedText) -> Result<Vec<String>, LoadError> {
-        let LoadedText { bytes, level, mode, part } = text;
+        let LoadedText { bytes, decode, level, mode, part } = text;
         let schema = Arc::clone(self.session.schema());
         let similar = Box::pin(self.session.data_like_text(bytes.len())).await;
         let parse = move || {
@@ -65,7 +68,7 @@ impl PrivateCandidate<'_> {
                 let existing = self.candidate.tree().clone();
 
                 let content = self.session.work(move || edit_of(&schema, &existing, edits)).await?;
-                self.edit_readable(Admitted { content, partial }).await?;
+                self.edit_admitted(Admitted { content, partial }).await?;
             }
             Loaded::Sequence(edits) => self.change(edits).await?,
             Loaded::Edit(content) if part == LoadedPart::Nothing => {
@@ -75,7 +78,7 @@ impl PrivateCandidate<'_> {
             Loaded::Edit(content) if mode == LoadMode::Override => {
                 self.replace_admitted(Admitted { content, partial }).await?;
             }
-            Loaded::Edit(content) => self.edit_readable(Admitted { content, partial }).await?,
+            Loaded::Edit(content) => self.edit_admitted(Admitted { content, partial }).await?,
         }
 
         if part == LoadedPart::Shared {

@@ -102,7 +102,6 @@ impl PrivateCandidate<'_> {
         }
 
         let Admitted { content: request, partial } = admitted;
-        let risky_edits = self.risky_edits;
         match request {
             Request::EditConfig { target: CANDIDATE, test_option, edit } => {
                 self.tested_edit(access, Admitted { content: edit, partial }, test_option).await?
@@ -131,7 +130,7 @@ impl PrivateCandidate<'_> {
                 return Ok(accepted);
             }
         }
-        Ok(Accepted { may_delete_hidden: self.risky_edits > risky_edits, ..Accepted::default() })
+        Ok(Accepted::default())
     }
 
     /// Returns the content without the nodes of running whose `when` the edits have made false. If the
@@ -191,7 +190,6 @@ impl PrivateCandidate<'_> {
         test: TestOption,
     ) -> Result<(), NotAccepted> {
         let before = SizedCandidate { candidate: self.candidate.clone(), bytes: self.bytes };
-        let risky_edits = self.risky_edits;
         self.add_admitted(access, edit, self.bytes).await?;
 
         if test != TestOption::TestOnly {
@@ -200,7 +198,6 @@ impl PrivateCandidate<'_> {
 
         let tested = self.validate().await.map(drop);
         self.set_content(before);
-        self.risky_edits = risky_edits;
         tested
     }
 

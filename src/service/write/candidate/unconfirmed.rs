@@ -27,7 +27,6 @@ impl PrivateCandidate<'_> {
     pub(super) async fn set_aside(&mut self, accepted: &Accepted) {
         let changes = std::mem::take(&mut self.candidate);
         let bytes = std::mem::take(&mut self.bytes);
-        self.risky_edits = 0;
 
         if !accepted.confirms {
             // This begins a new confirmed commit, so the last one has ended.

@@ -265,12 +265,15 @@ fn a_required_application_is_released_with_an_alarm_until_it_works() {
 #[ignore = "tools/check --long builds release 0.1.8, and names it in QUORATE_TEST_EARLIER"]
 fn the_end_of_an_upgrade_names_the_validators_that_now_block() {
     let earlier = instead(&std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER"));
-    let mut cluster = Cluster::start_like(1, &Settings { runner: earlier, ..plant::settings() });
-    let agent = &mut cluster.nodes[0].agent;
-    assert!(agent.terminate().success());
-    agent.settings().runner.clear();
-    agent.run();
+    let mut cluster = Cluster::start_like(2, &Settings { runner: earlier, ..plant::settings() });
+    for node in &mut cluster.nodes {
+        assert!(node.agent.terminate().success());
+        node.agent.settings().runner.clear();
+        node.agent.run();
+    }
+    cluster.await_same_data();
 
+    let agent = &cluster.nodes[0].agent;
     crash(agent, "guard", guard(agent));
     assert!(set(&mut agent.session(), "lan lan/a1").raw.contains(SKIPPED));
     let text = cluster.nodes[0].cluster_command(&["finish-upgrade"]);

@@ -68,7 +68,7 @@ fn planted_bugs_of_the_engine_are_detected() {
         ("flush-covers-earlier", 43, &["S20"][..]),
         ("view-before-sends", 24, &["S8"][..]),
         ("failed-write-ends", 13, &["S6"][..]),
-        ("lease-before-view", 13, &["S8"][..]),
+        ("lease-before-view", 0, &["S8"][..]),
     ] {
         notices(rule, 3, seed, by);
     }

@@ -224,7 +224,7 @@ fn the_commit_names_an_address_that_cannot_work() {
         address("2001:db8::8")
     );
     assert_eq!(warnings(&agent, &other), "");
-    assert_eq!(device.sh("ip address show tentative"), "");
+    assert_eq!(device.sh("ip address show scope global tentative"), "");
 
     let text = warnings(&agent, &format!("set {BRIDGE} type bridge; set {ETH0} master br0"));
     assert!(

@@ -5,6 +5,7 @@ mod compare;
 mod connections;
 mod cookies;
 mod counter;
+mod drafts;
 mod limits;
 mod logins;
 mod long_bodies;

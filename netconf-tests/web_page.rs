@@ -85,7 +85,9 @@ fn an_operator_manages_the_cluster_in_a_browser() {
         let node = cluster.add();
         let Settings { file, modules, arguments, .. } = cluster.nodes[node].agent.settings();
         *file = format!("{shared}[http]\nlisten = '{address}'\n");
-        *modules = Some(MODULES.into_iter().chain(["page-vault"]).map(str::to_owned).collect());
+        *modules = Some(
+            MODULES.into_iter().chain(["page-vault", "page-edits"]).map(str::to_owned).collect(),
+        );
         arguments.extend(model_arguments());
         cluster.start_node(node);
     }
@@ -103,4 +105,28 @@ fn an_operator_manages_the_cluster_in_a_browser() {
         .status()
         .expect("Node.js");
     assert!(status.success(), "{}", cluster.nodes[0].agent.log());
+}
+
+#[test]
+#[ignore = "it needs Chromium and Node.js: `tools/check edits` installs them"]
+fn random_edits_commit_what_the_page_shows() {
+    let address = free_address();
+    let agent = Agent::start_with(Settings {
+        file: format!(
+            "[[users]]\nname = 'admin'\npassword-hash = '{PASSWORD_HASH}'\nadmin = true\n\
+             [http]\nlisten = '{address}'\n"
+        ),
+        modules: Some(vec!["page-edits".to_owned()]),
+        arguments: vec![format!("--yang-dir={}", root().join("netconf-tests/web_page").display())],
+        ..Settings::default()
+    });
+
+    let status = Command::new("node")
+        .arg(root().join("netconf-tests/web_page/random.cjs"))
+        .env("NODE_PATH", node_tools())
+        .env("PAGE_URL", format!("https://{address}"))
+        .env("PAGE_PASSWORD", PASSWORD)
+        .status()
+        .expect("Node.js");
+    assert!(status.success(), "{}", agent.log());
 }

@@ -47,4 +47,16 @@ def reset(keys, given):
     return {"result": f"{keys['name']} was reset"}
 
 
+@app.validate("/page-test:device/mtu")
+def check_mtu(item):
+    if item.get("new") == 666:
+        raise quorate.Refused("this size is forbidden")
+
+
+@app.commit("/page-test:device/mtu")
+def set_mtu(item):
+    if item.get("new") == 777:
+        raise RuntimeError("the driver is broken")
+
+
 app.run()

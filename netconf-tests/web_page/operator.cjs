@@ -20,6 +20,23 @@ function watchTables() {
   new MutationObserver(check).observe(document, { childList: true, subtree: true });
 }
 
+/** Runs in the page. Counts the requests whose replies are not read yet. */
+function countRequests() {
+  const original = window.fetch;
+  window.openRequests = 0;
+  window.fetch = async (url, options) => {
+    if (options?.onProgress) return original(url, options);
+    window.openRequests += 1;
+    try {
+      const response = await original(url, options);
+      const text = await response.text();
+      return Object.assign(response, { text: async () => text });
+    } finally {
+      setTimeout(() => (window.openRequests -= 1));
+    }
+  };
+}
+
 class Operator {
   /** Uncaught errors, uneven tables, violations of the content security policy, and requests to other hosts. */
   faults = [];
@@ -51,6 +68,7 @@ class Operator {
     this.browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
     this.page = await this.browser.newPage({ baseURL, ignoreHTTPSErrors: true, locale: "en-US", permissions: ["clipboard-write"] });
     await this.page.addInitScript(watchTables);
+    await this.page.addInitScript(countRequests);
     this.page.on("pageerror", (error) => this.faults.push(error.stack));
     this.page.on("console", (message) => message.text().includes("Content Security Policy") && this.faults.push(message.text()));
     this.page.on("request", (request) => request.url().startsWith(baseURL) || this.faults.push(request.url()));
@@ -67,9 +85,13 @@ class Operator {
     return other.page;
   }
 
-  async restconf(method, path, data) {
+  send(method, path, data) {
     const headers = { Authorization: `Basic ${btoa(`admin:${PAGE_PASSWORD}`)}`, "Content-Type": "application/yang-data+json" };
-    const response = await this.page.request.fetch(`/restconf${path}`, { method, headers, data: JSON.stringify(data) });
+    return this.page.request.fetch(`/restconf${path}`, { method, headers, data: JSON.stringify(data) });
+  }
+
+  async restconf(method, path, data) {
+    const response = await this.send(method, path, data);
     const text = await response.text();
     assert(response.ok(), text);
     return text && Object.values(JSON.parse(text))[0];
@@ -122,6 +144,14 @@ class Operator {
 
   sees(text) {
     return this.page.getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  /** Waits until the page has dealt with all replies. */
+  idle() {
+    return this.page.evaluate(async () => {
+      do await new Promise((resolve) => setTimeout(resolve, 10));
+      while (window.openRequests > 0 || document.querySelector(".loading"));
+    });
   }
 
   async commit() {

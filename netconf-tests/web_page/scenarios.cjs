@@ -1,4 +1,5 @@
 // The scenarios of web_page.rs. Each begins on a reloaded page, with the same configuration and no pending changes.
+// The regular expression in PAGE_SCENARIOS selects some of them.
 
 const assert = require("node:assert/strict");
 const { Operator } = require("./operator.cjs");
@@ -13,17 +14,13 @@ async function editLabel(text) {
   await operator.open(FORM);
   await operator.enter("label", text);
   await operator.open("changes");
+  await operator.sees(`label ${text}`);
 }
 
 const scenarios = {
-  async "a user of the file learns where its password is"(page) {
-    await operator.press("Password");
-    await page.getByLabel("Old password").fill("old");
-    await page.getByLabel("New password").fill("new");
-    await page.getByLabel("Repeat the new one").fill("new");
-    await operator.checkAccessibility();
-    await operator.press("Change");
-    await operator.sees("the configuration file defines this user");
+  async "a user of the file is not offered to change the password"(page) {
+    await operator.idle();
+    assert.equal(await page.getByRole("button", { name: "Password" }).count(), 0);
   },
 
   async "a wrong password is refused after signing out"(page) {
@@ -72,9 +69,7 @@ const scenarios = {
     await operator.sees("A site has only small letters.");
     await operator.checkAccessibility();
     await operator.open("changes");
-    await operator.press("Commit now");
-    await operator.sees("A site has only small letters.");
-    await operator.checkAccessibility();
+    await operator.sees("No pending changes");
   },
 
   async "an unconfirmed commit is undone, and can be repeated and kept"(page) {
@@ -86,7 +81,7 @@ const scenarios = {
     await page.reload();
     await operator.sees("No pending changes");
     await operator.checkAccessibility();
-    await operator.sees("Pending (1)");
+    await operator.sees("The commit was undone. Your changes are pending again.");
     assert.equal(await stored("label"), "first");
     await operator.press("Commit for 60 seconds");
     await operator.press("Undo changes");
@@ -187,6 +182,8 @@ const scenarios = {
   },
 
   ...require("./tasks.cjs")(operator),
+  ...require("./conflicts.cjs")(operator),
+  ...require("./states.cjs")(operator),
   ...require("./secrets.cjs")(operator),
   ...require("./product.cjs")(operator),
 
@@ -196,6 +193,9 @@ const scenarios = {
     await operator.restconf("POST", "/operations/quorate-cluster:set-layout", { "quorate-cluster:input": { local: [DEVICE] } });
     await store({ route: [{ id: 4711 }] }, "?comment=before-the-failure");
     await page.reload();
+    await editLabel("on trial");
+    await operator.press("Commit for 60 seconds");
+    await operator.sees("It will be undone in");
     await editLabel("down");
 
     const direct = await operator.pageAt(process.env.PAGE_URL);
@@ -203,6 +203,14 @@ const scenarios = {
     assert.equal(await direct.getByRole("link", { name: "Open node-1" }).getAttribute("href"), `${process.env.OTHER_URL}/`);
     await direct.close();
     await operator.sees("the data of node-0. Cluster and Events come from node-1");
+
+    // This member has another address, so its page knows nothing of the first tab.
+    const other = await operator.pageAt(process.env.OTHER_URL);
+    await other.getByRole("button", { name: "Keep changes" }).click();
+    await operator.sees("The changes were kept.");
+    await other.close();
+    assert.deepEqual(await labels(), ["on trial", "first"]);
+
     await page.reload();
     await operator.sees("Pending (1) for node-0");
     await operator.open(`${FORM}/route`);
@@ -247,7 +255,8 @@ async function main() {
   await operator.open("cluster");
   await operator.signIn();
   await operator.sees("Topology");
-  for (const [name, scenario] of Object.entries(scenarios)) await check(name, scenario);
+  const chosen = Object.entries(scenarios).filter(([name]) => name.match(process.env.PAGE_SCENARIOS ?? ""));
+  for (const [name, scenario] of chosen) await check(name, scenario);
 }
 
 main().finally(() => operator.browser?.close());

@@ -183,8 +183,7 @@ const calling = (operator) => ({
     await operator.asGuest(async () => {
       await operator.open(`configuration${VAULT}/site=lab`);
       await check(page, "pem", KEY_LINE);
-      assert.equal(await operator.field("door-code").inputValue(), "");
-      assert.equal(await operator.field("wifi").inputValue(), "");
+      for (const name of ["door-code", "wifi"]) await page.locator(`[data-path$="/${name}"] .entry`, { hasText: "Hidden" }).waitFor();
     });
   },
 

@@ -88,6 +88,7 @@ const administering = (operator) => ({
     await page.getByLabel("Old password").fill("the first secret");
     await page.getByLabel("New password").fill("the second secret");
     await page.getByLabel("Repeat the new one").fill("the second secret");
+    await operator.checkAccessibility();
     await operator.press("Change");
     await operator.sees("Your password has been changed.");
     await operator.press("Sign out");

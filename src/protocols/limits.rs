@@ -26,6 +26,9 @@ pub(crate) const SUBSCRIPTION_BYTES_MAX: usize = 16 << 10;
 
 /// Edits in one YANG Patch.
 pub(crate) const PATCH_EDITS_MAX: usize = 100_000;
+
+/// The pending edits of the web page. Each of its requests makes all of them again.
+pub(crate) const DRAFT_EDITS_MAX: usize = 1000;
 /// Bytes of a comment or a persist-id in a URI.
 pub(crate) const HTTP_COMMENT_BYTES_MAX: usize = COMMIT_COMMENT_BYTES_MAX;
 

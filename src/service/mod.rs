@@ -16,6 +16,8 @@ mod operations;
 mod own_password;
 pub(crate) mod password_leaf;
 mod passwords;
+#[cfg(feature = "http")]
+pub(crate) mod permissions;
 mod process_metrics;
 pub(crate) mod product;
 pub(crate) mod publisher;

@@ -27,8 +27,8 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const MODULE: &str = "quorate-netconf";
-const OPERATION: &str = "change-password";
+pub(super) const MODULE: &str = "quorate-netconf";
+pub(super) const OPERATION: &str = "change-password";
 /// The mark of a password that is no hash (RFC 7317). The leafs of OpenConfig accept it, too.
 const CLEAR_TEXT: &str = "$0$";
 
@@ -115,7 +115,7 @@ impl ClientSession {
         Ok(())
     }
 
-    fn own_password_leaf(&self, view: &View) -> Result<InstancePath, RequestError> {
+    pub(super) fn own_password_leaf(&self, view: &View) -> Result<InstancePath, RequestError> {
         let accounts = &self.service.accounts;
         if accounts.defined_in(&self.user) == DefinedIn::File {
             return Err(failed(

@@ -1,6 +1,7 @@
 //! POST to `/excluded/PATH`: the children that the forms of the web page leave out. The body is a YANG
 //! Patch with the pending changes, or empty. Nothing is changed.
 
+use super::draft::member_scope;
 use super::exchange::Exchange;
 use super::reply::HttpReply;
 use crate::service::read::reads::ReadOptions;
@@ -9,7 +10,6 @@ use quorate_model::management::request::Datastore;
 use quorate_model::yang::path::InstancePath;
 use quorate_model::yang::xpath::RetrievalMode;
 use quorate_protocols::restconf::fault::HttpFault;
-use quorate_protocols::restconf::patch::YangPatch;
 use quorate_protocols::restconf::query::Query;
 use serde_json::Value;
 
@@ -20,30 +20,23 @@ impl Exchange<'_> {
         parent: InstancePath,
         mut query: Query,
     ) -> Result<HttpReply, HttpFault> {
-        let scope = query.scope()?;
+        let scope = member_scope(&mut query);
         query.finish()?;
 
+        let draft = self.draft_content(&scope).await?;
         let read = Read::GetConfig {
             source: Datastore::Running,
             filter: None,
             mode: RetrievalMode::Explicit,
         };
         let answered =
-            self.session.read(read, ReadOptions { scope, ..ReadOptions::default() }).await?;
+            self.session.read(read, ReadOptions { scope, draft, ..ReadOptions::default() }).await?;
         let (ReadOutput::Tree(running, _) | ReadOutput::Data(running, ..)) = answered.output else {
             unreachable!("a read of configuration returns data")
         };
 
-        let mut edits = Vec::new();
-        if !self.body.is_empty() {
-            let parsed =
-                self.parse(|body| YangPatch::parse(&InstancePath::default(), body)).await?;
-            let patch = parsed.edits.map_err(|failure| failure.fault)?;
-            edits.extend(patch.edits.iter().map(|edit| edit.get().clone()));
-        }
-
         let schema = self.session.schema();
-        let excluded = self.session.excluded_children(running, edits, &parent).await;
+        let excluded = self.session.excluded_children(running, Vec::new(), &parent).await;
         let names: Value =
             excluded.into_iter().map(|node| schema.member_name(node).to_string()).collect();
         Ok(HttpReply::text("application/json", names.to_string()))

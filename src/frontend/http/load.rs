@@ -43,7 +43,7 @@ impl Exchange<'_> {
         }
 
         if is_preview {
-            let changes = candidate.compare(None).await?;
+            let changes = candidate.committed_changes().await?;
             let (operation, content) = self.session.as_changes_output(changes).await?;
             let encoding = reply_encoding(self.head)?;
             let data = ShownData { content, ..ShownData::default() };

@@ -2,6 +2,9 @@
 
 mod body;
 mod cookies;
+mod countdown;
+mod describe;
+mod draft;
 mod exchange;
 mod excluded;
 mod field_text;

@@ -19,7 +19,7 @@ use quorate_model::management::read::{DataSource, ReadOutput};
 use quorate_model::management::request::ViewScope;
 use quorate_model::yang::path::{InstancePath, InstanceStep, Selector};
 use quorate_model::yang::schema::{NodeId, NodeKind, OrderedBy, Schema};
-use quorate_model::yang::tree::{Child, Container, ContainerRef, Entries, Seed};
+use quorate_model::yang::tree::{Child, Container, ContainerRef, Entries, Seed, Tree};
 use quorate_model::yang::xpath::Origins;
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::page::{
@@ -37,6 +37,13 @@ const PLACES_IN_ORDER: [&str; 4] = ["after=", "cursor=", "offset=", "order="];
 
 const WRONG_CURSOR: &str =
     "the cursor is not one of this list on this member: begin with the first page";
+
+/// The configuration that a request reads.
+pub(super) struct ReadSource {
+    pub(super) scope: ViewScope,
+    /// The result of the pending edits of the web page, which replaces running.
+    pub(super) draft: Option<Tree>,
+}
 
 /// The result of one read.
 struct FoundData {
@@ -77,28 +84,41 @@ impl Exchange<'_> {
         mut query: Query,
     ) -> Result<HttpReply, HttpFault> {
         let schema = self.session.schema();
-        let encoding = reply_encoding(self.head)?;
         let selection = DataSelection::parse(schema, resource, &mut query)?;
         let scope = query.scope()?;
         query.finish()?;
 
+        self.read_selection(selection, ReadSource { scope, draft: None }).await
+    }
+
+    /// Answers with the selected data.
+    pub(super) async fn read_selection(
+        &self,
+        selection: DataSelection,
+        source: ReadSource,
+    ) -> Result<HttpReply, HttpFault> {
+        let schema = self.session.schema();
+        let encoding = reply_encoding(self.head)?;
+
         // Each member has the configuration of all members, but only its own state.
         let has_state = may_have_state(schema, &selection);
         if has_state
-            && let Some(member) = &scope.member
+            && let Some(member) = &source.scope.member
             && !self.session.is_on_member(member)
         {
             return self.relay(member).await;
         }
 
         if let Some(text) = selection.search.clone() {
-            return Box::pin(self.search(&selection, &scope, text)).await;
+            return Box::pin(self.search(&selection, &source, text)).await;
         }
 
         let node = last_node(&selection.path);
         let mut found = match (selection.page.clone(), node) {
-            (Some(page), Some(list)) => Box::pin(self.page(&selection, &scope, page, list)).await?,
-            _ => self.find(&selection, &scope, None).await?,
+            (Some(page), Some(list)) => {
+                Box::pin(self.page(&selection, &source, page, list)).await?
+            }
+            _ => self.find(&selection, &source, None).await?,
         };
 
         if let Some(limit) = selection.sublist_limit {
@@ -109,7 +129,7 @@ impl Exchange<'_> {
         let content = if let Some(node) = node {
             let target = match found.target {
                 Some(target) => target,
-                None => Box::pin(self.empty_target(&selection, &scope, node))
+                None => Box::pin(self.empty_target(&selection, &source, node))
                     .await
                     .map_err(|fault| unless_incomplete(fault, &found.incomplete))?,
             };
@@ -159,11 +179,11 @@ impl Exchange<'_> {
     async fn search(
         &self,
         selection: &DataSelection,
-        scope: &ViewScope,
+        source: &ReadSource,
         text: String,
     ) -> Result<HttpReply, HttpFault> {
         let FoundData { shown, revision, incomplete, is_stale, .. } =
-            self.find(selection, scope, None).await?;
+            self.find(selection, source, None).await?;
 
         let schema = Arc::clone(self.session.schema());
         let search = move || search_values(&schema, shown.content.as_ref(), &text).to_string();
@@ -177,11 +197,11 @@ impl Exchange<'_> {
     async fn find(
         &self,
         selection: &DataSelection,
-        scope: &ViewScope,
+        source: &ReadSource,
         entries: Option<Vec<InstanceStep>>,
     ) -> Result<FoundData, HttpFault> {
         let schema = self.session.schema();
-        let options = self.read_options(selection, scope)?;
+        let options = self.read_options(selection, source)?;
         let read = match entries {
             // The filter names each entry, so building it can take long.
             Some(entries) => {
@@ -222,7 +242,7 @@ impl Exchange<'_> {
     fn read_options(
         &self,
         selection: &DataSelection,
-        scope: &ViewScope,
+        source: &ReadSource,
     ) -> Result<ReadOptions, HttpFault> {
         let schema = self.session.schema();
         let path = &selection.path;
@@ -235,12 +255,14 @@ impl Exchange<'_> {
         // The version of a list would have to be that of its first entry (RFC 8040, 4.3), which
         // would mislead caches.
         let has_version = !is_state
+            && source.draft.is_none()
             && whole_list(schema, path).is_none()
             && !matches!(selection.source, DataSource::Operational(_));
 
         Ok(ReadOptions {
             consistency: selection.consistency,
-            scope: scope.clone(),
+            scope: source.scope.clone(),
+            draft: source.draft.clone(),
             // Only state contains URLs of this server, such as those of the streams.
             web_origin: if is_configuration { None } else { Some(self.origin()) },
             resource: has_version.then(|| key_path(schema, path)),
@@ -254,7 +276,7 @@ impl Exchange<'_> {
     async fn empty_target(
         &self,
         selection: &DataSelection,
-        scope: &ViewScope,
+        source: &ReadSource,
         node: NodeId,
     ) -> Result<Child, HttpFault> {
         let schema = self.session.schema();
@@ -269,7 +291,7 @@ impl Exchange<'_> {
 
         let existence = selection.existence(schema);
         let always_exists = existence.path.0.is_empty();
-        if !always_exists && self.find(&existence, scope, None).await?.target.is_none() {
+        if !always_exists && self.find(&existence, source, None).await?.target.is_none() {
             return Err(missing());
         }
         Ok(Child::Container(Container::default()))
@@ -279,7 +301,7 @@ impl Exchange<'_> {
     async fn page(
         &self,
         selection: &DataSelection,
-        scope: &ViewScope,
+        source: &ReadSource,
         page: ListPage,
         node: NodeId,
     ) -> Result<FoundData, HttpFault> {
@@ -287,7 +309,7 @@ impl Exchange<'_> {
         let whole_entries = selection.with_whole_entries(&schema);
         let has_pages = self.session.has_pages(node);
         let first = whole_entries.as_ref().filter(|_| !has_pages).unwrap_or(selection);
-        let mut found = self.find(first, scope, None).await?;
+        let mut found = self.find(first, source, None).await?;
         if let Some(end) = found.page_end.take() {
             return Ok(self.provided_page(found, (&selection.path, &page), end));
         }
@@ -297,7 +319,7 @@ impl Exchange<'_> {
 
         // The list has other sources beside its ordered provider, so the page is cut here.
         if let Some(whole_entries) = whole_entries.as_ref().filter(|_| has_pages) {
-            found = self.find(whole_entries, scope, None).await?;
+            found = self.find(whole_entries, source, None).await?;
         }
         let Some(list) = found.target.clone() else { return Ok(found) };
 
@@ -328,7 +350,7 @@ impl Exchange<'_> {
 
         if has_second_read && !steps.is_empty() {
             // The first read has only found the keys. This one selects the parts of their entries.
-            found = self.find(selection, scope, Some(steps)).await?;
+            found = self.find(selection, source, Some(steps)).await?;
         } else {
             // The defaults refer to the whole list, which the page replaces.
             if let Some(Child::List(whole)) = &found.target

@@ -7,15 +7,12 @@ use hyper::Method;
 use quorate_model::management::compare;
 use quorate_model::management::error::ErrorTag;
 use quorate_model::management::read::{Read, ReadOutput, SchemaFormat};
-use quorate_model::yang::schema::NodeId;
 use quorate_protocols::restconf::ROOT;
 use quorate_protocols::restconf::api::api_body;
-use quorate_protocols::restconf::describe::{describe, operations, search, session};
 use quorate_protocols::restconf::fault::HttpFault;
 use quorate_protocols::restconf::media::{Encoding, PATCH_TYPES};
 use quorate_protocols::restconf::query::Query;
 use quorate_protocols::restconf::uri::Resource;
-use std::sync::Arc;
 
 /// The media ranges that include server-sent events.
 const EVENT_STREAM_RANGES: [&str; 3] = ["text/event-stream", "text/*", "*/*"];
@@ -75,6 +72,10 @@ impl Exchange<'_> {
             }
             Resource::Description(node) => self.description(node, query).await,
             Resource::Excluded(parent) => Box::pin(self.excluded(parent, query)).await,
+            Resource::Draft(path) => Box::pin(self.read_draft(path, query)).await,
+            Resource::Changes => Box::pin(self.changes(query)).await,
+            Resource::Countdown(family) => Box::pin(self.end_countdown(family, query)).await,
+            Resource::Permissions(path) => Box::pin(self.permissions(path, query)).await,
             Resource::Load => Box::pin(self.load(query)).await,
             Resource::Api | Resource::LibraryVersion | Resource::Operations => {
                 let encoding = reply_encoding(self.head)?;
@@ -103,32 +104,6 @@ impl Exchange<'_> {
 
         let request = Box::new(query.subscription(&server.schema, name)?);
         Ok(HttpReply::event_stream(Some(ReplyEvents::Stream { request, encoding })))
-    }
-
-    /// Describes a schema node for the web page, or searches the schema.
-    async fn description(
-        &self,
-        node: Option<NodeId>,
-        mut query: Query,
-    ) -> Result<HttpReply, HttpFault> {
-        let words = query.text("search");
-        let wants_operations = query.flag("operations")?;
-        let wants_session = query.flag("session")?;
-        query.finish()?;
-
-        let forbidden = match wants_operations || wants_session {
-            true => Box::pin(self.session.forbidden_operations()).await,
-            false => Default::default(),
-        };
-        let host_name = self.session.service().host_name();
-        let schema = Arc::clone(&self.session.service().server().schema);
-        let print = move || match words {
-            Some(words) => search(&schema, &words).to_string(),
-            None if wants_operations => operations(&schema, node, &forbidden).to_string(),
-            None if wants_session => session(&schema, host_name.as_deref(), &forbidden).to_string(),
-            None => describe(&schema, node).to_string(),
-        };
-        Ok(HttpReply::text("application/json", self.session.work(print).await))
     }
 
     /// Returns the text of a YANG module (RFC 8040, 3.7).

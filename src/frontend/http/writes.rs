@@ -209,6 +209,7 @@ impl Exchange<'_> {
             resource: key_path(schema, &resource.path),
             precondition: self.precondition(&resource.path, targets),
             base,
+            difference: None,
             edits,
             marks: ExportMarks::of_request(&self.body),
             transaction: commit.transaction,

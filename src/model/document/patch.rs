@@ -44,6 +44,16 @@ pub fn patch_edits(schema: &Arc<Schema>, changes: Vec<TreeChange>) -> Option<Vec
     edits_with_origins(schema, changes, [None, None], element_as_value)
 }
 
+/// Returns the edits for these changes with their values in another format, or `None` if there are
+/// more than `LISTED_CHANGES_MAX`.
+pub fn printed_edits(
+    schema: &Arc<Schema>,
+    changes: Vec<TreeChange>,
+    print: PrintInstance,
+) -> Option<Vec<PatchEdit>> {
+    edits_with_origins(schema, changes, [None, None], print)
+}
+
 /// Prints the only instance of a node, with its origins if there are any.
 pub type PrintInstance = fn(&Arc<Schema>, NodeId, Child, Option<Provenance>) -> String;
 

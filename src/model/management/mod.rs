@@ -12,6 +12,7 @@ pub mod call;
 pub mod changes;
 pub mod compare;
 pub mod copies;
+pub mod draft;
 pub mod editing;
 pub mod editors;
 pub mod error;

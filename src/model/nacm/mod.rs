@@ -12,6 +12,7 @@ mod hidden;
 mod notifications;
 #[cfg(test)]
 mod oracle;
+pub mod permissions;
 mod place;
 pub mod readable;
 pub mod replacing;

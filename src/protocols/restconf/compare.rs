@@ -144,7 +144,7 @@ fn json_edit(schema: &Schema, number: usize, edit: PatchEdit) -> String {
     out + "}"
 }
 
-fn json_instance(
+pub(super) fn json_instance(
     schema: &Arc<Schema>,
     node: NodeId,
     data: Child,

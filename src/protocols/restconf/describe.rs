@@ -68,11 +68,10 @@ pub fn operations(schema: &Schema, node: Option<NodeId>, forbidden: &BTreeSet<No
     offered.map(|id| with_descendants(schema, *id)).collect()
 }
 
-/// Returns what the page needs to know about one user on this device.
-pub fn session(schema: &Schema, host_name: Option<&str>, forbidden: &BTreeSet<NodeId>) -> Value {
-    let rpcs = forbidden.iter().filter(|id| schema.node(**id).parent.is_none());
-    let name = |id: &NodeId| format!("{}:{}", schema.module_of(*id).name, schema.node(*id).name);
-    json!({ "hostName": host_name, "forbidden": rpcs.map(name).collect::<Value>() })
+/// Returns the names of the rpcs among these operations.
+pub fn rpc_names(schema: &Schema, operations: &BTreeSet<NodeId>) -> Value {
+    let rpcs = operations.iter().filter(|id| schema.node(**id).parent.is_none());
+    rpcs.map(|id| format!("{}:{}", schema.module_of(*id).name, schema.node(*id).name)).collect()
 }
 
 /// The recursion is as deep as the schema.

@@ -6,6 +6,7 @@ pub mod body;
 pub mod commit_options;
 pub mod compare;
 pub mod describe;
+pub mod draft;
 pub mod edit;
 pub mod event;
 pub mod fault;

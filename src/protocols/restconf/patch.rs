@@ -5,7 +5,7 @@ use super::edit::{EntryPlace, TargetEdit, check_instance};
 use super::fault::HttpFault;
 use super::media::Encoding;
 use super::uri::path_below;
-use crate::limits::{HTTP_COMMENT_BYTES_MAX, PATCH_EDITS_MAX};
+use crate::limits::{DRAFT_EDITS_MAX, HTTP_COMMENT_BYTES_MAX, PATCH_EDITS_MAX};
 use quorate_model::base::compact::Compact;
 use quorate_model::datastore::edit::{Edit, EditOperation};
 use quorate_model::document::nodes::NodeReader;
@@ -64,6 +64,8 @@ struct PatchReader<'a> {
     body: DataBody<'a>,
     patch: YangPatch,
     edits: Result<PatchEdits, PatchFault>,
+    /// For a draft, the edits go here instead, each with its own result.
+    draft: Option<Vec<Result<Vec<TargetEdit>, HttpFault>>>,
 }
 
 /// The container `yang-patch` in JSON, with its edits still as text.
@@ -142,13 +144,8 @@ impl YangPatch {
             Err(fault) => Err(PatchFault { position: None, fault }),
         };
 
-        let mut reader = PatchReader { resource, body, patch: Self::default(), edits };
-        match body.encoding {
-            Encoding::Json => reader.read_json()?,
-            Encoding::Xml => {
-                body.xml(ParsedContent::Configuration, |nodes| reader.read_xml(nodes))?;
-            }
-        }
+        let mut reader = PatchReader { resource, body, patch: Self::default(), edits, draft: None };
+        reader.read()?;
 
         let PatchReader { patch, edits, .. } = reader;
         if patch.edit_ids.len() > PATCH_EDITS_MAX {
@@ -162,6 +159,30 @@ impl YangPatch {
             return Err(HttpFault::new(ErrorTag::MissingElement, message));
         }
         Ok(ParsedPatch { patch, edits })
+    }
+
+    /// Parses a patch for the datastore. A wrong edit does not concern the others.
+    ///
+    /// # Errors
+    /// The structure of the patch is wrong, or it has too many edits.
+    pub(super) fn parse_each(
+        body: DataBody<'_>,
+    ) -> Result<Vec<Result<Vec<TargetEdit>, HttpFault>>, HttpFault> {
+        let mut reader = PatchReader {
+            resource: &InstancePath::default(),
+            body,
+            patch: Self::default(),
+            edits: Ok(PatchEdits::default()),
+            draft: Some(Vec::new()),
+        };
+        reader.read()?;
+
+        if reader.patch.edit_ids.len() > DRAFT_EDITS_MAX {
+            let message =
+                format!("{DRAFT_EDITS_MAX} edits are pending: commit or discard them first");
+            return Err(HttpFault::new(ErrorTag::TooBig, message));
+        }
+        Ok(reader.draft.unwrap_or_default())
     }
 
     /// Returns the line for the history: the comment, or else the id (RFC 8072, 3).
@@ -236,6 +257,14 @@ impl YangPatch {
 }
 
 impl PatchReader<'_> {
+    fn read(&mut self) -> Result<(), HttpFault> {
+        let body = self.body;
+        match body.encoding {
+            Encoding::Json => self.read_json(),
+            Encoding::Xml => body.xml(ParsedContent::Configuration, |nodes| self.read_xml(nodes)),
+        }
+    }
+
     fn read_json(&mut self) -> Result<(), HttpFault> {
         let document: PatchDocument<'_> =
             serde_json::from_str(self.body.text).map_err(HttpFault::malformed)?;
@@ -272,6 +301,13 @@ impl PatchReader<'_> {
             return;
         }
         self.patch.edit_ids.push(written.edit_id.as_deref().map(Text::new));
+
+        if let Some(draft) = &mut self.draft {
+            if position < DRAFT_EDITS_MAX {
+                draft.push(written.into_edits(self.resource, self.body));
+            }
+            return;
+        }
 
         // After the first error, only the ids are needed.
         let Ok(converted) = &mut self.edits else { return };

@@ -41,6 +41,14 @@ pub enum Resource {
     Description(Option<NodeId>),
     /// The children of a container or entry that a false `when` excludes, for the web page.
     Excluded(InstancePath),
+    /// Configuration as the pending edits of the web page would leave it.
+    Draft(InstancePath),
+    /// The place to which the web page sends its pending edits, for their preview or their commit.
+    Changes,
+    /// The confirmed commit of the web page whose persist-id has this family.
+    Countdown(String),
+    /// The permissions of the user for a node and its children, for the web page.
+    Permissions(InstancePath),
     /// The place to which a client sends a file, or a revision to restore.
     Load,
 }
@@ -68,6 +76,7 @@ impl Resource {
         let schema = &*server.schema;
         let text = text.strip_prefix('/').unwrap_or(text).trim_end_matches('/');
         let (first, rest) = split_segment(text);
+        let instance = || path_below(schema, InstancePath::default(), rest);
 
         match (first, split_segment(rest)) {
             ("", ("", "")) => Ok(Self::Api),
@@ -90,9 +99,11 @@ impl Resource {
                 let node = described_node(schema, &decoded(rest)?).ok_or_else(no_such_resource)?;
                 Ok(Self::Description(Some(node)))
             }
-            ("excluded", _) => {
-                Ok(Self::Excluded(path_below(schema, InstancePath::default(), rest)?))
-            }
+            ("excluded", _) => instance().map(Self::Excluded),
+            ("draft", _) => instance().map(Self::Draft),
+            ("permissions", _) => instance().map(Self::Permissions),
+            ("changes", ("", "")) => Ok(Self::Changes),
+            ("countdown", (family, "")) => Ok(Self::Countdown(family.into())),
             ("load", ("", "")) => Ok(Self::Load),
             ("data", _) => Self::in_store(schema, ResourceStore::Unified, rest),
             ("ds", (name, path)) => {
@@ -145,7 +156,12 @@ impl Resource {
     /// Returns the value of `Allow`.
     pub fn methods(&self, schema: &Schema) -> &'static str {
         match self {
-            Self::Operation { .. } | Self::Excluded(_) | Self::Load => "OPTIONS, POST",
+            Self::Operation { .. }
+            | Self::Excluded(_)
+            | Self::Draft(_)
+            | Self::Changes
+            | Self::Countdown(_)
+            | Self::Load => "OPTIONS, POST",
             Self::Data(data) => data.methods(schema),
             _ => READ_METHODS,
         }

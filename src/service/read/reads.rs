@@ -36,6 +36,8 @@ pub(crate) struct ReadOptions {
     pub(crate) scope: ViewScope,
     /// The private candidate of the session, if it has one.
     pub(crate) private: Option<Tree>,
+    /// The data that replace running, with the edits that the client has not committed yet.
+    pub(crate) draft: Option<Tree>,
     /// The etags of the data that the client has.
     pub(crate) etags: ClientEtags,
     /// The beginning of the URLs in the state.
@@ -100,6 +102,7 @@ impl ClientSession {
             consistency: stated,
             scope,
             private,
+            draft,
             etags,
             web_origin,
             resource,
@@ -127,6 +130,9 @@ impl ClientSession {
         }
         if scope != ViewScope::default() {
             view = Arc::new(View { running: view.running_in(&scope)?, ..View::clone(&view) });
+        }
+        if let Some(running) = draft {
+            view = Arc::new(View { running, ..View::clone(&view) });
         }
         if let Some(datastore @ (Datastore::Candidate | Datastore::Startup)) = read.datastore() {
             self.check_own_view(&scope)?;

@@ -228,6 +228,25 @@ impl PrivateCandidate<'_> {
         Ok(changes)
     }
 
+    /// Returns the readable changes that its commit makes. Unlike `compare`, it also evaluates a
+    /// `when` that reads hidden data.
+    #[cfg(feature = "http")]
+    pub(crate) async fn committed_changes(&mut self) -> Result<Vec<TreeChange>, RequestError> {
+        use quorate_model::base::limits::VALIDATION_STEPS_MAX;
+        use quorate_model::management::draft::committed_content;
+
+        let (_, access) = self.begin("get-config").await?;
+        let schema = Arc::clone(self.session.schema());
+        let own = self.candidate.clone();
+
+        let content = self
+            .session
+            .within(VALIDATION_STEPS_MAX, move |steps| committed_content(&schema, &own, steps));
+        let content = content.await.map_err(super::draft::too_costly)?;
+        super::draft::readable_changes(self.session, &access, [self.candidate.base(), &content])
+            .await
+    }
+
     /// Makes edits, in their order.
     pub(crate) async fn change(&mut self, edits: Vec<PathEdit>) -> Result<(), RequestError> {
         let (_, access) = self.begin("edit-config").await?;
@@ -516,7 +535,7 @@ fn too_big(bytes_max: usize) -> RequestError {
 }
 
 /// Returns a candidate that equals running.
-fn unedited(view: &View, scope: &ViewScope) -> Result<Candidate, RequestError> {
+pub(super) fn unedited(view: &View, scope: &ViewScope) -> Result<Candidate, RequestError> {
     // The view then has the content of another revision, which a commit would bring back.
     if view.cluster.before_unconfirmed.is_some() {
         return Err(not_ready(
@@ -528,7 +547,7 @@ fn unedited(view: &View, scope: &ViewScope) -> Result<Candidate, RequestError> {
 }
 
 /// Removes from an error what the user may not read. A rollback can name such data, too.
-fn without_hidden_data(mut error: RequestError, access: &Authorized) -> RequestError {
+pub(super) fn without_hidden_data(mut error: RequestError, access: &Authorized) -> RequestError {
     let Some(rights) = access.rights() else { return error };
 
     if error.tag == ErrorTag::AccessDenied

@@ -4,6 +4,7 @@ pub(crate) mod attempts;
 pub(crate) mod candidate;
 pub(crate) mod commit;
 pub(crate) mod confirmation;
+pub(crate) mod draft;
 mod files;
 mod flip;
 mod hidden;

@@ -5,6 +5,7 @@ use crate::limits::PRIVATE_CANDIDATE_BYTES_MAX;
 use crate::policy::incoming::Incoming;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
+use crate::service::write::draft::ExpectedDifference;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};
 use quorate_cluster::agent::takeover::advises_takeover;
@@ -56,6 +57,7 @@ pub(crate) struct ResourceEdit {
     pub(crate) marks: ExportMarks,
     pub(crate) precondition: Option<Precondition>,
     pub(crate) base: Option<EditBase>,
+    pub(crate) difference: Option<ExpectedDifference>,
     /// The commit, if a plain one is not enough. It needs a whole view of running.
     pub(crate) transaction: Option<Transaction>,
 }
@@ -287,6 +289,11 @@ impl ClientSession {
 
         if let Some(base) = &edit.base {
             let contents = self.unchanged_since(view, &options.scope, base).await?;
+            options.conditions.contents.extend(contents);
+        }
+
+        if let Some(expected) = &edit.difference {
+            let contents = Box::pin(expected.check(self, view, &options.scope)).await?;
             options.conditions.contents.extend(contents);
         }
         Ok(())

@@ -1,7 +1,6 @@
 // Requests to the agent (RFC 8040).
 
 import { Cell } from "./cell.js";
-import { isOperational } from "./path.js";
 import { withoutPrivateKeys } from "./pem.js";
 
 /** @typedef {{"error-tag"?: string, "error-app-tag"?: string, "error-path"?: string, "error-message"?: string}} Problem */
@@ -45,6 +44,11 @@ export class ApiError extends Error {
   /** True if the request may have taken effect. The error can come from a load balancer. */
   get isOutcomeUnknown() {
     return this.problems.length === 0 || this.hasTag("quorate:outcome-unknown");
+  }
+
+  /** True if the same request would fail again, also after a new login or on another member. */
+  get isRefusal() {
+    return [400, 403, 413].includes(this.status);
   }
 
   /** @param {string} tag An error-tag or an error-app-tag. */
@@ -163,12 +167,6 @@ export const readOperational = (path, query) =>
   find(`/restconf/ds/ietf-datastores:operational${path}`, { member: member.value ?? undefined, ...query });
 
 /**
- * Reads the datastore of the present view.
- * @type {(path: string, query?: Query) => Promise<Found>}
- */
-export const readShown = (path, query) => (isOperational() ? readOperational(path, query) : read(path, { content: "config", ...query }));
-
-/**
  * Calls an rpc or action, and returns its output.
  * @type {(url: string, module: string, input: unknown, query: Query, options?: Options) => Promise<any>}
  */
@@ -186,22 +184,29 @@ export async function post(url, module, input, query, options = {}) {
 /** @type {(module: string, name: string, input: object) => Promise<any>} */
 export const invoke = (module, name, input) => post(`/restconf/operations/${module}:${name}`, module, input, {});
 
+/** @typedef {Pick<import("./draft.js").Edit, "operation" | "target" | "value" | "where" | "point">} PatchEdit */
+
+/** @type {(edit: PatchEdit) => PatchEdit} */
+export const asPatchEdit = ({ operation, target, value, where, point }) => ({ operation, target, value, where, point });
+
 /**
  * Returns a request with edits as one YANG Patch (RFC 8072).
- * @param {import("./draft.js").Edit[]} edits
+ * @param {PatchEdit[]} edits
  */
-export function patchOptions(edits) {
-  const edit = edits.map(({ operation, target, value, where, point }, index) => ({
-    "edit-id": String(index),
-    operation,
-    target,
-    value,
-    where,
-    point,
-  }));
-  const body = JSON.stringify({ "ietf-yang-patch:yang-patch": { "patch-id": "Edited on the web page", edit } });
-  return { method: "PATCH", headers: { "Content-Type": "application/yang-patch+json" }, body };
+function patchOptions(edits) {
+  const edit = edits.map((one, index) => ({ "edit-id": String(index), ...asPatchEdit(one) }));
+  const body = JSON.stringify({ "ietf-yang-patch:yang-patch": { "patch-id": "draft", edit } });
+  return { method: "POST", headers: { "Content-Type": "application/yang-data+json" }, body };
 }
 
-/** @type {(edits: import("./draft.js").Edit[], query: Query) => ReturnType<typeof request>} */
-export const patch = (edits, query) => request("/restconf/data", { ...query, member: member.value ?? undefined }, patchOptions(edits));
+/** @type {(url: string, edits: PatchEdit[], query?: Query) => ReturnType<typeof request>} */
+export const sendEdits = (url, edits, query = {}) => request(url, { ...query, member: member.value ?? undefined }, patchOptions(edits));
+
+/**
+ * Reads the configuration as a commit of these edits would leave it.
+ * @type {(edits: PatchEdit[], path: string, query?: Query) => Promise<Found>}
+ */
+export function readAfter(edits, path, query = {}) {
+  if (edits.length === 0) return read(path, { ...query, content: "config" });
+  return find(`/restconf/draft${path}`, { ...query, member: member.value ?? undefined }, patchOptions(edits));
+}

@@ -2,12 +2,13 @@
 
 import { followDeviceAlarms } from "./alarms.js";
 import { member, user } from "./api.js";
-import { unconfirmed } from "./countdown.js";
+import { rollbackNotice, unconfirmed } from "./countdown.js";
 import { fill } from "./dom.js";
-import { draft } from "./draft.js";
+import { NO_CHANGES, draft, preview, refresh } from "./draft.js";
 import { frame } from "./frame.js";
 import { followCluster } from "./live.js";
 import { loginView } from "./login-view.js";
+import { chosenMember, hasChanges } from "./members.js";
 import { closeDialogs, toast, toasts } from "./overlays.js";
 import { loadProduct } from "./product.js";
 import { revealed } from "./secrets.js";
@@ -29,12 +30,17 @@ function show() {
   const { signal } = session;
   draft.persist(signal, `draft/${user.value}`, []);
   unconfirmed.persist(signal, `unconfirmed/${user.value}`, null);
+  rollbackNotice.persist(signal, `rollback/${user.value}`, "");
+  staged.persist(signal, `staged/${user.value}`, null);
+  chosenMember.persist(signal, `chosen/${user.value}`, null);
   // Pending changes stay with their member, whichever one answers after a reload.
   const memberKey = `member/${user.value}`;
-  if (draft.value.length === 0 && !unconfirmed.value) sessionStorage.removeItem(memberKey);
-  member.persist(signal, memberKey, member.value);
+  if (!hasChanges()) sessionStorage.removeItem(memberKey);
+  member.persist(signal, memberKey, chosenMember.value ?? member.value);
+  preview.set(NO_CHANGES);
+  // Changes shows the reason if this fails.
+  refresh().catch(() => {});
   renewOnInput(signal);
-  staged.set(null);
   followCluster(signal);
   followDeviceAlarms(signal);
   fill(document.body, frame(signal), toasts);

@@ -1,3 +1,7 @@
+/** The keys of values that are too large for the storage. The browser then asks before a reload. */
+const unsaved = /** @type {Set<string>} */ (new Set());
+addEventListener("beforeunload", (event) => unsaved.size > 0 && event.preventDefault());
+
 /**
  * A value that views can watch.
  * @template T
@@ -27,6 +31,16 @@ export class Cell extends EventTarget {
   }
 
   /**
+   * Calls the listener after each change, until the element has left the page.
+   * @param {Element} element
+   * @param {() => unknown} listener
+   */
+  watchWhileShown(element, listener) {
+    const follow = () => (element.isConnected ? listener() : this.removeEventListener("change", follow));
+    this.addEventListener("change", follow);
+  }
+
+  /**
    * Keeps the value in the storage of the browser tab, so that it survives a reload.
    * @param {AbortSignal} signal
    * @param {string} key
@@ -34,6 +48,14 @@ export class Cell extends EventTarget {
    */
   persist(signal, key, initial) {
     this.set(JSON.parse(sessionStorage.getItem(key) ?? "null") ?? initial);
-    this.watch(signal, (value) => sessionStorage.setItem(key, JSON.stringify(value)));
+    this.watch(signal, (value) => {
+      try {
+        sessionStorage.setItem(key, JSON.stringify(value));
+        unsaved.delete(key);
+      } catch {
+        sessionStorage.removeItem(key);
+        unsaved.add(key);
+      }
+    });
   }
 }

@@ -1,70 +1,93 @@
-// The pending changes, and their commit.
+// The pending changes, as the agent has computed them. They stay as they are until the user acts.
 
-import { ApiError, member, patch } from "./api.js";
-import { unconfirmed } from "./countdown.js";
-import { difference, differences } from "./difference.js";
+/** @import { Child } from "./dom.js" */
+/** @import { Edit, PendingChange, Preview } from "./draft.js" */
+import { member } from "./api.js";
+import { commitForm } from "./commit-form.js";
+import { differences, shownPath } from "./difference.js";
+import { discardChange, discardEdits } from "./discard.js";
 import { div, fill, html } from "./dom.js";
-import { baseRevision, discard, draft, rebase } from "./draft.js";
+import { conflictsOf, countOf, draft, forget, hiddenOf, overwrite, preview, refresh, refusalOf } from "./draft.js";
 import { askForImport, exportConfiguration } from "./files.js";
-import { ask, toast } from "./overlays.js";
+import { device } from "./live.js";
+import { ask } from "./overlays.js";
 import { linkTo } from "./path.js";
-import { load, stageLoad, staged } from "./staged.js";
-import { button, card, emptyState, errorNotice, heading, labelled, notice } from "./widgets.js";
+import { stageLoad, staged } from "./staged.js";
+import { badge, button, card, deferred, emptyState, errorNotice, heading, notice, spinner } from "./widgets.js";
 
-const COUNTDOWNS_S = [10, 60, 300, 600];
+/** @type {(target: string) => HTMLElement} */
+const pathText = (target) => deferred(() => shownPath(decodeURIComponent(target), target), "code grow");
 
-/** @param {import("./draft.js").Edit} edit */
-function editRow(edit) {
-  const target = decodeURIComponent(edit.target);
-  const change = { ...edit, target, point: edit.point && decodeURIComponent(edit.point), after: edit.value };
-  return difference(
-    change,
-    button("Discard", () => discard(edit), { class: "quiet", "aria-label": `Discard ${target}` }),
-    edit.target,
+/** @type {(target: string, discard: () => unknown) => HTMLElement} */
+const discardButton = (target, discard) =>
+  button("Discard", discard, { class: "quiet", "aria-label": `Discard ${decodeURIComponent(target)}` });
+
+/**
+ * Returns the row for edits that no change shows.
+ * @type {(mark: HTMLElement, edits: Edit[], text: Child) => HTMLElement}
+ */
+function editRow(mark, edits, text) {
+  const [{ target }] = edits;
+  return div(
+    "difference",
+    div(
+      "row",
+      mark,
+      pathText(target),
+      discardButton(target, () => discardEdits(edits)),
+    ),
+    text,
   );
 }
 
-/**
- * Sends the staged import or rollback, or else the edits.
- * @param {import("./api.js").Query} query
- */
-function send(query) {
-  const source = staged.value;
-  return source ? load(source, { base: source.revision, ...query }) : patch(draft.value, { base: baseRevision(), ...query });
+/** @type {(shown: Preview, conflicts: Edit[]) => HTMLElement[]} */
+function draftRows(shown, conflicts) {
+  const { edits, outcomes, changes } = shown;
+  /** @param {PendingChange} change */
+  const extras = (change) => [
+    change.causes.some((index) => conflicts.some(({ id }) => id === edits[index].id)) && badge("Conflict", "warning"),
+    change.causes.length > 0 ? discardButton(change.target, () => discardChange(change)) : badge("Its condition is now false"),
+  ];
+
+  const failed = outcomes.flatMap(({ problem }, index) =>
+    problem ? editRow(badge("Not possible", "bad"), [edits[index]], errorNotice(refusalOf(edits[index], problem))) : [],
+  );
+  const hidden = hiddenOf(shown).map(({ operation, target }) => {
+    const own = edits.filter((edit) => edit.target === target);
+    return editRow(
+      operation === "remove" ? badge("Deleted", "bad") : badge("Changed", "info"),
+      own,
+      div("muted", "You may not read this value."),
+    );
+  });
+  return [...failed, ...differences(changes, extras), ...hidden];
 }
 
-/**
- * @param {string} comment
- * @param {number} seconds 0 commits without a countdown.
- */
-async function commit(comment, seconds) {
-  const source = staged.value ? { title: staged.value.title, query: staged.value.query, file: staged.value.file } : undefined;
-  const edits = source ? [] : draft.value;
-  const id = crypto.randomUUID();
-  const deadline = Date.now() + 1000 * seconds;
-  const { headers } = await send({ comment: comment || source?.title, ...(seconds > 0 && { confirmed: seconds, persist: id }) });
+/** @type {(conflicts: Edit[], isOpen: boolean) => HTMLElement} */
+function conflictNotice(conflicts, isOpen) {
+  const targets = [...new Set(conflicts.map(({ target }) => target))].map(pathText);
+  const text = "Others have changed or created these data since you saw them. The difference begins with their values.";
+  return notice(
+    "warning",
+    div("grow", text, !isOpen && " Your next commit overwrites them.", targets),
+    isOpen && button("Overwrite their changes", overwrite),
+  );
+}
 
-  const revision = headers.get("Quorate-Revision") ?? "0";
-  staged.set(null);
-  draft.set(draft.value.filter((edit) => !edits.includes(edit)));
-  if (seconds > 0) unconfirmed.set({ id, revision, seconds, deadline, edits, source });
-
-  const unapplied = headers.get("Quorate-Unapplied");
-  const reason = headers.get("Quorate-Unapplied-Reason");
-  const members = headers.get("Quorate-Unapplied-Member");
-  const place = members ? ` on ${members}` : "";
-  const unchecked = headers.get("Quorate-Unchecked");
-  if (unchecked) toast(notice("warning", `Committed, but not checked by ${unchecked}.`));
-  if (unapplied) toast(notice("warning", `Committed, but not applied by ${unapplied}${place}${reason ? `: ${reason}` : "."}`));
-  else if (seconds === 0 && !unchecked) toast(notice("good", `Committed as revision ${revision}.`));
+/** @param {() => void} done */
+function discardAll(done) {
+  const confirm = () => ask("Discard all changes?", ["The device stays as it is."], "Discard", () => forget(draft.value).then(done));
+  return button("Discard all", confirm);
 }
 
 /** @param {import("./staged.js").Staged} source */
-function stagedCard({ title, changes }) {
+function stagedCard({ title, changes, isRenewed }) {
   const deletesRules = changes.some(({ operation, target }) => operation === "delete" && target.startsWith("/ietf-netconf-acm:nacm"));
   return card(
     `${title}${member.value ? ` for ${member.value}` : ""}`,
     [
+      isRenewed &&
+        div("padded", notice("warning", "Others have committed since the first preview. Check whether this undoes their changes.")),
       deletesRules && div("padded", notice("warning", "This deletes access rules or groups.")),
       ...(changes.length > 0 ? differences(changes) : [div("padded muted", "This changes nothing.")]),
     ],
@@ -72,72 +95,55 @@ function stagedCard({ title, changes }) {
   );
 }
 
-/** @param {unknown} error */
-function advice(error) {
-  if (!(error instanceof ApiError)) return null;
-  if (error.isOutcomeUnknown) return notice("warning", "A commit may have taken effect. Look at the history before you try again.");
-  const compare = () => (staged.value ? stageLoad(staged.value) : rebase());
-  return (
-    error.hasTag("quorate:conflict") &&
-    notice("warning", div("grow", "The same data were changed after you read them."), button("Compare with the current values", compare))
-  );
-}
-
-/** @param {AbortSignal} signal */
-function commitForm(signal) {
-  const comment = html("input", { placeholder: "Optional, for the history" });
-  const seconds = html(
-    "select",
-    {},
-    COUNTDOWNS_S.map((value) => html("option", { value, selected: value === 60 }, `${value} seconds`)),
-  );
-  const outcome = div("outcome stack");
-  /** @param {Promise<unknown>} attempt */
-  const report = (attempt) => attempt.catch((error) => fill(outcome, errorNotice(error), advice(error)));
-  async function check() {
-    await send({ "dry-run": true });
-    fill(outcome, notice("good", "The changes are valid."));
-  }
-  const label = () => `Commit for ${seconds.value} seconds`;
-  const timed = button(label(), () => report(commit(comment.value, Number(seconds.value))), { class: "primary" });
-  seconds.addEventListener("change", () => fill(timed, label()));
-  draft.watch(signal, () => fill(outcome));
-  staged.watch(signal, () => fill(outcome));
-  return div(
-    "padded stack",
-    div("row", div("grow", labelled("Comment", comment)), labelled("Countdown", seconds)),
-    outcome,
-    div(
-      "row end",
-      div("grow muted small", "The device undoes a commit with a countdown unless you keep it, even if it locks you out."),
-      button("Check", () => report(check())),
-      button("Commit now", () => report(commit(comment.value, 0))),
-      timed,
-    ),
-  );
-}
-
 /** @param {AbortSignal} signal */
 export function changesView(signal) {
   const content = div("stack");
-  const form = card("Commit", commitForm(signal));
-  const discardAll = button("Discard all", () =>
-    ask("Discard all changes?", ["The device stays as it is."], "Discard", () => draft.set([])),
-  );
-  const nothing = div("card", emptyState("changes", "No pending changes", html("a", { href: linkTo("") }, "Edit the configuration")));
+  const form = card("Commit", commitForm(signal, compare));
+  const editLink = html("a", { href: linkTo("") }, "Edit the configuration");
+  const nothing = div("card", emptyState("changes", "No pending changes", editLink));
+  /** Stands in for the draft while the agent has not answered. */
+  let waiting = /** @type {Child[] | null} */ ([spinner()]);
+  /** The conflicts that the user has asked to see. They stay marked. */
+  let compared = /** @type {Edit[]} */ ([]);
+
+  async function compare() {
+    if (staged.value) return stageLoad({ ...staged.value, isRenewed: true });
+    compared = conflictsOf(await refresh());
+    await overwrite();
+  }
+
+  function draftCards() {
+    const shown = preview.value;
+    const open = conflictsOf(shown);
+    const conflicts = open.length > 0 ? open : shown.edits.filter((edit) => compared.some(({ id }) => id === edit.id));
+    const count = countOf(shown);
+    const rows = count > 0 ? draftRows(shown, conflicts) : div("padded muted", "Your edits change nothing.");
+    const title = `Pending (${count})${member.value ? ` for ${member.value}` : ""}`;
+    return [conflicts.length > 0 && conflictNotice(conflicts, open.length > 0), card(title, rows, discardAll(show)), count > 0 && form];
+  }
+
   function show() {
-    const edits = draft.value;
-    const title = `Pending (${edits.length})${member.value ? ` for ${member.value}` : ""}`;
     if (staged.value) {
-      const others = edits.length > 0 && notice("info", "Your other pending changes are not part of this commit.");
+      const others = draft.value.length > 0 && notice("info", "Your other pending changes are not part of this commit.");
       fill(content, stagedCard(staged.value), others, staged.value.changes.length > 0 && form);
     } else {
-      fill(content, edits.length > 0 ? [card(title, edits.map(editRow), discardAll), form] : nothing);
+      fill(content, draft.value.length === 0 ? nothing : (waiting ?? draftCards()));
     }
   }
-  draft.watch(signal, show);
-  staged.watch(signal, show);
 
+  async function load() {
+    const failure = (/** @type {unknown} */ error) => [errorNotice(error), div("row", button("Try again", load), discardAll(show))];
+    waiting = await refresh().then(() => null, failure);
+    show();
+  }
+  preview.watch(signal, show);
+  staged.watch(signal, show);
+  // An undone commit can return its edits while the agent does not answer.
+  draft.addEventListener("change", () => draft.value.length > preview.value.edits.length && load(), { signal });
+  load();
+
+  const importButton = button("Import", askForImport);
+  device.watch(signal, ({ mayWrite }) => (importButton.hidden = editLink.hidden = !mayWrite));
   const text = "Your edits stay in this browser tab until you commit them as one transaction.";
-  return div("page stack", heading("Changes", text, button("Export", exportConfiguration), button("Import", askForImport)), content);
+  return div("page stack", heading("Changes", text, button("Export", exportConfiguration), importButton), content);
 }

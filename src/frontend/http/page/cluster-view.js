@@ -3,7 +3,7 @@
 /** @import { Alarm, ClusterState, Member, Pair, Unapplied } from "./live.js" */
 import { alarmsCard, allAlarms, deviceAlarms } from "./alarms.js";
 import { invoke } from "./api.js";
-import { div, fill, html } from "./dom.js";
+import { div, html, replaceKeepingFocus } from "./dom.js";
 import { askForSupportArchive } from "./files.js";
 import { cluster, failure, mayRun } from "./live.js";
 import { ask } from "./overlays.js";
@@ -36,7 +36,7 @@ function pairFigures(pair) {
 /** @param {ClusterState} state */
 function majorityFigures(state) {
   const voters = (state.member ?? []).filter((member) => member.voting);
-  const since = localTime(state["last-leadership-change"]);
+  const since = state.leader && localTime(state["last-leadership-change"]);
   return [
     figure("Leader", state.leader ?? "None", since ? `Since ${since}` : `Term ${state.term}`),
     figure(
@@ -144,7 +144,8 @@ function overview(state) {
     ),
     alarmsCard(),
     state.unapplied && unappliedCard(state.unapplied),
-    applications && card("Applications", table("Applications", ["Name", "Presence", "Revisions behind"], applications)),
+    applications &&
+      card(`Applications on ${state["member-name"]}`, table("Applications", ["Name", "Presence", "Revisions behind"], applications)),
   );
 }
 
@@ -155,7 +156,7 @@ export function clusterView(signal) {
     const waiting = failure.value ? emptyState("cluster", "The state is not available", failure.value) : spinner();
     const content = cluster.value ? overview(cluster.value) : waiting;
     // An unchanged view keeps the focus and the selected text.
-    if (!content.isEqualNode(page.firstChild)) fill(page, content);
+    if (!content.isEqualNode(page.firstChild)) replaceKeepingFocus(page, content);
   }
   cluster.watch(signal, show);
   failure.watch(signal, show);

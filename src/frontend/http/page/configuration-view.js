@@ -28,6 +28,7 @@ export function configurationView(signal) {
     fill(panel, deferred(load, "page stack"));
   }
   addEventListener("hashchange", show, { signal });
+  // The end of a countdown can change running.
   unconfirmed.watch(signal, show);
   return div("browser", tree(signal), panel);
 }

@@ -14,10 +14,12 @@ const MENU_ITEMS_MAX = 15;
 const namedValues = ({ type }) =>
   type?.members.flatMap((member) => (member.encoding === "empty" ? PRESENT : (member.values ?? member.bits ?? []))) ?? [];
 
-/** @type {(node: SchemaNode, text: string) => HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement} */
-function inputFor(node, text) {
-  const { type, defaults } = node;
-  const placeholder = defaults.length > 0 ? `${defaults.join(", ")} (default)` : "Not set";
+/** @type {(node: SchemaNode) => string} */
+export const unsetText = ({ defaults }) => (defaults.length > 0 ? `${defaults.join(", ")} (default)` : "Not set");
+
+/** @type {(node: SchemaNode, text: string, placeholder: string) => HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement} */
+function inputFor(node, text, placeholder) {
+  const { type } = node;
   if (!type || /[\r\n]/.test(text)) return html("textarea", { rows: 5, placeholder, spellcheck: "false" });
   const isMenu = type.members.every((member) => member.values || member.encoding === "empty");
   if (isMenu && namedValues(node).length <= MENU_ITEMS_MAX) {
@@ -98,14 +100,19 @@ function withLineBreaksOf(original, edited) {
   return original.includes("\r\n") ? edited.replaceAll("\n", "\r\n") : edited;
 }
 
+/** @type {(node: SchemaNode, label: HTMLElement, description: HTMLElement) => HTMLElement} */
+export const about = (node, label, description) =>
+  div("about", div("row", label, node.mandatory && badge("required"), caseBadges(node)), description);
+
 /**
  * The row gets the event `change` when `entered` has a new text.
  * @param {SchemaNode} node
  * @param {string} path
  * @param {string} text
+ * @param {boolean} isHidden True if the user may not read the value.
  */
-export function control(node, path, text) {
-  let input = inputFor(node, text);
+export function control(node, path, text, isHidden = false) {
+  let input = inputFor(node, text, isHidden ? "Hidden" : unsetText(node));
   input.id = uniqueId();
   input.value = text;
   const error = html("div", { id: uniqueId(), class: "field-error message small", "aria-live": "polite" });
@@ -141,11 +148,7 @@ export function control(node, path, text) {
   const row = html(
     "div",
     { class: "field", "data-path": path, oninput: mask, onpaste: paste },
-    div(
-      "about",
-      div("row", html("label", { for: input.id }, node.name), node.mandatory && badge("required"), caseBadges(node)),
-      description,
-    ),
+    about(node, html("label", { for: input.id }, node.name), description),
     div(
       "entry",
       div("control", input, reveal),

@@ -11,7 +11,7 @@ import { badge, button, deferred } from "./widgets.js";
 
 /**
  * @typedef {{
- *   operation: keyof typeof KINDS, target: string, before?: unknown, after?: unknown, where?: string, point?: string, member?: string
+ *   operation: keyof typeof KINDS, target: string, before?: unknown, after?: unknown, point?: string, member?: string
  * }} Change
  */
 
@@ -29,7 +29,6 @@ const KINDS = /** @type {const} */ ({
   replace: ["Changed", "info"],
   move: ["Moved", "info"],
   delete: ["Deleted", "bad"],
-  remove: ["Deleted", "bad"],
 });
 
 /**
@@ -42,7 +41,7 @@ const withoutPredicates = (identifier) => identifier.replace(/\[[^=\]]*=(?:'[^']
  * Returns a path for reading. That of an entry of a leaf-list contains its value, which can be secret.
  * @type {(text: string, path: string) => Promise<string>}
  */
-async function shownPath(text, path) {
+export async function shownPath(text, path) {
   const node = await nodeAt(path);
   return node?.kind === "leaf-list" && node.type?.secret ? `${withoutKeys(path)}=${MASK}` : withoutPrivateKeys(text);
 }
@@ -112,17 +111,21 @@ async function side(tag, parent, data) {
 
 /**
  * @param {Change} change
- * @param {HTMLElement} [action]
- * @param {string} path The target as in a URL. The agent writes targets with predicates instead.
+ * @param {...Child} extras Badges and buttons.
  */
-export function difference(change, action, path = withoutPredicates(change.target)) {
-  const { operation, target, before, after, where = "after", point, member } = change;
+export function difference(change, ...extras) {
+  const { operation, target, before, after, point, member } = change;
+  // A preview of the draft has paths as in URLs. Other targets have predicates.
+  const isUrl = "causes" in change;
+  const path = isUrl ? target : withoutPredicates(target);
+  /** @type {(text: string) => Promise<string>} */
+  const readable = (text) => shownPath(isUrl ? decodeURIComponent(text) : text, path);
   const [text, tone] = KINDS[operation];
 
   async function load() {
-    const place = point ? `${where} ${await shownPath(point, path)}` : `to the ${where === "last" ? "last" : "first"} place`;
+    const place = point ? `after ${await readable(point)}` : "to the first place";
     return [
-      div("row", badge(text, tone), div("code grow", await shownPath(target, path)), member && badge(`only ${member}`), action),
+      div("row", badge(text, tone), div("code grow", await readable(target)), member && badge(`only ${member}`), extras),
       ...(await side("del", parentOf(path), before)),
       ...(await side("ins", parentOf(path), after)),
       operation === "move" && div("code muted", place),
@@ -131,13 +134,13 @@ export function difference(change, action, path = withoutPredicates(change.targe
   return deferred(load, "difference");
 }
 
-/** @type {(changes: Change[]) => HTMLElement[]} */
-export function differences(changes) {
-  const shown = changes.slice(0, CHANGES_PER_PAGE).map((change) => difference(change));
+/** @type {<C extends Change>(changes: C[], extras?: (change: C) => Child[]) => HTMLElement[]} */
+export function differences(changes, extras = () => []) {
+  const shown = changes.slice(0, CHANGES_PER_PAGE).map((change) => difference(change, ...extras(change)));
   const rest = changes.slice(CHANGES_PER_PAGE);
   const more = div(
     "padded",
-    button(`Show more (${rest.length.toLocaleString()})`, () => more.replaceWith(...differences(rest))),
+    button(`Show more (${rest.length.toLocaleString()})`, () => more.replaceWith(...differences(rest, extras))),
   );
   return rest.length > 0 ? [...shown, more] : shown;
 }

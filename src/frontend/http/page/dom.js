@@ -44,6 +44,22 @@ export const svg = (tag, attributes, ...children) =>
 /** @type {(classes: string, ...children: (Child | Child[])[]) => HTMLElement} */
 export const div = (classes, ...children) => html("div", { class: classes }, ...children);
 
+/**
+ * Replaces the content of an element. The focus goes to the same link or button in the new content, or to one for the same thing.
+ * @type {(element: Element, content: Element) => void}
+ */
+export function replaceKeepingFocus(element, content) {
+  const focused = element.contains(document.activeElement) ? document.activeElement : null;
+  fill(element, content);
+  if (!focused) return;
+
+  const controls = /** @type {HTMLElement[]} */ ([...element.querySelectorAll("a, button, [tabindex]")]);
+  /** @type {(name: string) => HTMLElement | undefined} */
+  const withSame = (name) =>
+    controls.find((control) => focused.hasAttribute(name) && control.getAttribute(name) === focused.getAttribute(name));
+  (withSame("href") ?? withSame("aria-label") ?? withSame("value") ?? controls[0])?.focus({ preventScroll: true });
+}
+
 let lastId = 0;
 
 export const uniqueId = () => `id-${++lastId}`;

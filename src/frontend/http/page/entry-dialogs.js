@@ -1,13 +1,13 @@
 // The dialogs that ask for the keys of an entry.
 
 /** @import { SchemaNode } from "./schema.js" */
-import { read, readOperational } from "./api.js";
+import { readOperational } from "./api.js";
 import { control } from "./control.js";
 import { div, html } from "./dom.js";
-import { editAt, stage } from "./draft.js";
-import { checkValue } from "./form.js";
+import { readShown } from "./draft-data.js";
+import { stage } from "./draft.js";
 import { ask } from "./overlays.js";
-import { entryOf, isOperational, keysOf } from "./path.js";
+import { entryOf, keysOf } from "./path.js";
 import { describe, qualified } from "./schema.js";
 import { parseValue } from "./values.js";
 import { labelled } from "./widgets.js";
@@ -18,7 +18,7 @@ import { labelled } from "./widgets.js";
  */
 export async function exists(path, node) {
   const query = { "sublist-limit": 1 };
-  const found = isOperational() || !node.config ? readOperational(path, query) : read(path, { ...query, content: "config" });
+  const found = node.config ? readShown(path, query) : readOperational(path, query);
   return (await found).value !== undefined;
 }
 
@@ -64,12 +64,11 @@ function newEntry(keys, values) {
 export function addEntry(list, node, done) {
   return askForKeys(list, node, "Add", async (keys, values) => {
     const target = entryOf(list, values);
-    /** @type {import("./draft.js").Edit} */
-    const edit = { operation: "create", target, value: { [qualified(node)]: node.kind === "list" ? [newEntry(keys, values)] : values } };
-    await checkValue(edit);
-    if (editAt(target) || (await exists(target, node))) throw new Error("This entry exists already.");
-    stage(edit);
-    done(target);
+    if (await exists(target, node)) throw new Error("This entry exists already.");
+
+    // Unlike `create`, this still works after the user has accepted that somebody else has made the same entry.
+    const value = { [qualified(node)]: node.kind === "list" ? [newEntry(keys, values)] : values };
+    done(await stage({ operation: "merge", target, value }));
   });
 }
 
@@ -77,7 +76,7 @@ export function addEntry(list, node, done) {
 export function findEntry(list, node, done) {
   return askForKeys(list, node, "Find", async (_, values) => {
     const target = entryOf(list, values);
-    if (!editAt(target) && !(await exists(target, node))) throw new Error("There is no such entry.");
+    if (!(await exists(target, node))) throw new Error("There is no such entry.");
     done(target);
   });
 }
@@ -86,7 +85,7 @@ export function findEntry(list, node, done) {
  * @param {string} target
  * @param {SchemaNode} node
  * @param {string[]} neighbours The entries to suggest. Any other one can be typed.
- * @param {(place: Pick<import("./draft.js").Edit, "where" | "point">) => void} done
+ * @param {(place: Pick<import("./draft.js").Edit, "where" | "point">) => Promise<void>} done
  */
 export async function moveEntry(target, node, neighbours, done) {
   const list = target.replace(/=[^/]*$/, "");
@@ -110,7 +109,7 @@ export async function moveEntry(target, node, neighbours, done) {
 
     const values = keys.map((key, index) => parseValue(key, inputs[index].value) ?? "");
     const point = entryOf(list, values);
-    if (point === target || (!editAt(point) && !(await exists(point, node)))) throw new Error("There is no such other entry.");
-    done({ where, point });
+    if (point === target || !(await exists(point, node))) throw new Error("There is no such other entry.");
+    return done({ where, point });
   });
 }

@@ -5,7 +5,7 @@ import { div, html } from "./dom.js";
 import { cluster } from "./live.js";
 import { ask, toast } from "./overlays.js";
 import { product } from "./product.js";
-import { stageLoad } from "./staged.js";
+import { stageLoad, staged } from "./staged.js";
 import { labelled, notice } from "./widgets.js";
 
 /** @type {(name: string, file: Blob) => void} */
@@ -37,7 +37,7 @@ export function askForSupportArchive() {
   async function collect() {
     const input = withConfiguration.checked ? { "with-configuration": [null] } : {};
     const { archive, summary } = await invoke("quorate-cluster", "get-support-archive", input);
-    const bytes = Uint8Array.from(atob(archive), (letter) => letter.charCodeAt(0));
+    const bytes = Uint8Array.fromBase64(archive);
 
     download(`${product.name.toLowerCase().replace(/\s+/g, "-")}-support.tar.gz`, new Blob([bytes], { type: "application/gzip" }));
     return div("message code", summary);
@@ -62,10 +62,11 @@ export function askForImport() {
   async function preview() {
     const [chosen] = input.files ?? [];
     // This copy is what the preview has shown, even if the file changes later.
-    const file = new Blob([await chosen.arrayBuffer()]);
+    const file = new Uint8Array(await chosen.arrayBuffer()).toBase64();
     await stageLoad({ title: `Import of ${chosen.name}`, query: { mode: mode.value, shared: shared.checked || undefined }, file });
   }
   const fields = [
+    staged.value && notice("warning", `This discards the pending “${staged.value.title}”.`),
     labelled("File with JSON, XML or commands", input),
     labelled("Effect", mode),
     cluster.value?.["node-local"]?.local && html("label", { class: "choice" }, shared, "Take only the shared data"),

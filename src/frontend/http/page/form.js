@@ -1,77 +1,41 @@
 // The leafs of a container or list entry. Only they are read, because a list below them can be of any size.
 
 /** @import { SchemaNode } from "./schema.js" */
-import { ApiError, patch, read, readOperational } from "./api.js";
-import { control } from "./control.js";
+import { readAfter, readOperational } from "./api.js";
 import { Meter } from "./counters.js";
 import { div, fill, html } from "./dom.js";
-import { editAround, editAt, revert, stage } from "./draft.js";
+import { draft, preview } from "./draft.js";
 import { followingWhen } from "./excluded.js";
-import { stepsOf } from "./path.js";
+import { Field } from "./field.js";
+import { permissionsAt } from "./permissions.js";
 import { poll } from "./polling.js";
-import { qualified } from "./schema.js";
-import { inputText, parseValue } from "./values.js";
-import { errorNotice, incompleteBadge } from "./widgets.js";
-
-/**
- * Throws if the agent refuses a value. Other errors can depend on later edits, so the commit reports them.
- * @param {import("./draft.js").Edit} edit
- */
-export async function checkValue(edit) {
-  try {
-    await patch([edit], { "dry-run": true });
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 400 && error.hasTag("invalid-value")) throw error;
-  }
-}
-
-/** @type {(node: SchemaNode, target: string, stored: unknown, revision?: string) => HTMLElement} */
-function field(node, target, stored, revision) {
-  const name = qualified(node);
-  const pending = editAt(target);
-  const { row, entered, explain } = control(node, target, inputText(pending ? pending.value?.[name] : stored));
-  const mark = () => row.classList.toggle("edited", Boolean(editAt(target)));
-  const facts = { target, revision, secret: node.type?.secret, before: stored === undefined ? undefined : { [name]: stored } };
-
-  /** @param {string} text */
-  async function enter(text) {
-    revert(target);
-    if (text === inputText(stored)) return;
-    /** @type {import("./draft.js").Edit} */
-    const edit =
-      text === "" ? { ...facts, operation: "remove" } : { ...facts, operation: "replace", value: { [name]: parseValue(node, text) } };
-    stage(edit);
-    if (edit.value) await checkValue(edit);
-  }
-
-  row.addEventListener("change", () => {
-    const text = entered();
-    explain("");
-    enter(text).catch((error) => entered() === text && explain(error.message));
-    mark();
-  });
-  mark();
-  return row;
-}
+import { badge, errorNotice, incompleteBadge } from "./widgets.js";
 
 /** @type {(leafs: SchemaNode[]) => string} */
 const fieldsOf = (leafs) => leafs.map((leaf) => leaf.step).join(";");
 
-/** @type {(path: string, leafs: SchemaNode[]) => Promise<{values: Record<string, unknown>, revision?: string}>} */
+/** @type {(path: string, leafs: SchemaNode[]) => Promise<import("./draft.js").Seen[]>} */
 async function readSettings(path, leafs) {
-  const creation = editAround("create", path);
-  if (creation) {
-    const [created] = Object.values(creation.value ?? {}).flat();
-    return { values: stepsOf(path.slice(creation.target.length)).reduce((data, step) => data[step] ?? {}, created) };
-  }
-  const { value = {}, revision } = await read(path, { fields: fieldsOf(leafs), content: "config" });
-  return { values: Array.isArray(value) ? value[0] : value, revision };
+  const edits = draft.value;
+  const { value = {} } = await readAfter(edits, path, { fields: fieldsOf(leafs) });
+  const [values] = [value].flat();
+  return leafs.map((leaf) => ({ value: values[leaf.step], edits }));
 }
 
-/** @type {(path: string, leafs: SchemaNode[]) => Promise<HTMLElement[]>} */
+/**
+ * Returns the fields. They follow the draft, because one edit can change other leafs.
+ * @type {(path: string, leafs: SchemaNode[]) => Promise<HTMLElement[]>}
+ */
 export async function configurationForm(path, leafs) {
-  const { values, revision } = await readSettings(path, leafs);
-  return Promise.all(leafs.map((leaf) => followingWhen(field(leaf, `${path}/${leaf.step}`, values[leaf.step], revision), path, leaf)));
+  const [seen, permissions] = await Promise.all([readSettings(path, leafs), permissionsAt(path)]);
+  const fields = leafs.map((leaf, index) => new Field(leaf, `${path}/${leaf.step}`, permissions[leaf.step], seen[index]));
+
+  preview.watchWhileShown(fields[0].element, async () => {
+    const shown = preview.value;
+    const current = await readSettings(path, leafs);
+    if (shown === preview.value) for (const [index, field] of fields.entries()) field.update(current[index]);
+  });
+  return Promise.all(fields.map(({ element, node }) => followingWhen(element, path, node)));
 }
 
 /**
@@ -82,15 +46,17 @@ export async function stateValues(path, leafs) {
   const meter = new Meter();
   const body = div("deferred");
   const outcome = div("outcome");
+  const permissions = await permissionsAt(path);
+  const hidden = leafs.filter((leaf) => !permissions[leaf.step].read);
 
   async function refresh() {
     const { value = {}, incomplete } = await readOperational(path, { fields: fieldsOf(leafs) });
     const [values] = [value].flat();
     const time = performance.now();
     const items = leafs
-      .filter((leaf) => Object.hasOwn(values, leaf.step))
+      .filter((leaf) => Object.hasOwn(values, leaf.step) || hidden.includes(leaf))
       .map((leaf) => {
-        const shown = meter.show(leaf.step, leaf, values[leaf.step], time);
+        const shown = hidden.includes(leaf) ? badge("Hidden") : meter.show(leaf.step, leaf, values[leaf.step], time);
         return html(
           "div",
           { title: leaf.description },

@@ -7,7 +7,7 @@ import { clusterView } from "./cluster-view.js";
 import { configurationView } from "./configuration-view.js";
 import { countdown } from "./countdown.js";
 import { div, fill, html } from "./dom.js";
-import { draft } from "./draft.js";
+import { countOf, draft, preview } from "./draft.js";
 import { eventsView } from "./events-view.js";
 import { historyView } from "./history-view.js";
 import { icon } from "./icons.js";
@@ -33,7 +33,9 @@ const VIEWS = /** @type {const} */ ([
 ]);
 
 function leave() {
-  return draft.value.length === 0 ? signOut() : ask("Sign out?", ["Your pending changes will be discarded."], "Sign out", signOut);
+  return draft.value.length === 0 && !staged.value
+    ? signOut()
+    : ask("Sign out?", ["Your pending changes will be discarded."], "Sign out", signOut);
 }
 
 /**
@@ -44,12 +46,12 @@ function counts(signal) {
   const changes = badge("", "warning");
   const events = badge("", "bad");
   function show() {
-    const pending = draft.value.length + (staged.value?.changes.length ?? 0);
+    const pending = (preview.value.edits.length > 0 ? countOf(preview.value) : draft.value.length) + (staged.value?.changes.length ?? 0);
     const alarms = allAlarms().filter(({ severity }) => severity !== "info").length;
     fill(changes, pending > 0 && String(pending));
     fill(events, alarms > 0 && String(alarms));
   }
-  for (const cell of [draft, staged, cluster, deviceAlarms]) cell.watch(signal, show);
+  for (const cell of [draft, preview, staged, cluster, deviceAlarms]) cell.watch(signal, show);
   return { changes, events };
 }
 
@@ -110,6 +112,6 @@ export function frame(signal) {
     delete main.dataset.view;
     route();
   });
-  const notices = [connectionNotice(signal), memberNotice(signal), countdown(signal)];
+  const notices = [connectionNotice(signal), memberNotice(signal), ...countdown(signal)];
   return [topBar(links, signal), html("section", { class: "banners", "aria-label": "Notices" }, notices), main];
 }

@@ -1,12 +1,13 @@
 // The commit history, with differences and the rollback.
 
 import { invoke, read } from "./api.js";
+import { Cell } from "./cell.js";
 import { differences } from "./difference.js";
 import { div, fill, html } from "./dom.js";
 import { icon } from "./icons.js";
-import { cluster } from "./live.js";
-import { toast } from "./overlays.js";
-import { stageLoad } from "./staged.js";
+import { cluster, device, mayRun } from "./live.js";
+import { ask, toast } from "./overlays.js";
+import { stageLoad, staged } from "./staged.js";
 import { badge, button, deferred, emptyState, errorNotice, heading, localTime } from "./widgets.js";
 
 /**
@@ -15,14 +16,43 @@ import { badge, button, deferred, emptyState, errorNotice, heading, localTime } 
  * }} Commit
  */
 
+/**
+ * Returns the commits, the oldest first.
+ * @returns {Promise<Commit[]>}
+ */
+export async function readHistory() {
+  /** @type {Commit[]} */
+  const commits = (await read("/quorate-cluster:commit-history")).value?.commit ?? [];
+  return commits.sort((a, b) => Number(a.number) - Number(b.number));
+}
+
 /** @param {string} revision */
-async function rollBack(revision) {
-  try {
-    await stageLoad({ title: `Rollback to revision ${revision}`, query: { revision } });
-    location.assign("#changes");
-  } catch (error) {
-    toast(errorNotice(error));
-  }
+function rollBack(revision) {
+  const stage = () => stageLoad({ title: `Rollback to revision ${revision}`, query: { revision } }).then(() => location.assign("#changes"));
+  if (staged.value) return ask(`Discard the pending “${staged.value.title}”?`, ["The rollback takes its place."], "Discard", stage);
+  return stage().catch((error) => toast(errorNotice(error)));
+}
+
+/**
+ * Returns the revision before the newest change. The confirmation of a commit belongs to that change.
+ * @type {(commits: Commit[]) => bigint}
+ */
+function beforeNewest(commits) {
+  const changes = commits.filter((commit, index) => commit.revision !== commits[index - 1]?.revision);
+  const first = changes.findLast((commit) => !["confirmed", "extended"].includes(commit["confirmed-commit"] ?? ""));
+  return BigInt(first?.revision ?? 0) - 1n;
+}
+
+/**
+ * A rollback to the present content would change nothing, so its rows offer to undo it.
+ * @type {(revision: string, commits: Commit[]) => HTMLElement | false}
+ */
+function rollbackButton(revision, commits) {
+  if (!device.value.mayWrite || !mayRun("quorate-cluster:rollback-to-revision")) return false;
+
+  const before = beforeNewest(commits);
+  if (BigInt(revision) <= before) return button("Roll back to this revision", () => rollBack(revision));
+  return before > 0n && button("Undo this commit", () => rollBack(String(before)));
 }
 
 /** @param {string} revision */
@@ -31,8 +61,8 @@ async function changesOf(revision) {
   return change ? differences(change) : div("padded muted", "This is a confirmation, or you may not read its changes.");
 }
 
-/** @type {(commit: Commit, previous?: Commit) => HTMLElement} */
-function commitRow({ revision, user, time, origin, comment, "confirmed-commit": step }, previous) {
+/** @type {(commit: Commit, previous: Commit | undefined, known: Cell<Commit[]>) => HTMLElement} */
+function commitRow({ revision, user, time, origin, comment, "confirmed-commit": step }, previous, known) {
   const mark = step && (step === "confirmed" ? ", confirmation" : `, confirmed commit ${step}`);
   const facts = [
     div("grow", html("strong", {}, comment ?? "Commit"), div("muted small", user ?? "system", origin && ` on ${origin}`, mark)),
@@ -45,14 +75,17 @@ function commitRow({ revision, user, time, origin, comment, "confirmed-commit": 
     { class: "commit" },
     html("summary", { class: "row" }, icon("chevron"), badge(`Revision ${revision}`, "info"), facts),
   );
-  const load = () =>
+  function load() {
+    const actions = div("padded row end");
+    const showActions = () => fill(actions, rollbackButton(revision, known.value));
     row.append(
       deferred(() => changesOf(revision)),
-      div(
-        "padded row end",
-        button("Roll back to this revision", () => rollBack(revision)),
-      ),
+      actions,
     );
+    known.watchWhileShown(actions, showActions);
+    device.watchWhileShown(actions, showActions);
+    showActions();
+  }
   row.addEventListener("toggle", load, { once: true });
   return row;
 }
@@ -60,17 +93,17 @@ function commitRow({ revision, user, time, origin, comment, "confirmed-commit": 
 /** @param {AbortSignal} signal */
 export function historyView(signal) {
   const list = div("card", emptyState("history", "No commits yet", "Each commit will appear here."));
+  const known = new Cell(/** @type {Commit[]} */ ([]));
   let newest = 0;
   // Only new rows are added, so that open ones stay open.
   async function update() {
-    /** @type {Commit[]} */
-    const commits = (await read("/quorate-cluster:commit-history")).value?.commit ?? [];
-    commits.sort((a, b) => Number(a.number) - Number(b.number));
+    const commits = await readHistory();
+    known.set(commits);
     for (const [index, commit] of commits.entries()) {
       if (Number(commit.number) <= newest) continue;
       if (newest === 0) fill(list);
       newest = Number(commit.number);
-      list.prepend(commitRow(commit, commits[index - 1]));
+      list.prepend(commitRow(commit, commits[index - 1], known));
     }
     return list;
   }

@@ -1,8 +1,8 @@
 // Suggests values for a leafref. Predicates are ignored, so a suggestion can still be refused.
 
-import { read } from "./api.js";
+import { read, readAfter } from "./api.js";
 import { draft } from "./draft.js";
-import { keysOf, listOf, nameOf, parentOf, stepsOf } from "./path.js";
+import { nameOf, parentOf, stepsOf } from "./path.js";
 import { describe, hasEntries } from "./schema.js";
 
 const SUGGESTIONS_MAX = 100;
@@ -27,12 +27,12 @@ async function entries(list, node, rest, content) {
     .map(nameOf)
     .join("/")
     .replace(/^config\//, "");
-  const position = node.kind === "list" ? node.keys.indexOf(key) : 0;
-  if (position < 0) return [];
+  if (node.kind === "list" && !node.keys.includes(key)) return [];
+
+  const query = { limit: SUGGESTIONS_MAX, fields: key };
   /** @type {any[]} */
-  const stored = (await read(list, { limit: SUGGESTIONS_MAX, fields: key, content })).value ?? [];
-  const added = draft.value.filter((edit) => edit.operation === "create" && listOf(edit.target) === list);
-  return [...added.map((edit) => keysOf(edit.target)[position]), ...stored.map((entry) => String(key ? entry[key] : entry))];
+  const found = (await (content ? readAfter(draft.value, list, query) : read(list, query))).value ?? [];
+  return found.map((entry) => String(key ? entry[key] : entry));
 }
 
 /**

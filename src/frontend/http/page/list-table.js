@@ -1,14 +1,18 @@
 // A list or leaf-list as a table with pages. A table of state updates itself.
 
 /** @import { Column } from "./columns.js" */
-/** @import { Entry } from "./list-page.js" */
+/** @import { Entry, Page } from "./list-page.js" */
+/** @import { Permissions } from "./permissions.js" */
 import { chooseColumns, columnsOf, pathsWithData } from "./columns.js";
 import { Meter } from "./counters.js";
-import { div, fill, html } from "./dom.js";
-import { draft, editAt, revert, stage } from "./draft.js";
+import { discardChange } from "./discard.js";
+import { div, fill, html, replaceKeepingFocus } from "./dom.js";
+import { changeAround } from "./draft-data.js";
+import { preview, stage } from "./draft.js";
 import { addEntry, findEntry, moveEntry } from "./entry-dialogs.js";
-import { NAMED_ENTRIES_MAX, PAGE_SIZE, readPage, valueAt, withDraft } from "./list-page.js";
-import { isOperational, keysOf, linkTo } from "./path.js";
+import { NAMED_ENTRIES_MAX, PAGE_SIZE, SUBLIST_LIMIT, readExistingPage, valueAt } from "./list-page.js";
+import { isOperational, keysOf, linkTo, listOf } from "./path.js";
+import { mayWrite, permissionsAt } from "./permissions.js";
 import { poll } from "./polling.js";
 import { valueText } from "./values.js";
 import { badge, button, card, emptyState, errorNotice, incompleteBadge, table } from "./widgets.js";
@@ -33,13 +37,19 @@ export class ListTable {
   #range = html("div", { class: "muted small", role: "status" });
   #previous = button("Previous", () => this.#load(this.#offset - PAGE_SIZE));
   #next = button("Next", () => this.#load(this.#offset + PAGE_SIZE));
+  #pager = div("row", this.#previous, this.#next);
+  #choose = button("Columns", () => this.#chooseColumns());
   #meter = new Meter();
   #offset = 0;
+  /** Counts the reads, so that only the last one is shown. */
+  #reads = 0;
   #readAt = 0;
   /** @type {Column[]} */
   #columns = [];
-  /** @type {Awaited<ReturnType<typeof readPage>>} */
-  #page = { entries: [], count: 0 };
+  /** @type {Page} */
+  #page = { entries: [], count: 0, edits: [] };
+  /** Those of the list, and of each entry if they can differ. */
+  #permissions = /** @type {Map<string, Permissions>} */ (new Map());
 
   /**
    * @param {string} list
@@ -55,59 +65,77 @@ export class ListTable {
 
   async render() {
     const { list, node } = this;
-    await this.#load(0);
-    if (!this.isEditable) {
+    const permissions = (await permissionsAt(list))[""];
+    this.#permissions.set(list, permissions);
+    const reload = () => this.#load(this.#offset);
+
+    // The history of the browser has the page, so that Back returns to it.
+    await this.#load(history.state?.[list] ?? 0);
+    if (this.isEditable) {
+      preview.watchWhileShown(this.#body, reload);
+    } else {
       const report = (/** @type {unknown} */ error) => fill(this.#outcome, error !== undefined && errorNotice(error));
-      poll(
-        () => this.#body.isConnected,
-        () => this.#load(this.#offset),
-        report,
-      );
+      poll(() => this.#body.isConnected, reload, report);
     }
 
     /** @param {string} entry */
-    const open = (entry) => (node.kind === "list" ? location.assign(linkTo(entry + this.rest)) : this.#show());
-    const choose = () => {
-      const paths = pathsWithData(node, this.#entries()).slice(node.keys.length);
-      chooseColumns(list, paths, this.#columns, () => this.#load(this.#offset));
-    };
+    const open = (entry) => node.kind === "list" && location.assign(linkTo(entry + this.rest));
     return card(
       "Entries",
       div("deferred", this.#outcome, this.#body),
       this.#range,
-      this.#page.count > PAGE_SIZE && div("row", this.#previous, this.#next),
-      node.kind === "list" && this.#page.count > 0 && button("Columns", choose),
-      node.keys.length > 0 && button("Find by key", () => findEntry(list, node, open)),
-      this.isEditable && button("Add entry", () => addEntry(list, node, open), { class: "primary" }),
+      this.#pager,
+      this.#choose,
+      permissions.read && node.keys.length > 0 && button("Find by key", () => findEntry(list, node, open)),
+      this.isEditable && permissions.create && button("Add entry", () => addEntry(list, node, open), { class: "primary" }),
     );
   }
 
-  #entries() {
-    return this.isEditable ? withDraft(this.list, this.#page.entries) : this.#page.entries;
+  #chooseColumns() {
+    const paths = pathsWithData(this.node, this.#page.entries).slice(this.node.keys.length);
+    chooseColumns(this.list, paths, this.#columns, () => this.#load(this.#offset));
   }
 
-  /** @param {number} offset */
-  async #load(offset) {
+  /** Returns the entries that the pending edits delete. They stand at the end of each page. */
+  #deleted() {
+    const changes = this.isEditable ? preview.value.changes : [];
+    const own = changes.filter(({ operation, target }) => operation === "delete" && listOf(target) === this.list);
+    return own.slice(0, PAGE_SIZE).map((change) => ({ path: change.target, data: Object.values(change.before ?? {}).flat()[0], change }));
+  }
+
+  /** @param {number} wanted */
+  async #load(wanted) {
+    const { list, node } = this;
+    const read = ++this.#reads;
+    this.#offset = wanted;
+    const { offset, ...page } = await readExistingPage(list, node, wanted);
+    const readAt = performance.now();
+    const columns = node.kind === "list" ? await columnsOf(list, node, [...page.entries, ...this.#deleted()]) : [];
+    if (this.isEditable && this.#permissions.get(list)?.byEntry) {
+      await Promise.all(page.entries.map(async ({ path }) => this.#permissions.set(path, (await permissionsAt(path))[""])));
+    }
+    if (read !== this.#reads) return;
+
     this.#offset = offset;
-    const page = await readPage(this.list, this.node, offset);
-    // The user has turned the page meanwhile.
-    if (offset !== this.#offset) return;
-
     this.#page = page;
-    this.#readAt = performance.now();
-    if (this.node.kind === "list") this.#columns = await columnsOf(this.list, this.node, this.#entries());
-
-    const { entries, count } = page;
-    const end = offset + entries.length;
-    const total = count < Infinity ? ` of ${count.toLocaleString()}` : "";
-    fill(
-      this.#range,
-      entries.length > 0 && `${(offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`,
-      page.incomplete && incompleteBadge(),
-    );
-    this.#previous.disabled = offset === 0;
-    this.#next.disabled = end >= count;
+    this.#columns = columns;
+    this.#readAt = readAt;
+    if (this.#body.isConnected && offset !== (history.state?.[list] ?? 0)) history.replaceState({ [list]: offset }, "");
+    this.#showRange();
     this.#show();
+  }
+
+  #showRange() {
+    const { entries, count, incomplete } = this.#page;
+    const end = this.#offset + entries.length;
+    const total = count < Infinity ? ` of ${count.toLocaleString()}` : "";
+    const range = entries.length > 0 && `${(this.#offset + 1).toLocaleString()}–${end.toLocaleString()}${total}`;
+    fill(this.#range, range, incomplete && incompleteBadge());
+
+    this.#previous.disabled = this.#offset === 0;
+    this.#next.disabled = end >= count;
+    this.#pager.hidden = count <= PAGE_SIZE;
+    this.#choose.hidden = this.node.kind !== "list" || count === 0;
   }
 
   /** @type {(entry: Entry, column: Column) => import("./dom.js").Child} */
@@ -121,67 +149,62 @@ export class ListTable {
     return html("span", {}, this.node.keys.length > 0 ? this.#meter.show(place, node, value, this.#readAt) : valueText(value));
   }
 
+  /** @type {(entry: Entry) => import("./dom.js").Child[]} */
+  #cells(entry) {
+    const { node } = this;
+    const [first, ...others] = node.kind === "list" ? this.#columns.map((column) => this.#cell(entry, column)) : [valueText(entry.data)];
+    return [node.keys.length > 0 ? html("a", { href: linkTo(entry.path + this.rest) }, first) : first, ...others];
+  }
+
   #show() {
     const { node } = this;
-    const entries = this.#entries();
+    const permissions = this.#permissions.get(this.list);
+    const hasActions = this.isEditable && permissions && mayWrite(permissions);
     const titles = node.kind === "list" ? this.#columns.map(({ title }) => title) : [node.name];
-    const rows = entries.map((entry, index) => {
-      const [first, ...others] = node.kind === "list" ? this.#columns.map((column) => this.#cell(entry, column)) : [valueText(entry.data)];
-      const cells = [node.keys.length > 0 ? html("a", { href: linkTo(entry.path + this.rest) }, first) : first, ...others];
-      return this.isEditable ? [...cells, this.#actions(entry.path, entries, index)] : cells;
-    });
+    const rows = this.#page.entries.map((entry, index) => [...this.#cells(entry), ...(hasActions ? [this.#actions(entry, index)] : [])]);
+    for (const { change, ...entry } of this.#deleted()) {
+      const restore = change.causes.length > 0 && rowButton("Restore", entry.path, () => discardChange(change));
+      if (hasActions) rows.push([...this.#cells(entry), div("actions", restore, badge("Deleted", "bad"))]);
+    }
 
-    const hint = node.defaults.length > 0 ? `The default is ${node.defaults.join(", ")}.` : "The list is empty, or you may not read it.";
-    const content =
-      rows.length > 0 ? table(node.name, this.isEditable ? [...titles, "Actions"] : titles, rows) : emptyState("list", "No entries", hint);
-    if (content.isEqualNode(this.#body.firstChild)) return;
+    const content = rows.length > 0 ? table(node.name, hasActions ? [...titles, "Actions"] : titles, rows) : this.#emptyState();
+    // The buttons of an unchanged table would still refer to the last read.
+    if (!this.isEditable && content.isEqualNode(this.#body.firstChild)) return;
 
     const scrolled = this.#body.firstElementChild?.scrollLeft ?? 0;
-    fill(this.#body, content);
+    replaceKeepingFocus(this.#body, content);
     content.scrollLeft = scrolled;
   }
 
-  /** @type {(target: string, entries: Entry[], index: number) => HTMLElement} */
-  #actions(target, entries, index) {
-    const { revision } = this.#page;
-    const operation = editAt(target)?.operation;
-    if (operation === "remove")
-      return div(
-        "actions",
-        this.#action("Restore", target, () => revert(target)),
-        badge("Deleted", "bad"),
-      );
+  #emptyState() {
+    const { read, byEntry } = this.#permissions.get(this.list) ?? {};
+    if (!read) return emptyState("list", "Hidden", "You may not read these entries.");
+    if (this.node.defaults.length > 0) return emptyState("list", "No entries", `The default is ${this.node.defaults.join(", ")}.`);
+    return emptyState("list", "No entries", byEntry ? "The list has no entry that you may read." : "The list is empty.");
+  }
 
-    const others = entries.map(({ path }) => path).filter((path) => path !== target && editAt(path)?.operation !== "remove");
-    const above = entries.slice(0, index).findLast(({ path }) => others.includes(path))?.path;
+  /** @type {(entry: Entry, index: number) => HTMLElement} */
+  #actions({ path: target, data }, index) {
+    const { entries, edits } = this.#page;
+    const permissions = this.#permissions.get(target) ?? this.#permissions.get(this.list);
+    const isNew = changeAround("create", target) !== undefined;
+    const isMovable = this.node.orderedByUser && permissions?.update;
+
+    const seen = this.node.kind === "list" ? { value: data, edits, sublistLimit: SUBLIST_LIMIT } : undefined;
+    const others = entries.map(({ path }) => path).filter((path) => path !== target);
     /** @param {Pick<import("./draft.js").Edit, "where" | "point">} place */
-    const move = (place) => {
-      stage({ operation: "move", target, revision, ...place });
-      this.#show();
-    };
-    const isMovable = this.node.orderedByUser;
+    const move = async (place) => void (await stage({ operation: "move", target, ...place }));
     return div(
       "actions",
-      this.#action("Delete", target, () => stage({ operation: "remove", target, revision })),
-      isMovable && this.#action("Move…", target, () => moveEntry(target, this.node, others, move)),
-      isMovable && above && this.#action("Move up", target, () => move({ where: "before", point: above })),
-      operation === "create" && badge("Added", "good"),
-      draft.value.some((edit) => edit.operation === "move" && edit.target === target) && badge("Moved", "info"),
+      (permissions?.delete || isNew) && rowButton("Delete", target, () => stage({ operation: "remove", target, seen })),
+      isMovable && rowButton("Move…", target, () => moveEntry(target, this.node, others, move)),
+      isMovable && index > 0 && rowButton("Move up", target, () => move({ where: "before", point: entries[index - 1].path })),
+      isNew && badge("Added", "good"),
+      preview.value.changes.some((change) => change.operation === "move" && change.target === target) && badge("Moved", "info"),
     );
   }
-
-  /**
-   * Returns a button that changes the draft. The focus stays in its row.
-   * @param {string} verb
-   * @param {string} target
-   * @param {() => unknown} change
-   */
-  #action(verb, target, change) {
-    const act = () => {
-      change();
-      this.#show();
-      [...this.#body.querySelectorAll("button")].findLast((it) => it.value === target)?.focus();
-    };
-    return button(verb, act, { class: "quiet", value: target, "aria-label": `${verb} ${keysOf(target).join(" ")}` });
-  }
 }
+
+/** @type {(verb: string, target: string, action: () => unknown) => HTMLElement} */
+const rowButton = (verb, target, action) =>
+  button(verb, action, { class: "quiet", value: target, "aria-label": `${verb} ${keysOf(target).join(" ")}` });

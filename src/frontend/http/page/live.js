@@ -16,7 +16,8 @@ import { Cell } from "./cell.js";
  * @typedef {{role: string, partner?: string, active?: string, "failover-possible"?: boolean, obstacle?: string}} Pair
  * @typedef {{
  *   "cluster-name"?: string, "member-name": string, leader?: string, term: string, revision: string, policy: string, phase: string,
- *   "read-only"?: boolean, "last-leadership-change"?: string, "confirmed-commit"?: {user?: string}, transactions?: {"last-commit"?: string},
+ *   "read-only"?: boolean, "last-leadership-change"?: string, "confirmed-commit"?: {user?: string, "remaining-time"?: number},
+ *   transactions?: {"last-commit"?: string},
  *   "node-local"?: {local?: string[]}, pair?: Pair, "replicated-state"?: object[], unapplied?: Unapplied[],
  *   member?: Member[], alarm?: Alarm[], "member-alarm"?: Alarm[], application?: {name: string, presence: string, "revisions-behind"?: string}[]
  * }} ClusterState
@@ -31,13 +32,25 @@ export const cluster = new Cell(/** @type {ClusterState | null} */ (null));
 /** The reason why the last read failed, or an empty text. */
 export const failure = new Cell("");
 
-/** The configured host name, and the rpcs that the user may not run. Both can change with each revision. */
-export const device = new Cell({ hostName: /** @type {string | null} */ (null), forbidden: /** @type {string[]} */ ([]) });
+/**
+ * As src/frontend/http/describe.rs describes the session. `forbidden` are the rpcs that the user cannot run, and `countdown`
+ * names the user's confirmed commit.
+ * @typedef {{hostName: string | null, forbidden: string[], mayWrite: boolean, countdown: string | null}} Device
+ */
+
+/** It can change with each revision. */
+export const device = new Cell(/** @type {Device} */ ({ hostName: null, forbidden: [], mayWrite: false, countdown: null }));
 
 /** @type {(operation: string) => boolean} */
 export const mayRun = (operation) => !device.value.forbidden.includes(operation);
 
-const loadDevice = async () => device.set((await request("/restconf/describe", { session: true })).body);
+/** @type {() => Promise<Device & {member: string, time: string}>} */
+export const readSession = async () => (await request("/restconf/describe", { session: true })).body;
+
+async function loadDevice() {
+  const { hostName, forbidden, mayWrite, countdown } = await readSession();
+  device.set({ hostName, forbidden, mayWrite, countdown });
+}
 
 /** Returns the names of the members that can be asked now. A node that is alone is one, too. */
 export function activeMembers() {
@@ -61,7 +74,7 @@ async function addProgress(state) {
 async function refresh() {
   try {
     const { value } = await read(STATE, {}, { signal: AbortSignal.timeout(5 * POLL_MS) });
-    if (!value?.revision || value.revision !== cluster.value?.revision) await loadDevice();
+    if (!value?.revision || value.revision !== cluster.value?.revision || value["confirmed-commit"]) await loadDevice();
     if (!value?.["member-name"]) throw new Error("You may not read the state of the cluster.");
     if (value["node-local"]?.local) editedMember.set(editedMember.value ?? value["member-name"]);
     await addProgress(value);

@@ -1,6 +1,7 @@
 // The choice of the member whose data the tab shows, and the way to the others when the own one is lost.
 
 import { member, read } from "./api.js";
+import { Cell } from "./cell.js";
 import { unconfirmed } from "./countdown.js";
 import { div, fill, html } from "./dom.js";
 import { draft } from "./draft.js";
@@ -8,6 +9,12 @@ import { activeMembers, cluster, failure } from "./live.js";
 import { toast } from "./overlays.js";
 import { staged } from "./staged.js";
 import { notice } from "./widgets.js";
+
+/** The member that the user has chosen in the menu. */
+export const chosenMember = new Cell(/** @type {string | null} */ (null));
+
+export const hasChanges = () =>
+  Boolean(draft.value.length > 0 || staged.value || unconfirmed.value?.edits.length || unconfirmed.value?.source);
 
 /** @param {AbortSignal} signal */
 export function memberChooser(signal) {
@@ -18,16 +25,21 @@ export function memberChooser(signal) {
       const options = names.map((name) => html("option", { value: name }, name));
       fill(select, options);
     }
+    // The chosen member has left the cluster.
+    if (cluster.value && chosenMember.value && !names.includes(chosenMember.value) && !hasChanges()) {
+      chosenMember.set(null);
+      member.set(cluster.value["member-name"]);
+    }
     select.value = member.value ?? cluster.value?.["member-name"] ?? "";
     select.hidden = names.length < 2;
   }
 
   select.addEventListener("change", () => {
-    const hasChanges = draft.value.length > 0 || staged.value || unconfirmed.value;
-    if (hasChanges && cluster.value?.["node-local"]?.local) {
+    if (hasChanges() && cluster.value?.["node-local"]?.local) {
       toast(notice("warning", `Your changes are for ${member.value}. Commit or discard them first.`));
       show();
     } else {
+      chosenMember.set(select.value);
       member.set(select.value);
     }
   });
@@ -77,7 +89,7 @@ export function connectionNotice(signal) {
 
   const place = div("outcome");
   failure.watch(signal, (text) => {
-    const others = [...pages].filter(([name, url]) => url && name !== cluster.value?.["member-name"]);
+    const others = [...pages].filter(([name, url]) => url && name !== cluster.value?.["member-name"] && activeMembers().includes(name));
     const links = others.map(([name, url]) => html("a", { href: url + location.hash, target: "_blank" }, `Open ${name}`));
     fill(place, text && notice("bad", div("grow", `The page may be out of date. ${text}`), links));
   });

@@ -2,12 +2,13 @@
 
 /** @import { Child } from "./dom.js" */
 /** @import { SchemaNode } from "./schema.js" */
-import { readShown } from "./api.js";
+import { readOperational } from "./api.js";
 import { caseBadges, help } from "./control.js";
 import { dataLines, dataText } from "./difference.js";
+import { discardChange } from "./discard.js";
 import { div, html } from "./dom.js";
-import { editAround, editAt, revert, stage } from "./draft.js";
-import { exists } from "./entry-dialogs.js";
+import { changeAround, readShown, shownEdits } from "./draft-data.js";
+import { preview, settled, stage } from "./draft.js";
 import { followingWhen } from "./excluded.js";
 import { configurationForm, stateValues } from "./form.js";
 import { icon } from "./icons.js";
@@ -15,6 +16,7 @@ import { ListTable } from "./list-table.js";
 import { actionCards } from "./operations-view.js";
 import { inform } from "./overlays.js";
 import { isOperational, keysOf, linkTo, listOf, nameOf, parentOf, prefixesOf } from "./path.js";
+import { permissionsAt } from "./permissions.js";
 import { childrenWithData, markData, withoutObsolete } from "./presence.js";
 import { describe, hasEntries, isField, isWrapper, qualified } from "./schema.js";
 import { valueText } from "./values.js";
@@ -30,7 +32,7 @@ function showAsText(path, node) {
     const query = { "sublist-limit": TEXT_ENTRIES_MAX, limit: isList ? TEXT_ENTRIES_MAX : undefined };
     const { value, incomplete } = await readShown(path, query);
     const text = dataText(await dataLines(parentOf(path), node ? { [qualified(node)]: value ?? [] } : (value ?? {})));
-    const note = `Each list shows its first ${TEXT_ENTRIES_MAX} entries. Pending changes are not included.`;
+    const note = `Each list shows its first ${TEXT_ENTRIES_MAX} entries.${shownEdits().length > 0 ? " Pending changes are included." : ""}`;
     return [div("muted small", note, incomplete && incompleteBadge()), text];
   }
   inform([node?.name ?? "All data", ...keysOf(path)].join(" "), deferred(load, "stack"));
@@ -56,8 +58,8 @@ function title(path, node, action) {
   ];
 }
 
-/** @type {(path: string, node: SchemaNode) => HTMLElement} */
-function tile(path, node) {
+/** @type {(path: string, node: SchemaNode, isReadable: boolean) => HTMLElement} */
+function tile(path, node, isReadable) {
   const link = html(
     "a",
     { class: "card tile", href: linkTo(`${path}/${node.step}`, isOperational() || !node.config) },
@@ -66,11 +68,14 @@ function tile(path, node) {
       icon(hasEntries(node) ? "list" : "container"),
       html("strong", {}, node.name),
       !node.config && !isOperational() && badge("state"),
+      !isReadable && badge("hidden"),
       caseBadges(node),
     ),
     div("muted small excerpt", path ? node.description : node.module),
   );
-  childrenWithData(path).then((steps) => markData(link, steps.includes(node.step)));
+  const mark = () => childrenWithData(path).then((steps) => markData(link, steps.includes(node.step)));
+  preview.watchWhileShown(link, mark);
+  mark();
   return link;
 }
 
@@ -110,7 +115,9 @@ async function contents(path, stateTitle = "State") {
   const parts = branches.map(async (child) => {
     const ownTitle = child.name === "state" ? "State" : child.name === "config" ? "Settings in use" : child.name;
     const isShownHere = await isInline(path, child);
-    const own = isShownHere ? await contents(`${path}/${child.step}`, ownTitle) : { cards: [], tiles: [tile(path, child)] };
+    const own = isShownHere
+      ? await contents(`${path}/${child.step}`, ownTitle)
+      : { cards: [], tiles: [tile(path, child, (await permissionsAt(path))[child.step].read)] };
     if (child.hasWhen) await Promise.all([...own.cards, ...own.tiles].map((element) => followingWhen(element, path, child)));
     return own;
   });
@@ -139,26 +146,34 @@ async function resolve(wanted) {
   return list?.path ?? owner?.path ?? "";
 }
 
+/**
+ * Returns the panel of a node that a pending change deletes. It is shown again when that change is gone.
+ * @type {(removal: import("./draft.js").PendingChange, reload: () => void) => HTMLElement}
+ */
+function deletionNotice(removal, reload) {
+  const restore = removal.causes.length > 0 && button("Restore", () => discardChange(removal));
+  const message = notice("warning", div("grow", "Your pending changes delete this."), restore);
+  preview.watchWhileShown(message, reload);
+  return message;
+}
+
 /** @type {(wanted: string, reload: () => void) => Promise<Child[]>} */
 export async function nodePanel(wanted, reload) {
+  await settled();
   const path = await resolve(wanted);
-  const { node, children } = await describe(path);
-  /** @type {(label: string, change: () => void) => HTMLElement} */
-  const action = (label, change) =>
-    button(label, () => {
-      change();
-      reload();
-    });
-  const removal = !isOperational() && editAround("remove", path);
+  const [{ node, children }, { "": permissions }] = await Promise.all([describe(path), permissionsAt(path)]);
+  const isEditable = node?.config && !isOperational();
+  /** @type {(label: string, edit: import("./draft.js").Edit) => HTMLElement} */
+  const action = (label, edit) => button(label, () => stage(edit).then(reload));
+  const create =
+    isEditable &&
+    node.presence &&
+    permissions.create &&
+    action("Create", { operation: "merge", target: path, value: { [qualified(node)]: {} } });
+
+  const removal = !isOperational() && changeAround("delete", path);
   if (removal)
-    return [
-      ...title(path, node),
-      notice(
-        "warning",
-        div("grow", "Your pending changes delete this."),
-        action("Restore", () => revert(removal.target)),
-      ),
-    ];
+    return [...title(path, node, removal.target === path && removal.causes.length > 0 && create), deletionNotice(removal, reload)];
 
   const isEntry = keysOf(path).length > 0;
   if (node && hasEntries(node) && !isEntry) {
@@ -166,20 +181,25 @@ export async function nodePanel(wanted, reload) {
     return [
       ...title(path, node),
       rest && notice("info", `Choose an entry to see its ${nameOf(rest)}.`),
-      node.type?.secret ? secretEntries(path, node) : await new ListTable(path, node, rest).render(),
+      node.type?.secret && permissions.read ? secretEntries(path, node) : await new ListTable(path, node, rest).render(),
     ];
   }
-  const isOptional = node && (isEntry || (node.presence && node.config));
-  const isEditable = node?.config && !isOperational();
-  if (isOptional && !(isEditable && editAt(path)) && !(await exists(path, node))) {
-    const create =
-      isEditable && node.presence && action("Create", () => stage({ operation: "create", target: path, value: { [qualified(node)]: {} } }));
-    return [
-      ...title(path, node, create),
-      div("card", emptyState("container", "Not present", "This node does not exist, or you may not read it.")),
-    ];
+
+  let remove = null;
+  if (node && (isEntry || (node.presence && node.config))) {
+    const edits = shownEdits();
+    const { value } = await (node.config ? readShown : readOperational)(path, { "sublist-limit": TEXT_ENTRIES_MAX });
+    const isWritten = !permissions.read && edits.some(({ target }) => target === path);
+    if (value === undefined && !isWritten) {
+      const [state, text] = permissions.read ? ["Not present", "This node does not exist."] : ["Hidden", "You may not read this node."];
+      return [...title(path, node, create), div("card", emptyState("container", state, text))];
+    }
+
+    const seen = { value: [value].flat()[0], edits, sublistLimit: TEXT_ENTRIES_MAX };
+    const mayDelete = isEditable && (permissions.delete || changeAround("create", path));
+    remove = mayDelete && action("Delete", { operation: "remove", target: path, seen });
   }
-  const head = title(path, node, isOptional && isEditable && action("Delete", () => stage({ operation: "remove", target: path })));
+  const head = title(path, node, remove);
   const [only] = children;
   if (children.length === 1 && only.kind === "list" && !node?.hasActions)
     return [...head, await new ListTable(`${path}/${only.step}`, only, "").render()];

@@ -88,6 +88,7 @@ export function askForOperation(tree, instance) {
       button("Stop", () => stopped.abort()),
     );
     fill(running, progress.element, status);
+    status.scrollIntoView({ block: "nearest" });
 
     try {
       const options = { signal: AbortSignal.any([closed, stopped.signal]), onProgress: progress.add.bind(progress) };

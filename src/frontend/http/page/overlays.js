@@ -14,6 +14,16 @@ export function toast(message) {
 export const closeDialogs = () => document.querySelectorAll("dialog").forEach((dialog) => dialog.close());
 
 /**
+ * The second click would repeat the action, or hit a button that has appeared in its place.
+ * @param {MouseEvent} event
+ */
+function ignoreDoubleClick(event) {
+  if (event.detail < 2 || !(event.target instanceof HTMLButtonElement)) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+/**
  * Opens a dialog. It stays open if the action fails, or returns an element to show.
  * @param {string} title
  * @param {import("./dom.js").Child[]} content
@@ -34,10 +44,13 @@ export function ask(title, content, verb, action) {
     } catch (error) {
       fill(outcome, errorNotice(error));
     }
+    actions.scrollIntoView({ block: "nearest" });
+    outcome.scrollIntoView({ block: "nearest" });
   }
   const cancel = button("Cancel", () => dialog.close());
   const actions = div("row end", cancel, html("button", { class: "primary" }, verb));
   dialog.append(html("form", { class: "stack", onsubmit: exclusive(submit) }, html("h2", {}, title), content, outcome, actions));
+  dialog.addEventListener("click", ignoreDoubleClick, { capture: true });
   dialog.addEventListener("close", () => lifetime.abort());
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);

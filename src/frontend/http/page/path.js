@@ -21,8 +21,15 @@ export const keysOf = (path) => /=([^/]*)$/.exec(path)?.[1].split(",").map(decod
 /** @type {(entry: string) => string} */
 export const listOf = (entry) => entry.replace(/=[^/]*$/, "");
 
+/**
+ * Encodes all but the unreserved characters (RFC 3986, 2.3), as the agent does. So each entry has one path.
+ * @type {(key: unknown) => string}
+ */
+const encodedKey = (key) =>
+  encodeURIComponent(String(key)).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
+
 /** @type {(list: string, keys: unknown[]) => string} */
-export const entryOf = (list, keys) => `${list}=${keys.map((key) => encodeURIComponent(String(key))).join(",")}`;
+export const entryOf = (list, keys) => `${list}=${keys.map(encodedKey).join(",")}`;
 
 /** @type {(path: string, ancestor: string) => boolean} */
 export const isWithin = (path, ancestor) => path === ancestor || path.startsWith(`${ancestor}/`);
@@ -33,7 +40,7 @@ export const isOperational = () => location.hash.startsWith("#state");
 /** @type {(path: string, toState?: boolean) => string} */
 export const linkTo = (path, toState = isOperational()) => `#${toState ? "state" : "configuration"}${path}`;
 
-export const currentPath = () => location.hash.replace(/^[^/]*/, "");
+export const currentPath = () => location.hash.replace(/^[^/]*/, "").replace(/=[^/]*/g, (keys) => entryOf("", keysOf(keys)));
 
 /**
  * Adds the keys of another path to a schema path, as far as both run through the same lists.

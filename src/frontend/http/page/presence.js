@@ -1,8 +1,7 @@
 // Finds out which children of a node have data.
 
-import { member, readShown } from "./api.js";
-import { cluster } from "./live.js";
-import { isOperational, keysOf, prefixesOf } from "./path.js";
+import { cacheKey, readShown } from "./draft-data.js";
+import { keysOf, prefixesOf } from "./path.js";
 import { describe, hasEntries } from "./schema.js";
 
 const KEPT_MS = 5000;
@@ -31,7 +30,7 @@ async function find(path) {
  * @param {string} path
  */
 export function childrenWithData(path) {
-  const key = JSON.stringify([path, isOperational(), member.value, cluster.value?.revision]);
+  const key = cacheKey(path);
   const cached = known.get(key);
   if (cached) return cached;
 

@@ -1,7 +1,7 @@
 // The sessions on all members.
 
-import { invoke, read } from "./api.js";
-import { div, fill, html } from "./dom.js";
+import { ApiError, invoke, read } from "./api.js";
+import { div, html, replaceKeepingFocus } from "./dom.js";
 import { activeMembers, cluster, mayRun } from "./live.js";
 import { ask } from "./overlays.js";
 import { poll } from "./polling.js";
@@ -23,8 +23,14 @@ function askToEnd({ "session-id": id, username, transport }, done) {
       html("label", { class: "choice" }, everywhere, `Also end all other logins of ${username}, with those on this page`),
   ];
   ask(`End session ${id} of ${username}?`, content, "End session", async () => {
-    await invoke("ietf-netconf", "kill-session", { "session-id": id });
-    if (everywhere.checked) await invoke("quorate-cluster", "end-logins", { user: username });
+    try {
+      await invoke("ietf-netconf", "kill-session", { "session-id": id });
+    } catch (error) {
+      // The session may just have closed by itself.
+      if (!everywhere.checked || !(error instanceof ApiError && error.hasTag("invalid-value"))) throw error;
+    } finally {
+      if (everywhere.checked) await invoke("quorate-cluster", "end-logins", { user: username });
+    }
     done();
   });
 }
@@ -51,7 +57,7 @@ export function sessionsCard(signal) {
   async function refresh() {
     const rows = await Promise.all(activeMembers().map((member) => rowsOf(member).catch(() => [["Unknown", "", member, "", "", "", ""]])));
     const content = table("Sessions", ["Id", "User", "Member", "Transport", "From", "Since", "Actions"], rows.flat());
-    if (!content.isEqualNode(body.firstChild)) fill(body, content);
+    if (!content.isEqualNode(body.firstChild)) replaceKeepingFocus(body, content);
   }
 
   if (cluster.value) refresh();

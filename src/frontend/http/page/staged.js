@@ -4,7 +4,8 @@ import { member, request } from "./api.js";
 import { Cell } from "./cell.js";
 
 /**
- * @typedef {{title: string, query: import("./api.js").Query, file?: Blob}} Source
+ * @typedef {{title: string, query: import("./api.js").Query, file?: string, isRenewed?: boolean}} Source
+ *   The file is in base64, so that it survives a reload.
  * @typedef {Source & {revision: string, changes: import("./difference.js").Change[]}} Staged
  */
 
@@ -12,7 +13,7 @@ export const staged = new Cell(/** @type {Staged | null} */ (null));
 
 /** @type {(source: Source, query: import("./api.js").Query) => ReturnType<typeof request>} */
 export function load({ query: own, file }, query) {
-  const options = { method: "POST", headers: { "Content-Type": "application/octet-stream" }, body: file };
+  const options = { method: "POST", headers: { "Content-Type": "application/octet-stream" }, body: Uint8Array.fromBase64(file ?? "") };
   return request("/restconf/load", { ...own, ...query, member: member.value ?? undefined }, options);
 }
 
@@ -20,7 +21,5 @@ export function load({ query: own, file }, query) {
 export async function stageLoad(source) {
   const { body, headers } = await load(source, { preview: true });
   const changes = body["quorate-cluster:output"]?.change ?? [];
-  // Two files can have the same difference, and then the cell would keep the first one.
-  staged.set(null);
   staged.set({ ...source, revision: headers.get("Quorate-Revision") ?? "0", changes });
 }

@@ -1,9 +1,9 @@
 // The models as a tree that loads on demand, and the search for names and values.
 
 /** @import { SchemaNode } from "./schema.js" */
-import { readShown } from "./api.js";
 import { div, fill, html } from "./dom.js";
-import { draft } from "./draft.js";
+import { readShown } from "./draft-data.js";
+import { preview } from "./draft.js";
 import { isExcluded } from "./excluded.js";
 import { icon } from "./icons.js";
 import { cluster } from "./live.js";
@@ -47,7 +47,7 @@ function branch(path, node, label, signal) {
     isExcluded(asked, node).then((isHidden) => asked === parent() && (item.hidden = isHidden && !link.ariaCurrent));
   }
   const item = html("li", {}, div("branch", toggle, link), children);
-  if (node.hasWhen) draft.addEventListener("change", mark, { signal });
+  preview.addEventListener("change", mark, { signal });
   cluster.addEventListener("change", () => markedRevision !== cluster.value?.revision && !isOperational() && mark(), { signal });
   addEventListener("hashchange", followAddress, { signal });
   followAddress();

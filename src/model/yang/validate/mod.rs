@@ -122,6 +122,27 @@ pub fn preview(
     Ok(settled)
 }
 
+/// Returns the nodes of `after` whose `when` is false, each with its error. `before` must be valid.
+///
+/// # Errors
+/// `steps` are used up.
+pub(crate) fn false_whens(
+    schema: &Schema,
+    [before, after]: [&Tree; 2],
+    steps: &Steps<'_>,
+) -> Result<Vec<(KeyPath, DataError)>, Stopped> {
+    let known = KnownTree { tree: &DiffBase::new(before), known: Before::Valid, index: None };
+    let data = IndexedTree { tree: after, index: None };
+
+    let mut found = Vec::new();
+    for set in &ValidationRules::of(schema).whens {
+        let nodes = violations(schema, set, known, data, &Limit::new(steps, 1))?.under_false_when;
+        let errors = nodes.into_iter().map(|(place, path)| (place, false_when_error(schema, path)));
+        found.extend(errors.filter(|(_, error)| !schema.tolerates(error)));
+    }
+    Ok(found)
+}
+
 /// Does the same as `settle`, but with the limits in `limit`.
 fn settle_within(
     schema: &Schema,

@@ -5,6 +5,7 @@ use super::plan::{IndexPlan, leafrefs};
 use crate::base::limits::{VALIDATION_ERRORS_MAX, VALIDATION_READS_MAX};
 use crate::yang::rows::lists_to;
 use crate::yang::schema::{ChoiceId, NodeId, NodeKind, Schema, SchemaNode, TypeId};
+use crate::yang::tree::KeyPath;
 use crate::yang::xpath::ReadSet;
 use crate::yang::xpath::trails::{Tracer, Trail, Trails};
 use std::collections::BTreeMap;
@@ -132,6 +133,43 @@ impl ValidationRules {
     /// Returns whether there is a `when` on the node or below it.
     pub(crate) fn has_when_below(&self, node: NodeId) -> bool {
         self.whens.iter().any(|set| !set.subtree(Some(node)).is_empty())
+    }
+
+    /// Returns the subtrees whose content decides which nodes a change at `changed` lets a `when`
+    /// remove.
+    pub(crate) fn when_scopes(&self, schema: &Schema, changed: &KeyPath) -> Vec<KeyPath> {
+        let everything = || vec![KeyPath::default()];
+        let Some((root, _)) = changed.0.last() else { return everything() };
+
+        // `readers_outside` covers the content of entries and presence containers, but of no others.
+        let mut nodes = Vec::new();
+        let mut unvisited = vec![*root];
+        while let Some(id) = unvisited.pop() {
+            nodes.push(id);
+            let node = schema.node(id);
+            unvisited.extend(node.children.iter().filter(|_| node.is_non_presence_container()));
+        }
+
+        let mut scopes = Vec::new();
+        for set in &self.whens {
+            if !set.unbounded.is_empty() {
+                return everything();
+            }
+            let readers = |id: &NodeId| set.readers_of(*id).iter().chain(set.readers_outside(*id));
+            for reader in nodes.iter().flat_map(readers) {
+                if reader.depth > 0 {
+                    scopes.push(KeyPath(changed.0.iter().take(reader.depth).cloned().collect()));
+                    continue;
+                }
+
+                let Some(rule) = set.rule(reader.rule) else { continue };
+                let Some(trails) = rule.trails(schema) else { return everything() };
+                let nodes = trails.reads.iter().filter_map(|(trail, _)| trail.node).chain(rule.at);
+                let tops = nodes.map(|node| schema.ancestors(node).last().unwrap_or(node));
+                scopes.extend(tops.map(|top| KeyPath(vec![(top, None)])));
+            }
+        }
+        scopes
     }
 
     /// Returns for each constraint its own node and those that it reads, or `None` if these are unknown.

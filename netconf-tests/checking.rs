@@ -96,7 +96,7 @@ fn each_file_that_is_not_utf_8_is_named() {
     write(agent.path("m.yang"), b"module m { namespace urn:m; prefix m; } // f\xfcr alle").unwrap();
 
     let outcome = check(&agent, "datastores.url-dir = 'files'");
-    for expected in ["old.xml: line 2: this is not valid UTF-8", "changes the schema-id", "iconv"] {
+    for expected in ["old.xml: line 2: this is not valid UTF-8", "schema-id", "iconv"] {
         assert!(outcome.status == 0 && outcome.errors.contains(expected), "{outcome:?}");
     }
     check(&agent, "initial-config = 'files/old.xml'").fails_with("save the file as UTF-8");

@@ -164,5 +164,6 @@ fn a_restart_with_startup_empties_a_logged_candidate() {
         session.ok(&lock("candidate"));
         session.ok("<commit/>");
         assert!(!has(&mut session, "running", name));
+        session.close();
     }
 }

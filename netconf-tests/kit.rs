@@ -20,7 +20,9 @@ fn check(file: &str, selection: &str) {
 
     let path = std::env::var("PATH").unwrap();
     let output = std::process::Command::new(&pytest)
-        .args(["--quiet", "-p", "no:cacheprovider", "-k", selection, file, "--basetemp"])
+        // The summary of a run shows only the first lines, so the cause must come early.
+        .args(["--quiet", "--tb=short", "-p", "no:cacheprovider"])
+        .args(["-k", selection, file, "--basetemp"])
         .arg(scratch.path().join("pytest"))
         .current_dir(root().join("netconf-tests/kit"))
         .env("PATH", format!("{programs}:{clients}:{path}:{}", daemons().display()))

@@ -30,6 +30,9 @@ class Rack:
         self.active = mock.leader()
         self.others = [member for member in mock.members if member is not self.active]
         eventually(lambda: presence(self.active) == "present")
+        # The drivers attach in any order.
+        eventually(lambda: all(presence(member) == "standby" for member in self.others))
+        eventually(lambda: not any(map(alarms, mock.members)))
 
     def start(self, member):
         variables = [f"HARDWARE={self.hardware}", f"BRAKE={self.brake(member)}"]

@@ -299,8 +299,9 @@ impl Convergence {
         shown.discarded.clone_from(&self.discarded);
         shown.revisions_behind = self.behind;
         shown.is_proven = self.is_standby && self.is_proven;
-        shown.is_taking_over =
-            self.terms.is_active_only && !self.open.is_empty() && hanging.is_none();
+        // After its answer to the whole content, it only waits for the agent to let it vote.
+        let makes_progress = !self.open.is_empty() || self.link == Link::Following;
+        shown.is_taking_over = self.terms.is_active_only && makes_progress && hanging.is_none();
         shown.keeps_restarting = self.restarts.are_loop(now);
         shown.repairs = match &self.failure {
             Some(failure) if failure.is_stated => Repairs::ByApplication,

@@ -144,7 +144,7 @@ def ask(member, attach, method, path, value):
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(str(member.applications))
         lines = connection.makefile()
-        for name, params in ("attach", {"protocol": 1, **attach}), (method, edits):
+        for name, params in ("attach", {"protocol": 3, **attach}), (method, edits):
             request = {"jsonrpc": "2.0", "id": 1, "method": name, "params": params}
             with contextlib.suppress(BrokenPipeError):
                 connection.sendall(json.dumps(request).encode() + b"\n")

@@ -373,7 +373,7 @@ def take_snapshot(card):
 
 def follow(card):
     """Takes the content as an application, and returns the change of each interface."""
-    params = {"protocol": 1, "application": "driver", "subscriptions": [{"path": f"/{LIST}"}]}
+    params = {"protocol": 3, "application": "driver", "subscriptions": [{"path": f"/{LIST}"}]}
     attach = {"jsonrpc": "2.0", "id": 1, "method": "attach", "params": params}
     changes = []
     with socket.socket(socket.AF_UNIX) as connection:

@@ -64,7 +64,7 @@ def gnmi(card):
 
 def application(card):
     requests = [
-        ("attach", {"protocol": 1, "application": "reader"}),
+        ("attach", {"protocol": 3, "application": "reader"}),
         ("get", {"path": f"/{LIST}/description"}),
     ]
     with socket.socket(socket.AF_UNIX) as connection:

@@ -122,6 +122,14 @@ impl Socket {
         request
     }
 
+    /// Plays the agent: accepts an `attach`, and returns it.
+    #[track_caller]
+    pub(crate) fn welcome(&mut self) -> Value {
+        let attach = self.expect("attach");
+        self.answer(&attach, json!({ "protocol": 3 }));
+        attach
+    }
+
     /// Answers a request of the agent with a result.
     #[track_caller]
     pub(crate) fn answer(&mut self, request: &Value, result: Value) {

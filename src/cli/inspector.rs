@@ -41,7 +41,7 @@ impl Inspector {
         socket.set_read_timeout(Some(CONNECT_TIMEOUT))?;
 
         let mut inspector = Self { socket: BufReader::new(socket), form };
-        inspector.request("attach", &json!({ "protocol": 1, "application": "quorate" }))?;
+        inspector.request("attach", &json!({ "protocol": 3, "application": "quorate" }))?;
         Ok(inspector)
     }
 

@@ -120,7 +120,7 @@ class ApplicationsBench(Rows):
                 self.application(path, language, "voter")
                 with listener.accept()[0] as connection:
                     receive(connection)
-                    connection.sendall(b'{"jsonrpc":"2.0","id":1,"result":{"protocol":1}}\n')
+                    connection.sendall(b'{"jsonrpc":"2.0","id":1,"result":{"protocol":3}}\n')
                     took = round_trip_us(connection, b"result", 25 * self.options.reps)
             self.row(None, f"prepare and its response, {language}, p50", took, "us", floor + budget)
 
@@ -198,7 +198,7 @@ class ApplicationsBench(Rows):
     def initial_content(self):
         """Receives the whole content without parsing it."""
         entries = 10_000 if self.options.quick else 1_000_000
-        attach = {"protocol": 1, "application": "reader", "phases": ["commit"], "subscriptions": [{"path": ROUTES}]}
+        attach = {"protocol": 3, "application": "reader", "phases": ["commit"], "subscriptions": [{"path": ROUTES}]}
         with connect(self.agent(entries).applications) as connection:
             lines, size, began = connection.makefile("rb", 1 << 20), 0, time.perf_counter()
             connection.sendall(line(id=1, method="attach", params=attach))

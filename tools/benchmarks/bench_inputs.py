@@ -134,7 +134,7 @@ class SmallAgent(Agent):
         )
 
     def application(self, method: str, parameters: str) -> str:
-        attach = {"protocol": 1, "application": "inputs"}
+        attach = {"protocol": 3, "application": "inputs"}
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(COMMAND_TIMEOUT_S)
             connection.connect(str(self.applications))

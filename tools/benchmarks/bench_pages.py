@@ -112,7 +112,7 @@ class PagesBench(Rows):
                 agent.start()
                 connection.connect(str(agent.applications))
                 lists = [{"path": path, "ordered": True} for path in (PROVIDER, KEYLESS_PROVIDER)]
-                offers = {"protocol": 1, "application": "routes", "providers": lists}
+                offers = {"protocol": 3, "application": "routes", "providers": lists}
                 send(connection, {"id": 1, "method": "attach", "params": offers})
                 if b'"result"' not in (answer := connection.recv(1 << 16)):
                     raise Failed(f"attach: {answer!r}")

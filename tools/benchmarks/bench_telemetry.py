@@ -341,7 +341,7 @@ def provider(agent: Agent, entries: int, each: int) -> Iterator[None]:
 
     with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as lines:
         connection.connect(str(agent.applications))
-        settings = {"protocol": 1, "application": "counters", "providers": [{"path": LINKS}]}
+        settings = {"protocol": 3, "application": "counters", "providers": [{"path": LINKS}]}
         connection.sendall(
             json.dumps({"jsonrpc": "2.0", "id": 1, "method": "attach", "params": settings}).encode()
             + b"\n"

@@ -17,7 +17,7 @@ enum { LINES = 12, LINE_BYTES = 2048 };
 
 /* An apostrophe stands for a quotation mark. */
 static const char *const messages[] = {
-    "{'id':1,'result':{'protocol':1}}",
+    "{'id':1,'result':{'protocol':3}}",
     "{'id':2,'result':{}}",
     "{'id':3,'result':{'data':{'bench-device:system':{'hostname':'h'}}}}",
     "{'id':4,'error':{'code':3,'message':'no','data':{'tag':'in-use'}}}",

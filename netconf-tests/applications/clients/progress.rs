@@ -76,7 +76,7 @@ impl Played {
 fn accept(listener: &UnixListener) -> Socket {
     let (stream, _) = eventually("a connection", || listener.accept().ok());
     let mut agent = Socket::over(stream);
-    let attach = agent.accept("attach");
+    let attach = agent.welcome();
     assert_eq!(attach["params"]["providers"], json!([{ "path": ROWS, "ordered": true }]));
     agent
 }

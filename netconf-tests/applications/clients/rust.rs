@@ -52,8 +52,7 @@ impl Played {
         let thread = spawn(|| application.run());
 
         let mut agent = accept(&listener);
-        let attach = agent.expect("attach");
-        agent.answer(&attach, json!({}));
+        let attach = agent.welcome();
         Self { agent, attach, client, thread, listener, _directory: directory }
     }
 
@@ -200,7 +199,7 @@ fn a_request_without_a_response_has_an_unknown_outcome_and_is_not_repeated() {
     let client = played.client.clone();
     let adoption = spawn(move || client.adopt("n2"));
     played.agent = accept(&played.listener);
-    played.agent.accept("attach");
+    played.agent.welcome();
     let request = played.agent.expect("state");
     assert_eq!(request["params"], json!({ "adopt": "n2" }));
     played.agent.answer(&request, json!({}));

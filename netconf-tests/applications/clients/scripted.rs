@@ -46,7 +46,7 @@ impl Script {
             (&parameters["priority"], &parameters["deadline-ms"]),
             (&json!(3), &json!(20_000))
         );
-        self.send(&json!({"id": attach["id"], "result": {}}));
+        self.send(&json!({"id": attach["id"], "result": {"protocol": 3}}));
         let push = self.receive();
         assert_eq!(push["method"], "state");
         self.send(&json!({"id": push["id"], "result": {}}));
@@ -142,15 +142,15 @@ fn after_a_failure_the_version_before_is_the_last_applied_one() {
 }
 
 #[test]
-fn commits_fail_until_each_failed_entry_is_applied_or_gone() {
+fn a_failed_entry_comes_again_only_with_a_repair() {
     let (none, first) = (json!({}), json!({"first": true}));
     check(|script| {
         assert_eq!(script.ask(1, "commit", "1=fail", &none), 2);
         assert_eq!(script.ask(2, "commit", "2=broken", &none), 1);
-        assert_eq!(script.ask(3, "commit", "3=a", &none), 1);
+        assert_eq!(script.ask(3, "commit", "3=a", &none), 0);
         assert_eq!(script.ask(4, "commit", "1=fail 3=a", &first), 0);
         assert_eq!(script.ask(5, "commit", "4=a", &none), 0);
-        script.probe.prints(&["commit 1 - fail", "commit 3 - a", "whole", "commit 4 - a"]);
+        script.probe.prints(&["commit 3 - a", "commit 1 - fail", "whole", "commit 4 - a"]);
     });
 }
 
@@ -208,6 +208,16 @@ fn a_name_in_use_is_tried_again_and_an_unknown_method_is_reported() {
         script.reconnect();
         assert_eq!(script.ask(1, "dance", "", &json!({})), -32601);
     });
+}
+
+#[test]
+fn an_agent_with_an_older_protocol_is_refused() {
+    for language in Language::ALL {
+        let mut script = Script::start(language.probe());
+        let attach = script.accept();
+        script.send(&json!({"id": attach["id"], "result": {"protocol": 2}}));
+        eventually("the reason", || script.probe.errors().find("the agent is too old"));
+    }
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn expect(schema: &Schema, applications: &Registry) {
         let attach = |paths: &[&str]| {
             let subscriptions = Vec::from_iter(paths.iter().map(|path| json!({ "path": path })));
             let parameters =
-                json!({ "protocol": 1, "application": name, "subscriptions": subscriptions });
+                json!({ "protocol": 3, "application": name, "subscriptions": subscriptions });
             Attach::parse(schema, &parameters.to_string()).ok()
         };
 

@@ -365,7 +365,7 @@ fn subscriptions_of(schema: &Schema, paths: &[String]) -> Option<Attach> {
     let paths = paths.iter().map(String::as_str).chain(paths.is_empty().then_some("/"));
     let subscriptions = Vec::from_iter(paths.map(|path| json!({ "path": path, "form": "items" })));
     let parameters =
-        json!({ "protocol": 1, "application": "linked", "subscriptions": subscriptions });
+        json!({ "protocol": 3, "application": "linked", "subscriptions": subscriptions });
     Attach::parse(schema, &parameters.to_string()).ok()
 }
 

@@ -392,9 +392,6 @@ typedef struct applied {
     unsigned placement, anchor;
     int has_failed;             /* The callback failed for a later version. */
     document *retry;            /* That version, for the next commit. */
-    /* Retries keep the order of the failures. `placed_in` is the request in which the "previous" of the
-     * retry was true. */
-    unsigned long long failure, placed_in;
     char *deletion;             /* The entry that would delete it, as JSON, after the path. */
     char path[];
 } applied;
@@ -404,11 +401,10 @@ typedef enum { SUBSCRIPTION, PROVIDER, OPERATION, STATE, REPLICATED, EARLIER, NO
 typedef struct registration {
     struct registration *next;
     kind kind;
-    int has_items, has_retries, is_ordered;
+    int has_items, is_ordered;
     int is_followed;    /* Its items are collected for the callbacks of quorate_changes. */
     buffer known_names; /* The names that quorate_field has checked, each as "/name ". */
     unsigned placements;
-    unsigned long long reordered_in; /* The last request that has placed or deleted an entry. */
     unsigned long long deferred_in;  /* The last one in which an entry with a place had to wait. */
     quorate_change *amend, *prepare, *commit;
     quorate_callback *answer, *unsubscribed;
@@ -505,10 +501,9 @@ struct quorate {
     prepared *prepared; /* The newest is the first. */
     quorate_call change; /* The request about a change that has begun to arrive. */
     commit_progress commit;
-    unsigned long long change_count, failure_count;
+    unsigned long long change_count;
     const char *retry, *wait; /* JSON, or NULL for the default of the agent. */
-    int is_advisory, has_repairs, has_leftovers_policy;
-    int repeats_failures; /* An earlier agent relies on each commit to repeat the failed entries. */
+    int is_advisory, has_leftovers_policy;
     quorate_leftovers_policy leftovers;
     quorate_callback *sweep;
     void *sweep_data;
@@ -1191,14 +1186,12 @@ static int has_version(const applied *known, const quorate_value *version)
     return is_equal;
 }
 
-/* Keeps an entry for which the commit callback has failed, for the next commit. */
-static void note_failure(quorate *agent, registration *list, applied *known, const char *entry,
-                         size_t length)
+/* Keeps an entry for which the commit callback has failed, until it comes again. */
+static void note_failure(quorate *agent, applied *known, const char *entry, size_t length)
 {
     free_document(known->retry);
-    known->has_failed = list->has_retries = 1;
+    known->has_failed = 1;
     known->seen_in = agent->change_count;
-    known->failure = ++agent->failure_count;
     if (!(known->retry = parse(entry, length)))
         fail_for_good(agent, "out of memory");
 }
@@ -1219,10 +1212,8 @@ static int has_applied(registration *list, const applied *known, const quorate_v
            has_version(known, quorate_member(entry, "after"));
 }
 
-/* Runs the commit callback, unless it has applied the same entry before. `placed_in` is the request in
- * which its "previous" was true. */
-static void commit_entry(quorate_call *call, registration *list, const quorate_value *entry,
-                         unsigned long long placed_in)
+/* Runs the commit callback, unless it has applied the same entry before. */
+static void commit_entry(quorate_call *call, registration *list, const quorate_value *entry)
 {
     const quorate_value *before = quorate_member(entry, "before"), *after = quorate_member(entry, "after");
     applied *record = NULL;
@@ -1250,12 +1241,10 @@ static void commit_entry(quorate_call *call, registration *list, const quorate_v
         /* The retry of a deletion needs the version before. */
         record = known ? NULL : new_applied(entry, after ? NULL : before);
         applied *failed = known ? known : record;
-        if (failed) {
-            note_failure(call->agent, list, failed, entry->source, entry->source_length);
-            failed->placed_in = placed_in;
-        } else {
+        if (failed)
+            note_failure(call->agent, failed, entry->source, entry->source_length);
+        else
             fail_for_good(call->agent, "out of memory");
-        }
     } else if (known) {
         forget_applied(list, link);
     }
@@ -1277,12 +1266,8 @@ static void commit_sent(quorate_call *call, registration *list, const quorate_va
 
     const applied *known = list->bucket_count ? *find_applied(list, quorate_text(entry, "path")) : NULL;
     const quorate_value *place = known && known->retry ? quorate_member(known->retry->values, "previous") : NULL;
-    if (is_deletion(entry) || quorate_member(entry, "previous")) {
-        list->reordered_in = call->agent->change_count;
-        place = NULL;
-    }
-    if (!place) {
-        commit_entry(call, list, entry, call->agent->change_count);
+    if (!place || is_deletion(entry) || quorate_member(entry, "previous")) {
+        commit_entry(call, list, entry);
         return;
     }
 
@@ -1294,7 +1279,7 @@ static void commit_sent(quorate_call *call, registration *list, const quorate_va
     document *placed = json.failed ? NULL : parse(json.bytes, json.length);
     free(json.bytes);
     if (placed)
-        commit_entry(call, list, placed->values, known->placed_in);
+        commit_entry(call, list, placed->values);
     else
         fail_for_good(call->agent, "out of memory");
     free_document(placed);
@@ -1311,70 +1296,18 @@ static void delete_unseen(quorate_call *call, registration *list)
                 continue;
             }
             if (!is_seen)
-                note_failure(call->agent, list, known, known->deletion, strlen(known->deletion));
+                note_failure(call->agent, known, known->deletion, strlen(known->deletion));
             link = &known->next;
         }
 }
 
-typedef enum { DELETIONS, OTHERS } retry_kind;
-
-typedef struct {
-    unsigned long long failure, placed_in;
-    document *entry;
-} retry;
-
-static int compare_retries(const void *one, const void *other)
-{
-    return ((const retry *)one)->failure < ((const retry *)other)->failure ? -1 : 1;
-}
-
-/* Returns whether a failed entry comes again now. If its place is outdated, only a repair knows the new one. */
-static int is_due(const quorate *agent, const registration *list, const applied *known, retry_kind wanted)
-{
-    if (known->seen_in == agent->change_count || is_deletion(known->retry->values) != (wanted == DELETIONS))
-        return 0;
-    return !agent->has_repairs || !quorate_member(known->retry->values, "previous") ||
-           known->placed_in >= list->reordered_in;
-}
-
-/* Tries the entries again that have failed in earlier commits. */
-static void retry_failed(quorate_call *call, registration *list, retry_kind wanted)
-{
-    buffer due = {0};
-    size_t count = list->has_retries ? list->bucket_count : 0;
-    list->has_retries = 0;
-    for (size_t i = 0; i < count; i++)
-        for (applied *known = list->buckets[i]; known; known = known->next) {
-            if (known->retry && is_due(call->agent, list, known, wanted) && reserve(&due, sizeof(retry))) {
-                retry one = {known->failure, known->placed_in, known->retry};
-                add_bytes(&due, (const char *)&one, sizeof one);
-                known->retry = NULL;
-            }
-            list->has_retries |= known->retry != NULL;
-        }
-
-    count = due.length / sizeof(retry);
-    if (count)
-        qsort(due.bytes, count, sizeof(retry), compare_retries);
-    for (size_t i = 0; i < count; i++) {
-        retry one;
-        memcpy(&one, due.bytes + i * sizeof one, sizeof one);
-        commit_entry(call, list, one.entry->values, one.placed_in);
-        free_document(one.entry);
-    }
-    free(due.bytes);
-}
-
-/* Applies the deletions that a commit has not mentioned, in the later subscriptions first. */
+/* Deletes the entries that the whole content lacks, in the later subscriptions first. */
 static void delete_backwards(quorate_call *call, registration *list)
 {
     if (!list)
         return;
     delete_backwards(call, list->next);
-    if (quorate_true(call->parameters, "first"))
-        delete_unseen(call, list);
-    else if (call->agent->repeats_failures)
-        retry_failed(call, list, DELETIONS);
+    delete_unseen(call, list);
 }
 
 /* Runs a callback of a commit that belongs to no entry. */
@@ -1395,8 +1328,11 @@ static void end_deletions(quorate_call *call)
     if (agent->commit.has_deleted)
         return;
     agent->commit.has_deleted = 1;
+    if (!quorate_true(call->parameters, "first"))
+        return;
+
     delete_backwards(call, agent->registrations);
-    if (quorate_true(call->parameters, "first") && !quorate_true(call->parameters, "stale"))
+    if (!quorate_true(call->parameters, "stale"))
         commit_unnamed(call, agent->sweep, agent->sweep_data);
 }
 
@@ -1463,8 +1399,6 @@ static void complete_commit(quorate_call *call)
             fail_for_good(agent, "out of memory");
         free_document(entry);
     }
-    for (registration *list = agent->registrations; list && agent->repeats_failures; list = list->next)
-        retry_failed(call, list, OTHERS);
 }
 
 static void prepare_entry(quorate_call *call, registration *to, const quorate_value *entry)
@@ -1870,10 +1804,11 @@ static void handle_attached(quorate *agent, const quorate_value *response)
                              !(has_text(data, "tag", "in-use") && may_be_closed);
         return;
     }
+    if (quorate_number(quorate_member(response, "result"), "protocol") != 3) {
+        fail_for_good(agent, "the agent is too old for this library, which needs 0.1.8 or later");
+        return;
+    }
     agent->was_attached = 1;
-    long long protocol = quorate_number(quorate_member(response, "result"), "protocol");
-    agent->has_repairs = protocol >= 2;
-    agent->repeats_failures = protocol < 3;
     agent->pause_ms = RETRY_MIN_MS;
     if (agent->settings.connected && agent->nesting <= NESTING_MAX) {
         quorate_call call = {.agent = agent, .id = NO_ID, .data = agent->settings.data};

@@ -34,7 +34,7 @@ type message struct {
 }
 
 var attach = object{"jsonrpc": "2.0", "id": 1, "method": "attach", "params": object{
-	"protocol": 1, "application": "interfaces", "phases": []string{"validate", "commit"},
+	"protocol": 3, "application": "interfaces", "phases": []string{"validate", "commit"},
 	"subscriptions": []object{{"path": "/ietf-interfaces:interfaces/interface"}},
 	"providers":     []object{{"path": "/ietf-interfaces:interfaces-state/interface"}},
 	"leftovers":     "sweep", // It removes the ports that the whole content lacks.

@@ -25,6 +25,7 @@ import time
 __all__ = ["Application", "Call", "Refused", "AgentError"]
 
 _SOCKET = "/run/quorate/applications.sock"
+_PROTOCOL = 3
 _RETRY_MIN_S, _RETRY_MAX_S = 0.02, 1.0
 _SUBSCRIBER_WAIT_S = 5
 _PART_ROWS, _PART_BYTES = 512, 256 * 1024
@@ -174,7 +175,7 @@ class Application:
                  serial=None, retry=None, leftovers=None, active_only=False, advisory=None):
         self.current = threading.local()
         self._socket = socket or os.environ.get("QUORATE_SOCKET") or _SOCKET
-        self._settings = _members(protocol=3, application=name, priority=priority, wait=wait,
+        self._settings = _members(protocol=_PROTOCOL, application=name, priority=priority, wait=wait,
                                   deadline_ms=deadline_ms, states=states, linger_ms=linger_ms,
                                   after=after, replicated_states=replicated_states, pipeline=True,
                                   merge_ms=merge_ms, serial=serial, retry=retry, leftovers=leftovers,
@@ -507,10 +508,12 @@ class Application:
                     "subscriptions": [one.settings for one in self._subscriptions],
                     "providers": [settings for _, settings in self._providers.values()],
                     "operations": [settings for _, settings in self._operations.values()]})
+                if welcome.get("protocol") != _PROTOCOL:
+                    message = "the agent is too old for this library, which needs 0.1.8 or later"
+                    raise AgentError({"message": message, "data": {"tag": "operation-not-supported"}})
             except BaseException:
                 connection.close()
                 raise
-            connection.protocol = welcome.get("protocol", 1)
             self._connection = connection
             return connection
 
@@ -519,7 +522,7 @@ class Application:
         if "connected" in self._hooks:
             threading.Thread(target=self._greet, args=(connection,), daemon=True).start()
         deletes_unknown = self._settings.get("leftovers") == "send"
-        changes = _Changes(self._subscriptions, self._hooks, self.current, connection.protocol, deletes_unknown)
+        changes = _Changes(self._subscriptions, self._hooks, self.current, deletes_unknown)
         if self._is_active_only:
             changes.await_turn = connection.await_turn
         self.current.connection = connection
@@ -719,10 +722,8 @@ class _Subscription:
         # Each placement of an entry gets a number. An entry is behind another one as long as it has
         # been placed after the latest placement of that one. These are its own number and the other.
         self._places, self._placements = {}, itertools.count(1)
-        # The `previous` of each entry that could not be placed, and the commit in which that was true.
+        # The `previous` of each entry that could not be placed.
         self._unplaced = {}
-        # The number of the current commit, and of the last one that has placed or deleted an entry.
-        self.round, self._reordered_in = 0, 0
 
     def call(self, phase, entry):
         self._current.entry = entry
@@ -764,7 +765,7 @@ class _Subscription:
             return True
         path, after = entry["path"], entry.get("after")
         has_failed = self._failed.pop(path, None)
-        place = self._restore_place(entry)
+        self._restore_place(entry)
         if path in self._applied and (has_failed or "before" not in entry):
             entry["before"] = marshal.loads(self._applied[path])[1]
             if self._has_moved(entry):
@@ -780,9 +781,9 @@ class _Subscription:
             if after is None:
                 return False
         stored = self._failed[path] = marshal.dumps((entry.get("keys"), after))
-        if place:
-            self._unplaced[path] = place
         anchor, is_placed = self._anchor(entry), "previous" in entry
+        if is_placed:
+            self._unplaced[path] = entry["previous"]
         self.call("commit", entry)
         del self._failed[path]
         self._unplaced.pop(path, None)
@@ -796,36 +797,19 @@ class _Subscription:
         return True
 
     def _restore_place(self, entry):
-        """Gives an entry the place that it has failed to get. Returns the place that it needs now."""
-        earlier = self._unplaced.pop(entry["path"], None)
-        if "after" not in entry:
-            self._reordered_in = self.round
-            return None
-        if earlier:
+        """Gives an entry the place that it has failed to get, unless it has a new one."""
+        if entry["path"] not in self._unplaced:
+            return
+        previous = self._unplaced.pop(entry["path"])
+        if "after" in entry:
             entry["moved"] = True
-        if "previous" in entry:
-            self._reordered_in = self.round
-            return entry["previous"], self.round
-        if earlier:
-            entry["previous"] = earlier[0]
-        return earlier
+            entry.setdefault("previous", previous)
 
-    def deletions(self, seen, first):
-        """Returns the deletions that a commit has not mentioned: those that have failed, and after the
-        whole content all entries that it lacks.
-        """
-        known = {**self._applied, **self._failed} if first else self._failed
+    def deletions(self, seen):
+        """Returns the deletions of all entries that the whole content lacks."""
+        known = {**self._applied, **self._failed}
         versions = [(path, *marshal.loads(stored)) for path, stored in known.items() if path not in seen]
-        return [_members(path=path, keys=keys, before=version)
-                for path, keys, version in versions if first or version is None]
-
-    def retries(self, seen, has_repairs):
-        """Returns the other entries that have failed. If a place is outdated, only a repair knows the new one."""
-        def is_due(path):
-            is_outdated = path in self._unplaced and self._unplaced[path][1] < self._reordered_in
-            return path not in seen and not (is_outdated and has_repairs)
-        versions = [(path, *marshal.loads(stored)) for path, stored in self._failed.items() if is_due(path)]
-        return [_members(path=path, keys=keys, after=version) for path, keys, version in versions]
+        return [_members(path=path, keys=keys, before=version) for path, keys, version in versions]
 
 
 class _WholeChange:
@@ -851,8 +835,6 @@ class _Commit:
         self.deferred, self.reordered = [], set()
         # The failed paths say everything unless a function has failed that belongs to none.
         self.failed, self.is_named, self.has_more, self._chars = [], True, False, 0
-        for subscription in subscriptions:
-            subscription.round += 1
 
     def note_failure(self, path, change, message):
         self._chars += len(path) + len(message)
@@ -865,12 +847,10 @@ class _Commit:
 class _Changes:
     """The votes and commits of one connection. Parts are processed as they arrive."""
 
-    def __init__(self, subscriptions, hooks, current, protocol, deletes_unknown):
+    def __init__(self, subscriptions, hooks, current, deletes_unknown):
         self._deletes_unknown = deletes_unknown
         self._subscriptions, self._hooks, self._current = subscriptions, hooks, current
-        self._has_repairs, self._prepared, self._edits = protocol >= 2, {}, []
-        # An earlier agent relies on each commit to repeat the failed entries.
-        self._repeats_failures = protocol < 3
+        self._prepared, self._edits = {}, []
         # The first error of the request that has begun to arrive.
         self._error, self._commit = None, None
         self._items = collections.defaultdict(list)
@@ -958,10 +938,10 @@ class _Changes:
         if commit.has_deleted:
             return
         commit.has_deleted = True
-        if not commit.first and not self._repeats_failures:
+        if not commit.first:
             return
         for subscription in reversed(self._subscriptions):
-            for entry in subscription.deletions(commit.seen[subscription], commit.first):
+            for entry in subscription.deletions(commit.seen[subscription]):
                 commit.seen[subscription].add(entry["path"])
                 self._apply(subscription, entry)
         if commit.sweeps and "sweep" in self._hooks:
@@ -985,9 +965,6 @@ class _Changes:
         self._end_deletions()
         for subscription, stored in commit.deferred:
             self._apply(subscription, marshal.loads(stored))
-        for subscription in self._subscriptions if self._repeats_failures else ():
-            for entry in subscription.retries(commit.seen[subscription], self._has_repairs):
-                self._apply(subscription, entry)
 
     def _amend(self, subscription, entry):
         edits = subscription.call("amend", entry) or ()
@@ -1082,7 +1059,7 @@ class _Connection:
         self._writing, self._sorting = threading.Lock(), threading.Lock()
         self._arrival, self._sleepers = threading.Condition(self._sorting), 0
         self._ids, self._responses, self._changes = itertools.count(1), {}, collections.deque()
-        self._is_reading, self.is_open, self.protocol = False, True, 1
+        self._is_reading, self.is_open = False, True
         # The ids of the reads and calls for which the agent still waits.
         self.wanted = set()
         # The messages about subscribers whose functions have not returned, by their session.

@@ -168,7 +168,7 @@ class Device:
 
     def _listen(self) -> None:
         """Collects all notifications from now on, until the agent ends."""
-        params = {"protocol": 1, "application": "pytest", "notifications": ["NETCONF"]}
+        params = {"protocol": 3, "application": "pytest", "notifications": ["NETCONF"]}
         attach = {"jsonrpc": "2.0", "id": 1, "method": "attach", "params": params}
         with socket.socket(socket.AF_UNIX) as connection:
             connection.connect(self.socket)

@@ -14,24 +14,14 @@ pub(crate) struct AppliedEntries {
     failed: BTreeMap<String, FailedVersion>,
     /// The number of the current commit.
     round: u64,
-    /// The last commit that has placed or deleted an entry.
-    reordered_in: u64,
-    /// Counts the placements and the failures.
+    /// Counts the placements.
     count: u64,
 }
 
 struct FailedVersion {
     version: Version,
-    /// Retries keep the order of the failures, because a place can depend on an earlier one.
-    number: u64,
-    wanted_place: Option<WantedPlace>,
-}
-
-/// The member `previous` of an entry, and the commit in which it was true.
-#[derive(Clone)]
-struct WantedPlace {
-    previous: Option<String>,
-    round: u64,
+    /// The member `previous` of the entry.
+    wanted_place: Option<Option<String>>,
 }
 
 struct Version {
@@ -68,7 +58,7 @@ impl AppliedEntries {
         }
 
         self.assume_applied(&entry, leftovers);
-        let wanted_place = self.restore_place(&mut entry);
+        self.restore_place(&mut entry);
         let behind = self.behind(&entry);
         if !self.rebase(&mut entry, behind) {
             return Ok(false);
@@ -87,8 +77,7 @@ impl AppliedEntries {
         }
 
         if result.is_err() {
-            self.failed
-                .insert(entry.path, FailedVersion { version, number: self.count, wanted_place });
+            self.failed.insert(entry.path, FailedVersion { version, wanted_place: entry.previous });
         } else if version.content.is_some() {
             self.applied.insert(entry.path, version);
         } else {
@@ -113,20 +102,13 @@ impl AppliedEntries {
         }
     }
 
-    /// Gives an entry the place that it has failed to get. Returns the place that it needs now.
-    fn restore_place(&mut self, entry: &mut RawEntry) -> Option<WantedPlace> {
-        let earlier = self.failed.get(&entry.path).and_then(|it| it.wanted_place.clone());
-        if entry.after.is_none() || entry.previous.is_some() {
-            self.reordered_in = self.round;
+    /// Gives an entry the place that it has failed to get, unless it has a new one.
+    fn restore_place(&self, entry: &mut RawEntry) {
+        let failed = self.failed.get(&entry.path).filter(|_| entry.after.is_some());
+        if let Some(wanted) = failed.and_then(|failed| failed.wanted_place.clone()) {
+            entry.moved = true;
+            entry.previous.get_or_insert(wanted);
         }
-        entry.after.as_ref()?;
-
-        entry.moved |= earlier.is_some();
-        let stated =
-            entry.previous.clone().map(|previous| WantedPlace { previous, round: self.round });
-        let wanted = stated.or(earlier)?;
-        entry.previous = Some(wanted.previous.clone());
-        Some(wanted)
     }
 
     /// Returns the number of the placement of the entry before this one.
@@ -193,29 +175,6 @@ impl AppliedEntries {
             .filter(|(_, version)| version.round != self.round)
             .map(|(path, version)| version.deletion(path))
             .collect()
-    }
-
-    /// Returns the deletions that have failed in earlier commits.
-    pub(crate) fn failed_deletions(&self) -> Vec<RawEntry> {
-        self.failed_before(|it| it.version.content.is_none())
-    }
-
-    /// Returns the other entries that have. If a place is outdated, only a repair knows the new one.
-    pub(crate) fn retries(&self, has_repairs: bool) -> Vec<RawEntry> {
-        let is_outdated = |place: &WantedPlace| has_repairs && place.round < self.reordered_in;
-        self.failed_before(|it| !it.wanted_place.as_ref().is_some_and(is_outdated))
-    }
-
-    fn failed_before(&self, is_wanted: impl Fn(&FailedVersion) -> bool) -> Vec<RawEntry> {
-        let earlier = self.failed.iter().filter(|(_, it)| it.version.round != self.round);
-        let mut wanted: Vec<_> = earlier.filter(|(_, it)| is_wanted(it)).collect();
-        wanted.sort_by_key(|(_, it)| it.number);
-
-        let retry = |(path, it): (&String, &FailedVersion)| RawEntry {
-            after: it.version.content.clone(),
-            ..it.version.deletion(path)
-        };
-        wanted.into_iter().map(retry).collect()
     }
 
     /// Ends the current commit, whether or not it is complete.

@@ -81,7 +81,7 @@ pub(crate) struct FurtherLists {
     pub(crate) instance: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<LossReport>,
-    /// This is sent as a phase, because earlier agents refuse an unknown one.
+    /// This is sent as a phase.
     #[serde(skip)]
     pub(crate) is_active_only: bool,
 }

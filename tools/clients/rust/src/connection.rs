@@ -15,15 +15,12 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-const PROTOCOL_VERSION: u32 = 1;
-/// From this version on, a subscription can appear twice in a change, and the agent sends repairs. A
-/// program with its own event loop may not expect the former.
-pub(crate) const WITH_REPAIRS: u32 = 2;
-/// From this version on, a failed entry comes again only with a repair, or with a change of that entry.
-pub(crate) const FAILURES_WAIT: u32 = 3;
+const PROTOCOL_VERSION: u32 = 3;
 const READ_BYTES: usize = 64 << 10;
 
 /// An attached connection. It does not connect again, and remembers no entries.
+///
+/// The deletions of all subscriptions come first, so a subscription can appear twice in a change.
 ///
 /// In an event loop, call [`Connection::receive`] if [`Connection::has_input`] is true or the file
 /// descriptor is readable. Answer with [`Connection::writer`].
@@ -33,8 +30,6 @@ pub struct Connection {
     last_id: u64,
     /// The messages that have arrived while a request waited.
     kept: VecDeque<Message>,
-    /// The version that both sides know.
-    pub(crate) protocol: u32,
 }
 
 /// The reason why a request on a [`Connection`] has no result.
@@ -129,10 +124,9 @@ impl Connection {
     ) -> Result<Self, RequestError> {
         let writer = Writer::new(stream.try_clone().map_err(RequestError::NotSent)?);
         let reader = BufReader::with_capacity(READ_BYTES, stream);
-        let mut connection =
-            Self { reader, writer, last_id: 0, kept: VecDeque::new(), protocol: PROTOCOL_VERSION };
+        let mut connection = Self { reader, writer, last_id: 0, kept: VecDeque::new() };
 
-        let protocol = if lists.instance.is_some() { FAILURES_WAIT } else { PROTOCOL_VERSION };
+        let protocol = PROTOCOL_VERSION;
         let mut params = serde_json::json!(AttachParameters { protocol, attach, lists });
         if let Some(phases) = params.get_mut("phases").and_then(serde_json::Value::as_array_mut) {
             phases.extend(lists.is_active_only.then(|| "active-only".into()));
@@ -140,8 +134,12 @@ impl Connection {
 
         let welcome = connection.request("attach", &params)?;
         let welcome: serde_json::Value = serde_json::from_str(welcome.get()).unwrap_or_default();
-        let agreed = welcome.get("protocol").and_then(serde_json::Value::as_u64);
-        connection.protocol = agreed.and_then(|it| it.try_into().ok()).unwrap_or(PROTOCOL_VERSION);
+        if welcome.get("protocol") != Some(&PROTOCOL_VERSION.into()) {
+            let message = "the agent is too old for this library, which needs 0.1.8 or later";
+            return Err(RequestError::Rejected(
+                Failure::new(message).with_tag("operation-not-supported"),
+            ));
+        }
         Ok(connection)
     }
 

@@ -6,7 +6,6 @@ use crate::attach::Phase;
 use crate::catch_panic;
 use crate::client::member;
 use crate::commit::CommitProgress;
-use crate::connection::{FAILURES_WAIT, WITH_REPAIRS};
 use crate::edit::Edit;
 use crate::entry::{Effect, Entry, RawEntry};
 use crate::failure::Failure;
@@ -216,7 +215,7 @@ impl Follower {
         }
     }
 
-    /// Applies the deletions that the commit has not mentioned, and sweeps. It does that only once.
+    /// Deletes the entries that a whole content lacks, and sweeps. It does that only once.
     fn end_deletions(&mut self, transaction: &Transaction<'_>) {
         let Some(commit) = self.progress.commit.as_mut().filter(|it| !it.has_deleted) else {
             return;
@@ -225,18 +224,17 @@ impl Follower {
 
         // Later subscriptions usually depend on earlier ones, so their entries are deleted first.
         let ChangeParameters { first, stale, .. } = *transaction.parameters();
-        if !first && !transaction.repeats_failures() {
+        if !first {
             return;
         }
 
         let mut deletions = Vec::new();
         for (subscription, Subscriber { applied, .. }) in self.subscribers.iter().rev() {
-            let entries = if first { applied.deletions() } else { applied.failed_deletions() };
-            deletions.extend(entries.into_iter().map(|entry| (*subscription, entry)));
+            deletions.extend(applied.deletions().into_iter().map(|entry| (*subscription, entry)));
         }
         self.apply_all(deletions, transaction);
 
-        if let Some(function) = self.sweep.as_mut().filter(|_| first && !stale) {
+        if let Some(function) = self.sweep.as_mut().filter(|_| !stale) {
             self.progress.note(transaction.attempt(|| function(transaction)));
         }
     }
@@ -278,14 +276,6 @@ impl Follower {
         self.end_deletions(transaction);
         let deferred = self.progress.commit.as_mut().map(|it| std::mem::take(&mut it.deferred));
         self.apply_all(deferred.unwrap_or_default(), transaction);
-
-        let mut retries = Vec::new();
-        let repeating = self.subscribers.iter().filter(|_| transaction.repeats_failures());
-        for (subscription, Subscriber { applied, .. }) in repeating {
-            let entries = applied.retries(transaction.session.protocol >= WITH_REPAIRS);
-            retries.extend(entries.into_iter().map(|entry| (*subscription, entry)));
-        }
-        self.apply_all(retries, transaction);
 
         if let Some(whole) = &mut self.whole {
             self.progress.note(whole.deliver(transaction.part.id, Phase::Commit, transaction));
@@ -396,11 +386,6 @@ impl Progress {
 }
 
 impl Transaction<'_> {
-    /// Returns whether the agent relies on each commit to repeat the failed entries.
-    fn repeats_failures(&self) -> bool {
-        self.session.protocol < FAILURES_WAIT
-    }
-
     /// Calls a function of the application. Its error is a refusal, and its panic a failure.
     pub(crate) fn attempt<T>(
         &self,

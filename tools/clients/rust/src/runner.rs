@@ -77,7 +77,7 @@ impl Runner {
 
     fn run(&mut self, mut connection: Connection) -> Result<Infallible, Failure> {
         loop {
-            let session = Arc::new(Session::new(connection.writer().clone(), connection.protocol));
+            let session = Arc::new(Session::new(connection.writer().clone()));
             if self.lists.is_active_only {
                 session.set_permit(Permit::Standby);
             }

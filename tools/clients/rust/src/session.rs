@@ -18,8 +18,6 @@ use std::sync::{Condvar, Mutex};
 /// One connection. Its reader hands responses and changes to the threads that wait for them.
 pub(crate) struct Session {
     pub(crate) writer: Writer,
-    /// The version that both sides know.
-    pub(crate) protocol: u32,
     state: Mutex<SessionState>,
     changed: Condvar,
 }
@@ -50,8 +48,8 @@ impl SessionState {
 }
 
 impl Session {
-    pub(crate) fn new(writer: Writer, protocol: u32) -> Self {
-        Self { writer, protocol, state: Mutex::default(), changed: Condvar::new() }
+    pub(crate) fn new(writer: Writer) -> Self {
+        Self { writer, state: Mutex::default(), changed: Condvar::new() }
     }
 
     pub(crate) fn is_open(&self) -> bool {

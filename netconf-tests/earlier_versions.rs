@@ -3,14 +3,18 @@
 //!
 //! After a change of the formats, add one: `cargo test --test netconf -- --ignored write_data`.
 
+mod fallback;
 mod format2;
+mod releases;
+mod unfinished;
 
 use crate::cluster::pair::chassis::Chassis;
 use crate::support::agent::{Agent, Settings, program, root};
 use crate::support::cluster::free_address;
 use crate::support::http;
 use crate::support::socket::Socket;
-use serde_json::json;
+use quorate_cluster::level::{NEWEST, OLDEST};
+use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -62,6 +66,13 @@ fn data_of_earlier_versions_can_be_opened() {
         agent.run();
         let mut session = agent.session();
         session.holds("running", CONTENT);
+        let status = crate::shell::quorate(&agent, "cluster status --json");
+        let level = if directory.ends_with(format!("level-{NEWEST}")) { NEWEST } else { OLDEST };
+        assert_eq!(
+            serde_json::from_str::<Value>(&status.output).unwrap()["feature-level"],
+            level.0
+        );
+
         let rollback = "<rollback-to-revision xmlns=\"urn:quorate:cluster\"><revision>1</revision>\
                         </rollback-to-revision>";
         session.ok(rollback);
@@ -82,8 +93,9 @@ fn data_of_earlier_versions_can_be_opened() {
 #[ignore = "slow"]
 fn one_command_finishes_an_upgrade_with_a_new_level_and_new_models() {
     let mut agent = agent();
-    copy_data("level-17", &agent);
+    copy_data("level-16", &agent);
     agent.settings().file.insert_str(0, "model-switch = 'manual'\n");
+    agent.add_arguments(&["--accept-level-raise"]);
     agent.settings().modules.as_mut().unwrap().push("quorate-test".to_owned());
     agent.run();
     agent.session().edit("running", "<tag>new</tag>").error();

@@ -2,7 +2,7 @@
 
 use crate::backup::back_up;
 use crate::earlier_versions::{copy, copy_data};
-use crate::support::agent::{Agent, Settings, Ssh, instead, program, root};
+use crate::support::agent::{Agent, Settings, Ssh, program, root};
 use crate::support::cluster::Cluster;
 use crate::support::events::{ALL, CHANGES};
 use crate::support::small_disk::SmallDisk;
@@ -374,33 +374,4 @@ fn write_fixture() {
     let mut agent = stopped(STARTUP, KEY_A);
     fill(&mut agent);
     copy(&agent.path("data"), &root().join("netconf-tests/data").join(FIXTURE));
-}
-
-#[test]
-#[ignore = "tools/check --long builds the earlier program, and names it in QUORATE_TEST_EARLIER"]
-fn an_earlier_program_refuses_encrypted_data_and_opens_them_when_decrypted() {
-    let earlier = instead(&std::env::var("QUORATE_TEST_EARLIER").expect("QUORATE_TEST_EARLIER"));
-    let mut agent = stopped("", "");
-    agent.settings().runner.clone_from(&earlier);
-    fill(&mut agent);
-
-    for (keys, is_encrypted) in [(KEY_A, true), ("previous-key-file = 'a'", false)] {
-        agent.settings().runner.clear();
-        set_keys(&mut agent, keys);
-        check_filled(&mut agent);
-        agent.kill();
-
-        agent.settings().runner.clone_from(&earlier);
-        set_keys(&mut agent, "");
-        if is_encrypted {
-            let mut before = files(&agent.path("data"));
-            // Each program saves its own texts of the models before it reads the identity.
-            before.retain(|name, _| !name.starts_with("models-"));
-            let log = agent.try_run().unwrap_err().log;
-            assert!(log.contains("has format 6"), "{log}");
-            let after = files(&agent.path("data"));
-            assert!(before.iter().all(|(name, content)| after.get(name) == Some(content)));
-        }
-    }
-    check_filled(&mut agent);
 }

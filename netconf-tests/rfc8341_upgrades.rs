@@ -18,34 +18,20 @@ fn status(agent: &Agent) -> String {
 #[ignore = "slow"]
 fn data_from_before_access_control_get_the_first_rules_once() {
     let mut agent = Agent::stopped(settings()).with_arguments(&["--module", "example-config"]);
-    copy_data("level-7", &agent);
+    copy_data("level-5", &agent);
     agent.run();
-    assert!(status(&agent).contains("no access control until the upgrade is finished"));
-    let text = "minor cluster: There is no access control until the upgrade is finished. From \
-                then on, only users with `admin = true` may change the configuration, until you \
-                add rules.\n\
-                Run the new version on all members, then finish the upgrade.";
-    await_alarm(&agent, "access-awaits-upgrade", text);
-    let text = "info cluster: All members support feature level *, but the cluster uses level 7.\n\
+    let text = "info cluster: All members support feature level *, but the cluster uses level 21.\n\
                 To use level *: quorate cluster finish-upgrade\n\
                 After that, the earlier version of the program cannot be used any more.";
     await_alarm(&agent, "level-can-rise", text);
     People::at(&agent).check(
-        "guest edit box{name=a} => ok
-         root edit n:nacm{read-default=deny} => operation-not-supported
-         root report-all /n:nacm => nothing
-         guest commit{confirmed} => ok
-         boss c:finish-upgrade => in-use
-         guest commit => ok
-         guest stage box{name=a} => ok
-         boss c:finish-upgrade => ok
-         boss copy-config{source{candidate} target{running}} => ok
-         guest edit box{name=b} => denied
+        "guest edit box{name=a} => denied
+         boss edit box{name=a} => ok
          guest read /a:box => box{name=a}
+         boss c:finish-upgrade => ok
          boss c:rollback-to-revision{revision=1} => ok
          boss edit n:nacm{groups@delete} => ok",
     );
-    await_no_alarm(&agent, "access-awaits-upgrade");
     await_no_alarm(&agent, "level-can-rise");
     eventually("the log line", || agent.log().contains("access control is in force").then_some(()));
     agent.crash();

@@ -25,7 +25,7 @@ from ncclient import NCClientError, manager
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = Path(sys.argv[1]).resolve()
-EARLIER_CHART = ROOT / "netconf-tests/data/chart-0.1.6.tgz"
+EARLIER_CHART = ROOT / "netconf-tests/data/chart-0.1.8.tgz"
 PATH = "/usr/sbin:/usr/bin"
 MODEL = 'module unit { namespace "urn:unit"; prefix u; revision %s; container unit { %s } }'
 LEAFS = [

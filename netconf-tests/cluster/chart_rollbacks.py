@@ -12,7 +12,7 @@ from api_server import api_server, get, run, succeeds
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "conf/chart"
-EARLIER_CHART = ROOT / "netconf-tests/data/chart-0.1.7.tgz"
+EARLIER_CHART = ROOT / "netconf-tests/data/chart-0.1.8.tgz"
 LARGE_BYTES = 700_000
 # No controller ever reports the pods as ready.
 FAILS = ["--wait", "--timeout=1s"]

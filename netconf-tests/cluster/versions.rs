@@ -31,7 +31,6 @@ pub(super) fn change_version(cluster: &mut Cluster, node: usize, runner: Vec<Str
     await_changes(cluster);
     cluster.nodes[leader].agent.run();
 
-    // The form in which a member forwards this depends on the version of its leader.
     let validate = "<validate><source><running/></source></validate>";
     eventually("a validation", || cluster.session(node).request(validate).is_ok().then_some(()));
 }

@@ -47,7 +47,9 @@ fn check(node: &mut Node, expected: &[u32], added: usize) {
     for line in &mut lines {
         line.as_object_mut().unwrap().remove("confirmed-commit");
     }
-    assert_eq!(lines[added..], old_history(node));
+    // One more line is that of the raise, which has added the first access rules.
+    assert_eq!(lines[0]["comment"], "feature level 21");
+    assert_eq!(lines[added + 1..], old_history(node));
     assert_eq!(node.status()["revision"], lines[0]["revision"]);
     let outcome = node.cluster_command(&["outcome", "--session-id", "1", "--message-id", "1"]);
     assert!(outcome.starts_with("committed"), "{outcome}");

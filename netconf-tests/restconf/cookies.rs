@@ -124,23 +124,21 @@ fn sign_outs_and_the_key_outlast_a_full_table_a_crash_and_new_models() {
 
 #[test]
 #[ignore = "slow"]
-fn a_sign_out_is_local_until_the_upgrade_is_finished_which_replaces_the_key() {
+fn a_sign_out_lasts_on_data_from_before_there_were_lasting_ones() {
     let mut agent = Agent::stopped(with_modules(&["example-config"]));
-    copy_data("level-17", &agent);
+    copy_data("level-16", &agent);
     agent.run();
     let boss = Client::at(&agent);
     let ended = sign_in(&boss);
     let other = sign_in(&boss);
+    check_cookie(&boss, &ended, SIGN_OUT, "204");
 
-    let response = send(&boss.user(""), SIGN_OUT, &[&ended, OWN_PAGE]).unwrap();
-    assert!(response.status >= 400 && response.body.contains("finish-upgrade"), "{response:?}");
+    let snapshot = agent.session().request("<take-snapshot xmlns='urn:quorate:cluster'/>");
+    assert!(snapshot.element.find("rpc-error").is_none());
+    agent.crash();
+    let boss = Client::at(&agent);
     check_cookie(&boss, &ended, READ, "401");
     check_cookie(&boss, &other, READ, "200");
-    quorate(&agent, "cluster replace-cookie-key").fails_with("finish-upgrade");
-
-    quorate(&agent, "cluster finish-upgrade").ok();
-    check_cookie(&boss, &sign_in(&boss), SIGN_OUT, "204");
-    check_cookie(&boss, &other, READ, "401");
 }
 
 /// Lets the application admit a login.

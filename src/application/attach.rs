@@ -170,8 +170,7 @@ struct AttachParameters {
     subscribers: Vec<String>,
 }
 
-/// An element of `phases`. Earlier agents ignore an unknown parameter, but refuse an unknown phase. So an
-/// active-only application says here what it is.
+/// An element of `phases`. An active-only application also says here what it is.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum GivenPhase {

@@ -40,7 +40,7 @@ pub(super) struct HealthArguments {
 
 impl HealthArguments {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
-        // A session on this socket leaves no trace. An earlier agent or another account has none.
+        // A session on this socket leaves no trace. Another account has none.
         let probe = (!self.safe_to_stop).then(|| socket_beside(&self.socket, "health"));
         if let Some(Ok(mut client)) = probe.map(|probe| NetconfClient::connect(&probe)) {
             self.check_service(&mut client)?;

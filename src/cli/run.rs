@@ -230,6 +230,13 @@ pub(super) struct RunArguments {
     #[arg(long, env = "QUORATE_DISCARD_LOCAL_DATA", hide_env_values = true)]
     discard_local_data: bool,
 
+    /// Start although the device then cannot fall back to a version before 0.1.8.
+    ///
+    /// This is needed only with model-switch = "manual", if such a version has last run with the
+    /// data directory. The start raises the feature level of its data.
+    #[arg(long, env = "QUORATE_ACCEPT_LEVEL_RAISE", hide_env_values = true)]
+    accept_level_raise: bool,
+
     /// The initial configuration, for an empty datastore.
     ///
     /// This is an XML or JSON file, for example an export or a saved reply. If it is not valid,
@@ -349,6 +356,7 @@ impl RunArguments {
             join: self.join,
             token: self.token,
             discard_local_data: self.discard_local_data,
+            accept_level_raise: self.accept_level_raise,
             log: self.log,
             log_format: self.log_format,
             ..Overrides::default()

@@ -123,6 +123,8 @@ pub(crate) enum Rule {
     AgeOfNames,
     /// The feature level rises only when the program of every member supports the next one (M6).
     LevelOfAll,
+    /// The leader raises stored data to a feature level that it can serve (M6).
+    StoredLevelRises,
     /// Messages of a member are ignored after its removal is applied (F41).
     SeatsSpeak,
     /// A leader hands over to a voter that reaches more members (L12).
@@ -406,6 +408,7 @@ impl Rule {
         (Rule::AgeOfGeneration, "age-of-generation"),
         (Rule::AgeOfNames, "age-of-names"),
         (Rule::LevelOfAll, "level-of-all"),
+        (Rule::StoredLevelRises, "stored-level-rises"),
         (Rule::SeatsSpeak, "seats-speak"),
         (Rule::BestConnectedLeads, "best-connected-leads"),
         (Rule::ViewOfOrigin, "view-of-origin"),

@@ -52,7 +52,10 @@ impl Program {
     /// If the node cannot start; then it has served nothing.
     pub(crate) fn start(&mut self) -> anyhow::Result<RunningNode> {
         self.has_linked_code |= !self.participants.is_empty() || !self.applications.is_empty();
-        // This comes first, because it also deletes the host key.
+        if self.models.is_none() {
+            super::startup::level_raise::check(&self.settings)?;
+        }
+        // This is the first write, because it also deletes the host key.
         super::recovery::factory_reset::complete(&self.settings)?;
         super::migration::encryption::convert_directory(&self.settings)?;
         let (settings, compiler, before) = (&self.settings, self.compiler, self.models.take());

@@ -372,7 +372,7 @@ async fn greet(
     write_opening(&mut stream, &greeting).await?;
     match read_opening(&mut stream).await? {
         Some(Opening::Greeting(greeting)) => {
-            shared.own.check(&greeting)?;
+            shared.own.check(&greeting, shared.roster.list().level)?;
             if greeting.from != peer.incarnation {
                 return Err(DialError::NoGreeting);
             }
@@ -392,9 +392,8 @@ async fn greet(
         Some(Opening::OtherModels(served, why)) => {
             Err(DialError::OtherModels(served, one_line(&why), Box::new(stream)))
         }
-        Some(Opening::TakenOver) => Err(DialError::TakenOver(Box::default())),
         Some(Opening::Connected) => Err(DialError::Connected),
-        Some(Opening::Meeting(..)) | None => Err(DialError::NoGreeting),
+        Some(Opening::Meeting(..) | Opening::Retired) | None => Err(DialError::NoGreeting),
     }
 }
 

@@ -98,9 +98,7 @@ fn corpus() -> Vec<Vec<u8>> {
         consensus,
         shared(SharedMessage::Holds(vec![(name.clone(), serial)])),
         shared(SharedMessage::Copy { name, serial, age_ms: 500, bytes: vec![0, 1, 0] }),
-        shared(SharedMessage::DeviceReport(serial, report.clone(), vec![application().into()])),
-        shared(SharedMessage::HealthReport(serial, report.clone(), vec![application()])),
-        shared(SharedMessage::Report(serial, report)),
+        shared(SharedMessage::HealthReport(serial, report, vec![application()])),
         shared(SharedMessage::Request(serial, RelayedRequest::default())),
         shared(SharedMessage::Reply(
             serial,

@@ -4,7 +4,7 @@
 use super::authority::MemberName;
 use crate::limits::STRANGER_NAME_CHARS_MAX;
 use quorate_cluster::agent::effects::{MemberList, PeerAddress};
-use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST};
+use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
 use quorate_cluster::replication::fork::Fork;
 use quorate_cluster::replication::message::Lane;
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
@@ -24,18 +24,16 @@ pub(super) enum Opening {
     /// According to the log of the other member, this member was removed. The text says the same in
     /// one line.
     Removed(String),
-    /// The other member has ended the lineage of this one by a takeover. Only earlier programs send this.
-    TakenOver,
-    /// The other member serves these models, and refuses the connection for the reason in the text. Only for
-    /// programs that support the feature level `ONE_DEVICE`.
+    /// Keeps the numbers of the later ones.
+    Retired,
+    /// The other member serves these models, and refuses the connection for the reason in the text.
     OtherModels(ServedModels, String),
     /// Both send this after the refusal `TAKEN_OVER`, the survivor last and with its fork. A survivor
     /// also begins its visit to a lost member with it.
     Meeting(Side, Option<Fork>),
 }
 
-/// The refusal of a survivor. Programs recognise it by this text. It replaces `Opening::TakenOver`,
-/// after which an earlier program gives up its data without a look at them.
+/// The refusal of a survivor. Programs recognise it by this text.
 pub(super) const TAKEN_OVER: &str =
     "it has taken over the cluster without this node (see `man quorate-lost-majority`)";
 
@@ -51,7 +49,7 @@ pub(super) struct Greeting {
     pub(super) version: String,
     /// The newest feature level that the sender supports.
     pub(super) feature_level: FeatureLevel,
-    /// The level in force in its cluster. The receiver must support it.
+    /// The oldest level that it can serve with its data. The receiver must support it.
     pub(super) feature_level_min: FeatureLevel,
     pub(super) schema_id: Digest,
     pub(super) purpose: ConnectionPurpose,
@@ -110,18 +108,29 @@ pub(super) enum PeerMismatch {
     )]
     Certificate { from: Incarnation, to: Incarnation },
     #[error(
-        "member {from} works with feature levels {theirs_min} to {theirs} (version \
-         {their_version}), member {to} with {OLDEST} to {NEWEST} (version {our_version}): upgrade \
-         the older one"
+        "member {from} uses feature level {theirs} (version {their_version}), but member {to} \
+         supports only levels up to {NEWEST} (version {our_version}): upgrade member {to}"
     )]
-    FeatureLevel {
+    NewerLevel {
         from: Incarnation,
         to: Incarnation,
         theirs: FeatureLevel,
-        theirs_min: FeatureLevel,
         their_version: String,
         our_version: String,
     },
+    #[error(
+        "member {from} runs version {their_version}, which is too old for version {our_version} of \
+         member {to}: go back on member {to}, and upgrade all to {OLDEST_RELEASE} first. Or install version \
+         {our_version} on all members, after which none can go back to {their_version}"
+    )]
+    OldProgram { from: Incarnation, to: Incarnation, their_version: String, our_version: String },
+    #[error(
+        "member {from} still uses feature level {theirs}, but member {to} (version {our_version}) \
+         needs level {OLDEST}: run `quorate cluster finish-upgrade` on member {from}. If that fails \
+         for any reason, go back to {OLDEST_RELEASE} on member {to} and repeat it, or install version \
+         {our_version} on the other members too"
+    )]
+    Unfinished { from: Incarnation, to: Incarnation, theirs: FeatureLevel, our_version: String },
     #[error(
         "member {from} has other YANG modules (schema-id {theirs}, version {their_version}) than \
          member {to} (schema-id {ours}, version {our_version}): if this lasts, start both with \
@@ -181,8 +190,12 @@ impl LocalMember {
         }
     }
 
-    /// Checks whether this node can work with the sender of a greeting.
-    pub(super) fn check(&self, greeting: &Greeting) -> Result<(), PeerMismatch> {
+    /// Checks whether this node, whose data have this `level`, can work with the sender of a greeting.
+    pub(super) fn check(
+        &self,
+        greeting: &Greeting,
+        level: FeatureLevel,
+    ) -> Result<(), PeerMismatch> {
         let Greeting { from, cluster, lineage, .. } = *greeting;
         let to = self.name.incarnation;
         let their_version = || brief(&greeting.version);
@@ -197,16 +210,7 @@ impl LocalMember {
         if greeting.to != to {
             return Err(PeerMismatch::Receiver { from, to, wanted: greeting.to });
         }
-        if greeting.feature_level < OLDEST || greeting.feature_level_min > NEWEST {
-            return Err(PeerMismatch::FeatureLevel {
-                from,
-                to,
-                theirs: greeting.feature_level,
-                theirs_min: greeting.feature_level_min,
-                their_version: their_version(),
-                our_version: self.version.clone(),
-            });
-        }
+        self.check_levels(greeting, level)?;
         if greeting.schema_id != self.schema_id {
             return Err(PeerMismatch::Schema {
                 from,
@@ -218,6 +222,23 @@ impl LocalMember {
             });
         }
         Ok(())
+    }
+
+    /// Checks that neither side can get a leader that writes a level which the other does not serve (PROTOCOL M6).
+    fn check_levels(&self, greeting: &Greeting, ours: FeatureLevel) -> Result<(), PeerMismatch> {
+        let (from, to, theirs) = (greeting.from, self.name.incarnation, greeting.feature_level_min);
+        let (their_version, our_version) = (brief(&greeting.version), self.version.clone());
+
+        if theirs > NEWEST {
+            Err(PeerMismatch::NewerLevel { from, to, theirs, their_version, our_version })
+        } else if greeting.feature_level < OLDEST {
+            Err(PeerMismatch::OldProgram { from, to, their_version, our_version })
+        } else if theirs < OLDEST && ours < OLDEST {
+            Err(PeerMismatch::Unfinished { from, to, theirs, our_version })
+        } else {
+            // If one side has applied the raise, it is committed, and the other side catches up.
+            Ok(())
+        }
     }
 }
 
@@ -234,11 +255,12 @@ pub(super) fn brief(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{ConnectionPurpose, Greeting, LocalMember, PeerMismatch, one_line};
+    use super::{ConnectionPurpose, Greeting, LocalMember, Opening, PeerMismatch, one_line};
     use crate::peer::authority::MemberName;
     use quorate_cluster::agent::effects::MemberList;
-    use quorate_cluster::level::FeatureLevel;
-    use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
+    use quorate_cluster::level::{FIRST_STORED, FeatureLevel, NEWEST, OLDEST};
+    use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage, LogIndex};
+    use quorate_model::base::models::ServedModels;
 
     fn own(incarnation: u64) -> LocalMember {
         LocalMember {
@@ -258,26 +280,45 @@ mod tests {
     fn members_of_one_cluster_work_together() {
         let greeting =
             own(1).greeting(Incarnation(2), ConnectionPurpose::Snapshot, MemberList::default());
-        assert_eq!(own(2).check(&greeting), Ok(()));
+        assert_eq!(own(2).check(&greeting, NEWEST), Ok(()));
     }
 
-    #[test]
-    fn a_newer_program_that_supports_our_feature_level_is_accepted() {
+    /// Returns the refusal of a sender that states these levels, by a node whose data have the level `ours`.
+    fn refusal(stated: [FeatureLevel; 2], ours: FeatureLevel) -> Option<PeerMismatch> {
+        let [feature_level_min, feature_level] = stated;
         let greeting =
             own(1).greeting(Incarnation(2), ConnectionPurpose::Snapshot, MemberList::default());
-        assert_eq!(own(2).check(&Greeting { feature_level: FeatureLevel(9), ..greeting }), Ok(()));
+        own(2).check(&Greeting { feature_level, feature_level_min, ..greeting }, ours).err()
     }
 
-    /// A member may have been away when the feature level rose, and may then start with an older
-    /// version of the program.
     #[test]
-    fn a_program_that_does_not_support_the_level_in_force_is_refused() {
-        let members =
-            MemberList { level: quorate_cluster::level::NEWEST.next(), ..MemberList::default() };
+    fn a_newer_program_is_accepted_until_the_level_rises() {
+        let next = NEWEST.next();
+        assert_eq!(refusal([NEWEST, next], NEWEST), None);
+        assert!(matches!(refusal([next, next], NEWEST), Some(PeerMismatch::NewerLevel { .. })));
+    }
+
+    #[test]
+    fn a_program_without_the_oldest_level_is_always_refused() {
+        let last = FeatureLevel(OLDEST.0 - 1);
+        for ours in [last, OLDEST, NEWEST] {
+            assert!(matches!(refusal([last, last], ours), Some(PeerMismatch::OldProgram { .. })));
+        }
+    }
+
+    #[test]
+    fn a_member_below_the_oldest_level_is_refused_only_until_this_one_knows_of_the_raise() {
+        let behind = [FeatureLevel(OLDEST.0 - 1), OLDEST];
+        assert!(matches!(refusal(behind, behind[0]), Some(PeerMismatch::Unfinished { .. })));
+        assert_eq!(refusal(behind, OLDEST), None);
+        assert_eq!(refusal([OLDEST, OLDEST], behind[0]), None);
+    }
+
+    #[test]
+    fn members_with_this_program_and_old_data_work_together() {
+        let members = MemberList { level: FIRST_STORED, ..MemberList::default() };
         let greeting = own(1).greeting(Incarnation(2), ConnectionPurpose::Snapshot, members);
-        let greeting = Greeting { feature_level: FeatureLevel(9), ..greeting };
-        let refused = own(2).check(&greeting);
-        assert!(matches!(refused, Err(PeerMismatch::FeatureLevel { .. })), "{refused:?}");
+        assert_eq!(own(2).check(&greeting, FIRST_STORED), Ok(()));
     }
 
     #[test]
@@ -286,7 +327,7 @@ mod tests {
             own(11).greeting(Incarnation(22), ConnectionPurpose::Snapshot, MemberList::default())
         };
         type IsExpected = fn(&PeerMismatch) -> bool;
-        let cases: [(Greeting, IsExpected, &str); 6] = [
+        let cases: [(Greeting, IsExpected, &str); 7] = [
             (
                 Greeting { cluster: ClusterId(9), ..good() },
                 |it| matches!(it, PeerMismatch::Cluster { .. }),
@@ -308,8 +349,13 @@ mod tests {
                     feature_level_min: FeatureLevel(0),
                     ..good()
                 },
-                |it| matches!(it, PeerMismatch::FeatureLevel { .. }),
-                "upgrade",
+                |it| matches!(it, PeerMismatch::OldProgram { .. }),
+                "install version 1.0",
+            ),
+            (
+                Greeting { feature_level_min: FIRST_STORED, ..good() },
+                |mismatch| matches!(mismatch, PeerMismatch::Unfinished { .. }),
+                "finish-upgrade",
             ),
             (
                 Greeting {
@@ -317,7 +363,7 @@ mod tests {
                     feature_level_min: FeatureLevel(98),
                     ..good()
                 },
-                |it| matches!(it, PeerMismatch::FeatureLevel { .. }),
+                |it| matches!(it, PeerMismatch::NewerLevel { .. }),
                 "upgrade",
             ),
             (
@@ -327,12 +373,24 @@ mod tests {
             ),
         ];
         for (greeting, expected, solution) in cases {
-            let mismatch = own(22).check(&greeting).unwrap_err();
+            let mismatch = own(22).check(&greeting, FIRST_STORED).unwrap_err();
             assert!(expected(&mismatch), "{mismatch:?}");
             let line = mismatch.to_string();
             assert!(line.contains("member 11") && line.contains("member 22"), "{line}");
             assert!(line.contains(solution) && !line.contains('\n'), "{line}");
         }
+    }
+
+    #[test]
+    fn openings_keep_their_numbers() {
+        let models = ServedModels::at(Digest([0; 32]), LogIndex(1));
+        let openings = [
+            Opening::Refused(String::new()),
+            Opening::Connected,
+            Opening::Removed(String::new()),
+            Opening::OtherModels(models, String::new()),
+        ];
+        assert_eq!(openings.map(|opening| postcard::to_vec(&opening).unwrap()[0]), [1, 2, 3, 5]);
     }
 
     #[test]

@@ -23,10 +23,10 @@ use crate::runtime::{clock, random};
 use quorate_cluster::agent::effects::MemberList;
 use quorate_cluster::agent::event::{Admission, Answer, JoinRequest, SessionEvent};
 use quorate_cluster::agent::statements::compared_datastores;
-use quorate_cluster::level::{self, FeatureLevel};
+use quorate_cluster::level::{FeatureLevel, NEWEST, OLDEST, OLDEST_RELEASE};
 use quorate_cluster::replication::limits::REVISION_JUMP;
 use quorate_cluster::storage::MemberIdentity;
-use quorate_model::base::advice::TOKEN_REFUSED;
+use quorate_model::base::advice::{TOKEN_REFUSED, shell_operand};
 use quorate_model::base::ids::{Boot, ClusterId, Digest, Incarnation, Lineage};
 use quorate_model::base::token::{JoinToken, SECRET_BYTES, secret_digest};
 use quorate_model::management::app_tag::AppTag;
@@ -109,6 +109,13 @@ pub(crate) enum JoinError {
          member, remove that member; then join again with a new token"
     )]
     Lost { member: String, reason: String },
+    /// The cluster has admitted the node, but they could not work together.
+    #[error(
+        "the cluster of {member} still uses feature level {level}, but this version needs level {OLDEST}. \
+         Stop this node. On a member, run `quorate cluster remove {name}`, and with {OLDEST_RELEASE} or later \
+         on all members `quorate cluster finish-upgrade`. Then join again"
+    )]
+    OldLevel { member: String, level: FeatureLevel, name: String },
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
@@ -118,8 +125,7 @@ pub(crate) enum JoinError {
 }
 
 /// The request of a node that wants to join, encoded with postcard. The byte `ANSWERS` follows if the
-/// node answers at its address: nodes of earlier versions do not. Its `[datastores]` and its
-/// `Capacity` follow that byte.
+/// node answers at its address. Its `[datastores]` and its `Capacity` follow that byte.
 #[derive(Serialize, Deserialize)]
 struct JoinRequestFrame {
     masked_secret: Secret,
@@ -131,7 +137,7 @@ struct JoinRequestFrame {
     newest_level: FeatureLevel,
 }
 
-/// The learners among the members follow a grant, except from earlier versions.
+/// The learners among the members follow a grant.
 #[derive(Serialize, Deserialize)]
 enum JoinReply {
     Granted(Box<JoinGrant>),
@@ -238,7 +244,7 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
         version: applicant.version.clone(),
         schema_id: applicant.schema_id,
         public_key: key.public_key().to_vec(),
-        newest_level: level::NEWEST,
+        newest_level: NEWEST,
     };
     let lost = |reason: String| JoinError::Lost { member: member(), reason };
     // Postcard only fails for sequences of unknown length, and the request contains none.
@@ -256,10 +262,15 @@ pub(crate) async fn join(applicant: &JoinSettings) -> Result<Joined, JoinError> 
     let answer = answer.map_err(|error| lost(error.to_string()))?;
     match postcard::take_from_bytes(&answer) {
         Ok((JoinReply::Granted(mut grant), rest)) if grant.receipt == session.receipt(&secret) => {
-            // Earlier programs send less of this rest.
-            let (learners, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+            let level = grant.members.level;
+            if level < OLDEST {
+                let name = shell_operand(&applicant.name).to_string();
+                return Err(JoinError::OldLevel { member: member(), level, name });
+            }
+
+            let (learners, replaces_member, has_jumped) =
+                postcard::from_bytes(rest).map_err(|error| lost(error.to_string()))?;
             grant.members.learners = learners;
-            let (replaces_member, has_jumped) = postcard::from_bytes(rest).unwrap_or_default();
             Ok(Joined { replaces_member, has_jumped, ..joined(*grant, key, random::number()?) })
         }
         Ok((JoinReply::Granted(_), _)) => {
@@ -402,15 +413,12 @@ pub(super) struct JoinContext<'a> {
 
 impl JoinContext<'_> {
     /// Checks that the node has the datastores of this member.
-    pub(super) fn check_fit(
-        &self,
-        datastores: Option<&str>,
-        agent: &AgentHandle,
-    ) -> Result<(), String> {
+    pub(super) fn check_fit(&self, datastores: &str, agent: &AgentHandle) -> Result<(), String> {
         let level = FeatureLevel(agent.view().cluster.feature_level);
         let ours = compared_datastores(&self.terms.datastores, level);
-        let theirs = datastores.map(|text| compared_datastores(text, level));
-        if let Some(theirs) = theirs.filter(|text| *text != ours).as_deref().map(one_line) {
+        let theirs = compared_datastores(datastores, level);
+        if theirs != ours {
+            let theirs = one_line(&theirs);
             return Err(format!(
                 "the new node has other settings under [datastores] ({theirs}) than this member ({ours}): make them equal"
             ));
@@ -517,13 +525,7 @@ async fn grant(
     agent: &AgentHandle,
 ) -> Result<JoinGrant, String> {
     let JoinRequestFrame {
-        masked_secret,
-        name,
-        address,
-        version,
-        schema_id,
-        public_key,
-        newest_level,
+        masked_secret, name, address, version, public_key, newest_level, ..
     } = request;
     let own = context.own;
     let key = key_digest(&public_key).map_err(|error| error.to_string())?;
@@ -531,15 +533,22 @@ async fn grant(
     let find = |view: &View| session.unmask(&view.cluster.tokens, masked_secret);
     let secret = agent.seen(STEP_TIMEOUT, find).await.ok_or(TOKEN_REFUSED)?;
     // Only a node with a token may learn anything about this cluster.
-    let stated = rest.get(1..).and_then(|it| postcard::from_bytes::<(&str, Capacity)>(it).ok());
-    let (datastores, capacity) = stated.unzip();
+    if newest_level < OLDEST {
+        return Err(format!(
+            "the program of the new node is too old: install version {}",
+            own.version
+        ));
+    }
+    let (answers, datastores, capacity): (u8, &str, Capacity) = postcard::from_bytes(rest)
+        .map_err(|error| format!("its request cannot be read: {error}"))?;
     context.check_fit(datastores, agent)?;
-    capacity.unwrap_or_default().check(agent).await?;
-    if rest.first() == Some(&ANSWERS) {
+    capacity.check(agent).await?;
+    if answers == ANSWERS {
         check_address(&address, session.greeting(&secret)).await?;
     }
-    // A node with other models gets the served ones when it connects, if its program can (PROTOCOL K4).
-    let schema_id = if newest_level >= level::ONE_DEVICE { own.schema_id } else { schema_id };
+
+    // A node with other models gets the served ones when it connects (PROTOCOL K4).
+    let schema_id = own.schema_id;
     let join = JoinRequest { secret, name, address, version, schema_id, key, newest_level };
     let answer = timeout(ANSWER_TIMEOUT, agent.ask(SessionEvent::Join(join))).await;
     let admission = match answer {

@@ -10,7 +10,6 @@ use super::server::PeerContext;
 use crate::runtime::clock;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tasks::boxed;
-use quorate_cluster::level::SAFE_UPDATES;
 use quorate_cluster::replication::fork::Fork;
 use quorate_model::management::split::{OtherSide, Side};
 use std::sync::Arc;
@@ -25,7 +24,7 @@ const VISIT_PAUSE_MS: u64 = 1_000;
 /// The same after it has answered as a member of this cluster. It may advertise another address.
 const MEMBER_PAUSE: Duration = Duration::from_secs(10);
 
-/// The word of a survivor. An earlier program says nothing.
+/// The word of a survivor.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TakeoverNews {
     pub(super) fork: Option<Fork>,
@@ -55,7 +54,7 @@ async fn visit(shared: Arc<PeerContext>, seed: String) {
         let list = shared.roster.list();
         let mut there = list.members.iter().filter(|member| member.address == seed);
         let is_connected = there.any(|member| shared.links.current(member.incarnation).is_some());
-        if is_connected || list.level < SAFE_UPDATES {
+        if is_connected {
             continue;
         }
 

@@ -6,11 +6,10 @@
 use super::PeerEvent;
 use super::connect::{HANDSHAKE_TIMEOUT, write_opening};
 use super::frame;
-use super::greeting::{Greeting, Opening};
+use super::greeting::Opening;
 use super::server::PeerContext;
 use crate::limits::{MODEL_TEXTS_BYTES_MAX, PEER_SNAPSHOT_STALL_S};
 use crate::runtime::tasks::spawn_blocking;
-use quorate_cluster::level::ONE_DEVICE;
 use quorate_model::base::models::{ModelOffer, ServedModels};
 use quorate_model::management::view::ClusterState;
 use quorate_model::yang::libyang::ModelTexts;
@@ -30,21 +29,9 @@ fn own_offer(cluster: &ClusterState) -> Option<&ModelOffer> {
 pub(super) async fn refuse(
     context: &PeerContext,
     stream: &mut TlsStream<TcpStream>,
-    greeting: &Greeting,
     why: String,
 ) -> anyhow::Result<()> {
-    let view = context.agent.view();
-    let served = view.cluster.served_models;
-    if greeting.feature_level < ONE_DEVICE {
-        // An earlier program serves the models in its files, and would never follow this member.
-        if own_offer(&view.cluster)
-            .is_some_and(|offer| offer.schema_id == greeting.schema_id && offer.is_clear())
-        {
-            let models = served.followed_by(greeting.schema_id);
-            context.events.tell(PeerEvent::OtherModels { models, texts: None }).await;
-        }
-        return Ok(write_opening(stream, &Opening::Refused(why)).await?);
-    }
+    let served = context.agent.view().cluster.served_models;
     write_opening(stream, &Opening::OtherModels(served, why)).await?;
     frame::read(stream, 0, HANDSHAKE_TIMEOUT).await?;
     let schema = Arc::clone(&context.schema);

@@ -4,14 +4,14 @@ use crate::limits::PEER_NOTES_MAX;
 use quorate_model::base::ids::Incarnation;
 use std::collections::BTreeMap;
 
-/// The last problem with each member.
+/// The last two problems with each member. Both sides dial, so a lasting refusal has two texts.
 ///
 /// Invariant: there are at most `PEER_NOTES_MAX` notes.
 #[derive(Debug, Default)]
-pub(super) struct Notes(BTreeMap<Incarnation, String>);
+pub(super) struct Notes(BTreeMap<Incarnation, [String; 2]>);
 
 impl Notes {
-    /// Remembers a problem with a member. Returns whether it differs from the previous one. If
+    /// Remembers a problem with a member. Returns whether it differs from the last two. If
     /// there are too many notes, removes those about nodes that are not members, and then that
     /// about the oldest member. In the worst case, its problem is logged once more.
     pub(super) fn is_news(
@@ -20,7 +20,7 @@ impl Notes {
         text: &str,
         is_member: impl Fn(Incarnation) -> bool,
     ) -> bool {
-        if self.0.get(&member).is_some_and(|known| known == text) {
+        if self.0.get(&member).is_some_and(|known| known.iter().any(|known| known == text)) {
             return false;
         }
         if self.0.len() >= PEER_NOTES_MAX && !self.0.contains_key(&member) {
@@ -29,7 +29,8 @@ impl Notes {
                 self.0.pop_first();
             }
         }
-        self.0.insert(member, text.to_owned());
+        let [earlier, last] = self.0.entry(member).or_default();
+        *earlier = std::mem::replace(last, text.to_owned());
         true
     }
 
@@ -59,6 +60,7 @@ mod tests {
         }
         assert!(!notes.is_news(Incarnation(2), "silent", is_member));
         assert!(notes.is_news(Incarnation(2), "refused", is_member));
+        assert!(!notes.is_news(Incarnation(2), "silent", is_member));
         notes.forget(Incarnation(2));
         assert!(notes.is_news(Incarnation(2), "refused", is_member));
         for member in 1001..=2000 {

@@ -20,7 +20,7 @@ use quorate_model::base::ids::{Digest, Incarnation, Lineage};
 use quorate_model::base::token::JoinToken;
 use quorate_model::management::split::Side;
 use quorate_model::management::view::ClusterState;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -47,13 +47,7 @@ pub(crate) struct TokenWish {
     pub(crate) schema_id: Digest,
     pub(crate) datastores: String,
     pub(crate) capacity: Capacity,
-    #[serde(deserialize_with = "unless_ended")]
     pub(crate) site: Option<String>,
-}
-
-/// Reads the last field of a request, which earlier versions neither send nor read.
-fn unless_ended<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    Ok(Option::deserialize(input).unwrap_or_default())
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,11 +56,11 @@ pub(super) enum Question {
     Token(TokenWish),
     /// The same as `State`, from a member that listens at this address.
     Reminder(String),
-    /// Asks a member for its lineage. Only programs with the feature level `SAFE_UPDATES` answer.
+    /// Asks a member for its lineage.
     Lineage(Option<Visitor>),
-    /// Asks a member of another lineage for its side. Earlier programs do not answer.
+    /// Asks a member of another lineage for its side.
     Meeting(Side),
-    /// Asks whether this member of this lineage was removed, and can be admitted again. Earlier programs do not answer.
+    /// Asks whether this member of this lineage was removed, and can be admitted again.
     Removal(Lineage, Incarnation),
 }
 
@@ -284,7 +278,7 @@ async fn invite(
     context: &JoinContext<'_>,
     agent: &AgentHandle,
 ) -> Result<String, String> {
-    context.check_fit(Some(&wish.datastores), agent)?;
+    context.check_fit(&wish.datastores, agent)?;
     wish.capacity.check(agent).await?;
     let secret = random::bytes().map_err(|error| error.to_string())?;
     let event = SessionEvent::Invite(secret, wish.node, wish.site);

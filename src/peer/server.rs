@@ -511,7 +511,7 @@ impl PeerContext {
             self.events.tell(PeerEvent::Stranger(from)).await;
         }
         if is_known && matches!(mismatch, PeerMismatch::Schema { .. }) {
-            return super::models::refuse(self, stream, greeting, text).await;
+            return super::models::refuse(self, stream, text).await;
         }
         let refusal = if let PeerMismatch::Removed { .. } = mismatch {
             Opening::Removed(text)
@@ -540,7 +540,7 @@ impl PeerContext {
         if !certificate.is_some_and(|certificate| is_certificate_of(certificate, &name)) {
             return Err(PeerMismatch::Certificate { from, to });
         }
-        self.own.check(greeting)?;
+        self.own.check(greeting, self.roster.list().level)?;
         let standing = self.roster.standing(from);
         match standing {
             Standing::Member(_) if shown_key(stream).is_some_and(|key| standing.has_key(key)) => {

@@ -238,7 +238,7 @@ impl ClientSession {
     }
 
     async fn rights(&self, view: &View) -> Option<Arc<Rights>> {
-        if self.client.identity.recovery || !view.has_access_control {
+        if self.client.identity.recovery {
             return None;
         }
         let nacm = Nacm::of(&self.service.server.schema, &view.running)?;

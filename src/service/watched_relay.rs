@@ -87,12 +87,12 @@ pub(super) async fn watch_on(
     let ticket = random::bytes().map_err(|error| not_ready(error.to_string()))?;
     let mut cancellation = Cancellation { session, member, ticket: Some(ticket) };
 
-    let start = WatchedMessage::Start(ticket, message.clone()).encode();
+    let start = WatchedMessage::Start(ticket, message).encode();
     let started = session.exchange_with(member, start, RelayKind::Operation).await?;
     if WatchedMessage::decode(&started.bytes).is_none() {
-        // An earlier version has refused the request as one of NETCONF.
+        // The member has refused the request.
         cancellation.ticket = None;
-        return session.exchange_with(member, message, RelayKind::Operation).await;
+        return Ok(started);
     }
 
     loop {

@@ -3,7 +3,6 @@
 use super::alarms::AlarmStatus;
 use super::element::XmlElement;
 use super::parts::{ApplicationStatus, NodeLocalStatus, PairStatus, UnappliedStatus, unapplied_of};
-use quorate_cluster::level::PAIRS;
 use quorate_model::base::time::WallTime;
 use quorate_model::management::failures::REASONS;
 use quorate_protocols::shell::alarms::DeviceAlarms;
@@ -243,8 +242,7 @@ impl ClusterStatus {
 
     /// Returns whether the rules of a pair apply.
     pub(crate) fn is_pair(&self) -> bool {
-        let has_level = self.feature_level >= Some(u64::from(PAIRS.0));
-        self.pair.is_some() && has_level && self.members.len() <= 2
+        self.pair.is_some() && self.members.len() <= 2
     }
 
     /// Returns the address where the other members reach this node.

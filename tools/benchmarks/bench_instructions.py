@@ -30,7 +30,7 @@ class CountedAgent(Agent):
     def spawn(self, command, settings=None):
         # A new agent chooses a random seed for the shape of its trees. This would change the
         # instructions of a commit by up to a third, so all agents begin with the same data.
-        shutil.copytree(ROOT / "netconf-tests/data/level-8", self.directory / "data")
+        shutil.copytree(ROOT / "netconf-tests/data/level-16", self.directory / "data")
         super().spawn([*self.valgrind, *command, "--module", "example-config"], settings)
 
     def instructions(self):

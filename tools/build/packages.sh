@@ -141,7 +141,7 @@ build_packages() {
 # Installs the packages of the default tests. None of them starts a service.
 test_packages() {
     # Clients, a terminal for them, and the means to give an agent a slow disk and a wrong clock.
-    optional_packages+=(curl iproute2 openssh-client openssl tmux strace faketime)
+    optional_packages+=(curl iproute2 openssh-client openssl tmux strace faketime xz-utils)
     build_packages python3-venv
 }
 

@@ -65,9 +65,9 @@ reaches last, and those that the same revision has inherited.
   {{- $inUse = concat $inUse . -}}
 {{- end -}}
 
-{{- /* A range takes the keys in their order. The pods of version 0.1.6 have files with fixed names. */ -}}
+{{- /* A range takes the keys in their order. */ -}}
 {{- $ranked := dict -}}
-{{- $pattern := printf "^%s-%s(-[0-9a-f]{10})?$" (regexQuoteMeta $release.Name) .suffix -}}
+{{- $pattern := printf "^%s-%s-[0-9a-f]{10}$" (regexQuoteMeta $release.Name) .suffix -}}
 {{- range (lookup "v1" .kind $release.Namespace "").items -}}
   {{- $name := .metadata.name -}}
   {{- $annotations := .metadata.annotations | default dict -}}

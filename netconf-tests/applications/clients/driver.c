@@ -101,17 +101,17 @@ static int release(quorate_call *call, const quorate_value *before, const quorat
     return say("abort", call, before, after);
 }
 
-static void report_loss(quorate *agent)                                 /* NEWER */
-{                                                                       /* NEWER */
-    char name[TEXT], lost[TEXT] = {0};                                  /* NEWER */
-    snprintf(name, sizeof name, "lost-%s", list);                       /* NEWER */
-    FILE *file = fopen(name, "r");                                      /* NEWER */
-    if (!file)                                                          /* NEWER */
-        return;                                                         /* NEWER */
-    if (fgets(lost, sizeof lost, file) && !quorate_lost(agent, lost))   /* NEWER */
-        remove(name);                                                   /* NEWER */
-    fclose(file);                                                       /* NEWER */
-}                                                                       /* NEWER */
+static void report_loss(quorate *agent)
+{
+    char name[TEXT], lost[TEXT] = {0};
+    snprintf(name, sizeof name, "lost-%s", list);
+    FILE *file = fopen(name, "r");
+    if (!file)
+        return;
+    if (fgets(lost, sizeof lost, file) && !quorate_lost(agent, lost))
+        remove(name);
+    fclose(file);
+}
 
 int main(void)
 {
@@ -127,14 +127,14 @@ int main(void)
     if (!is_bridge)
         quorate_after(agent, "bridge");
     quorate_entries(agent, path, getenv("VOTES") ? prepare : NULL, apply, &(quorate_options){.abort = release});
-    if (getenv("SEND"))                                   /* NEWER */
-        quorate_leftovers(agent, QUORATE_LEFTOVERS_SEND); /* NEWER */
-    else if (!getenv("PLAIN"))                            /* NEWER */
-        quorate_sweep(agent, sweep, NULL);                /* NEWER */
-    while (quorate_dispatch(agent) == 0) {                /* NEWER */
-        struct pollfd input = {.fd = quorate_fd(agent), .events = POLLIN}; /* NEWER */
-        poll(&input, 1, quorate_timeout_ms(agent) ? 20 : 0); /* NEWER */
-        report_loss(agent);                               /* NEWER */
-    }                                                     /* NEWER */
+    if (getenv("SEND"))
+        quorate_leftovers(agent, QUORATE_LEFTOVERS_SEND);
+    else if (!getenv("PLAIN"))
+        quorate_sweep(agent, sweep, NULL);
+    while (quorate_dispatch(agent) == 0) {
+        struct pollfd input = {.fd = quorate_fd(agent), .events = POLLIN};
+        poll(&input, 1, quorate_timeout_ms(agent) ? 20 : 0);
+        report_loss(agent);
+    }
     return quorate_run(agent);
 }

@@ -3,7 +3,7 @@
 import contextlib
 import os
 import sys
-import threading  # NEWER
+import threading
 import time
 from pathlib import Path
 
@@ -13,7 +13,7 @@ LIST = os.environ["DRIVER"]
 PATH = f"/plant:plant/{LIST}"
 os.chdir(os.environ["HARDWARE"])
 options = {"after": ["bridge"] if LIST == "port" else None}
-options["leftovers"] = os.environ.get("SEND") and "send"  # NEWER
+options["leftovers"] = os.environ.get("SEND") and "send"
 app = Application(LIST, deadline_ms=1000, **options)
 
 
@@ -70,20 +70,20 @@ def sweep():
             remove(path)
 
 
-if "SEND" not in os.environ and "PLAIN" not in os.environ:  # NEWER
-    app.sweep(sweep)  # NEWER
+if "SEND" not in os.environ and "PLAIN" not in os.environ:
+    app.sweep(sweep)
 
 
-def report_losses():  # NEWER
-    while True:  # NEWER
-        with contextlib.suppress(FileNotFoundError):  # NEWER
-            path = Path(f"lost-{LIST}").read_text()  # NEWER
-            app.lost(path)  # NEWER
-            Path(f"lost-{LIST}").unlink()  # NEWER
-        time.sleep(0.02)  # NEWER
+def report_losses():
+    while True:
+        with contextlib.suppress(FileNotFoundError):
+            path = Path(f"lost-{LIST}").read_text()
+            app.lost(path)
+            Path(f"lost-{LIST}").unlink()
+        time.sleep(0.02)
 
 
-threading.Thread(target=report_losses, daemon=True).start()  # NEWER
+threading.Thread(target=report_losses, daemon=True).start()
 if "VOTES" in os.environ:
     app.prepare(PATH)(lambda before, after: say("prepare", before, after))
     app.abort(PATH)(lambda before, after: say("abort", before, after))

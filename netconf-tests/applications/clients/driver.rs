@@ -104,26 +104,25 @@ fn sweep(change: &Transaction<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-#[rustfmt::skip] // NEWER
-fn report_losses(client: &quorate_client::Client) { // NEWER
-    let file = format!("lost-{}", list()); // NEWER
-    loop { // NEWER
-        if let Ok(path) = fs::read_to_string(&file) { // NEWER
-            client.lost(&path).unwrap(); // NEWER
-            fs::remove_file(&file).unwrap(); // NEWER
-        } // NEWER
-        std::thread::sleep(Duration::from_millis(20)); // NEWER
-    } // NEWER
-} // NEWER
+fn report_losses(client: &quorate_client::Client) {
+    let file = format!("lost-{}", list());
+    loop {
+        if let Ok(path) = fs::read_to_string(&file) {
+            client.lost(&path).unwrap();
+            fs::remove_file(&file).unwrap();
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
 
 pub(crate) fn main() {
     std::env::set_current_dir(std::env::var("HARDWARE").unwrap()).unwrap();
     let path = &*format!("/plant:plant/{}", list());
 
     let mut driver = Application::new(list()).deadline(Duration::from_secs(1)).commit(path, apply);
-    let has = |name| std::env::var_os(name).is_some(); // NEWER
-    driver = if has("SEND") { driver.leftovers(quorate_client::Leftovers::Send) } else { driver }; // NEWER
-    driver = if has("SEND") || has("PLAIN") { driver } else { driver.sweep(sweep) }; // NEWER
+    let has = |name| std::env::var_os(name).is_some();
+    driver = if has("SEND") { driver.leftovers(quorate_client::Leftovers::Send) } else { driver };
+    driver = if has("SEND") || has("PLAIN") { driver } else { driver.sweep(sweep) };
     if list() == "port" {
         driver = driver.after("bridge");
     }
@@ -134,7 +133,7 @@ pub(crate) fn main() {
         };
         driver = driver.prepare(path, prepare).abort(path, |entry: Entry| say("abort", &entry));
     }
-    let client = driver.client(); // NEWER
-    std::thread::spawn(move || report_losses(&client)); // NEWER
+    let client = driver.client();
+    std::thread::spawn(move || report_losses(&client));
     driver.run().unwrap();
 }

@@ -82,7 +82,7 @@ fn check_ended_lock(cluster: &Cluster, command: &[&str]) {
 #[test]
 fn cluster_init_ends_the_edits_and_the_lock_of_a_single_node() {
     for check in [check_lost_edit, check_ended_lock] {
-        let cluster = start(1, "node", "level-17");
+        let cluster = start(1, "node", "level-16");
         cluster.nodes[0].cluster_command(&["finish-upgrade"]);
         check(&cluster, &["init", "--name", "lab"]);
     }
@@ -100,14 +100,14 @@ fn the_raise_ends_the_edits_and_the_lock_of_a_member() {
 #[ignore = "slow"]
 fn the_raise_ends_the_logged_candidate_of_a_single_node() {
     for check in [check_lost_edit, check_ended_lock] {
-        check(&start(1, "cluster", "level-17"), &["finish-upgrade"]);
+        check(&start(1, "cluster", "level-16"), &["finish-upgrade"]);
     }
 }
 
 #[test]
 #[ignore = "slow"]
 fn the_raise_keeps_a_candidate_that_stays_in_use() {
-    for (members, scope, data) in [(3, "cluster", "level-21"), (1, "node", "level-17")] {
+    for (members, scope, data) in [(3, "cluster", "level-21"), (1, "node", "level-16")] {
         let cluster = start(members, scope, data);
         let mut holder = cluster.session(members - 1);
         holder.ok(&lock("candidate"));
@@ -151,7 +151,7 @@ fn below_level_22_a_node_with_another_scope_cannot_join() {
 #[test]
 #[ignore = "slow"]
 fn a_restart_with_startup_empties_a_logged_candidate() {
-    let mut cluster = start(1, "cluster", "level-17");
+    let mut cluster = start(1, "cluster", "level-16");
     let agent = &mut cluster.nodes[0].agent;
     agent.settings().file += "startup = true\n";
     agent.crash();

@@ -40,7 +40,7 @@ fn a_member_with_its_earlier_data_directory_and_a_spare_card_come_back() {
     }
 }
 
-/// A firmware brings a new program and new models together. The earlier program would switch whatever is lost.
+/// A firmware brings a new program and new models together.
 #[test]
 #[ignore = "tools/check --long builds the earlier program, and names it in QUORATE_TEST_EARLIER"]
 fn the_update_from_an_earlier_program_loses_nothing() {

@@ -122,11 +122,8 @@ impl Outcome {
         }
         self.failure = failure;
 
-        match agent.request("applied", &json!({ "revision": revision, "error": self.failure })) {
-            // An earlier version of the agent does not know this request.
-            Ok(_) | Err(RequestError::Rejected(_)) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
+        agent.request("applied", &json!({ "revision": revision, "error": self.failure }))?;
+        Ok(())
     }
 }
 

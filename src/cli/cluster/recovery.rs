@@ -48,7 +48,7 @@ impl TakeoverArguments {
         let mut lines: Vec<String> =
             reply.all("warning").map(|it| format!("! {}", it.text())).collect();
         let connected: Vec<&str> = reply.all("connected").map(|it| it.text()).collect();
-        let follow = reply.value("members-follow").is_some() && !connected.is_empty();
+        let follow = !connected.is_empty();
         if self.yes {
             let after = await_restart(socket, &before, |state| state.leader.is_some())?;
             let revision = after.revision;
@@ -67,13 +67,9 @@ impl TakeoverArguments {
         } else {
             let revision = reply.value("revision").unwrap_or_default();
             lines.push(format!("{name} will go on alone, with revision {revision} and all later changes in its log."));
-            if !connected.is_empty() {
-                let fate = if follow {
-                    "join it again by themselves"
-                } else {
-                    "stop, and must join again"
-                };
-                lines.push(format!("These members will {fate}: {}", connected.join(", ")));
+            if follow {
+                let names = connected.join(", ");
+                lines.push(format!("These members will join it again by themselves: {names}"));
             }
             let away = Vec::from_iter(
                 self.lost.iter().map(String::as_str).filter(|it| !connected.contains(it)),

@@ -65,9 +65,9 @@ impl Requester {
 pub(super) struct KnownRights(VecDeque<(Identity, Arc<Rights>)>);
 
 impl KnownRights {
-    /// Returns the user of a session for an evaluation on `state`, or `None` if nothing is checked.
-    pub(super) fn requester(&self, state: &State, identity: &Identity) -> Option<Requester> {
-        (state.has_access_control() && !identity.recovery).then(|| {
+    /// Returns the user of a session for an evaluation, or `None` if nothing is checked.
+    pub(super) fn requester(&self, identity: &Identity) -> Option<Requester> {
+        (!identity.recovery).then(|| {
             let known = self.0.iter().find(|(known, _)| known == identity);
             Requester { identity: identity.clone(), known: known.map(|(_, it)| Arc::clone(it)) }
         })
@@ -141,8 +141,7 @@ pub(super) type UnloggedChanges = BTreeMap<Incarnation, VecDeque<UnloggedChange>
 
 /// Returns whether the access rules of a state are enforced.
 pub(super) fn enforcement(state: &State, own: &Schema) -> Enforcement {
-    let nacm = Nacm::of(state.models(own), &state.running.shared);
-    Enforcement::of(nacm.filter(|_| state.has_access_control()))
+    Nacm::of(state.models(own), &state.running.shared).map(Enforcement::of).unwrap_or_default()
 }
 
 #[cfg(test)]

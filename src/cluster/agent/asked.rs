@@ -402,8 +402,6 @@ pub(super) struct OnWay {
     pub(super) is_new: bool,
     /// The memory that the leader has for running, if it is known.
     pub(super) capacity: Option<usize>,
-    /// True if the leader reads `RequestBody::ValidateChange`.
-    pub(super) validates_changes: bool,
 }
 
 /// Running on the origin of a request.
@@ -493,7 +491,7 @@ fn change_to_wire(
     change: &RequestedChange,
     schema: &Schema,
     LocalRunning { revision, tree: running }: LocalRunning<'_>,
-    OnWay { is_new, validates_changes, .. }: OnWay,
+    OnWay { is_new, .. }: OnWay,
     steps: &Steps<'_>,
 ) -> Result<ChangeToWire, Stopped> {
     Ok(Ok(Some(match change {
@@ -510,13 +508,9 @@ fn change_to_wire(
             encode_stated(stated, schema, steps)?,
         ),
         RequestedChange::Validate(content) => match content.tree(schema, running, steps)? {
-            Ok(tree) if validates_changes => RequestBody::ValidateChange(
+            Ok(tree) => RequestBody::ValidateChange(
                 revision,
                 encode_difference_within(running, &tree, schema, steps)?,
-                encode_stated(&content.stated(), schema, steps)?,
-            ),
-            Ok(tree) => RequestBody::Validate(
-                encode_tree_within(&tree, schema, steps)?,
                 encode_stated(&content.stated(), schema, steps)?,
             ),
             Err(errors) => return Ok(Err(errors)),

@@ -47,7 +47,7 @@ impl Headroom {
 
 /// Returns the least memory that a member has for running, and that member.
 pub(super) fn smallest_capacity(around: &Surroundings, state: &State) -> (usize, Incarnation) {
-    let own = state.level.memory_for_running(around.parameters.memory);
+    let own = around.memory_for_running();
     other_capacities(around, state).fold((own, around.parameters.incarnation), Ord::min)
 }
 

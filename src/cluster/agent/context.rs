@@ -15,7 +15,7 @@ use crate::agent::question::QuestionId;
 use crate::agent::status::Facts;
 use crate::agent::switchover::Switchover;
 use crate::agent::views::Indexes;
-use crate::level::{ONE_CANDIDATE, ONE_DEVICE};
+use crate::level::ONE_CANDIDATE;
 use crate::raft::{RaftNode, RaftStartError};
 use crate::replication::entry::Entry;
 use crate::replication::message::{Room, ValidatorNews, Verdict};
@@ -112,7 +112,7 @@ impl Context {
     /// Returns whether they would in this state.
     pub(super) fn shares_candidate_in(&self, state: &State) -> bool {
         if state.level < ONE_CANDIDATE || !self.rules.hold(Rule::OneCandidate) {
-            return self.parameters.has_cluster_scope && state.level >= ONE_DEVICE;
+            return self.parameters.has_cluster_scope;
         }
         state.cluster_identity.is_some() && self.parameters.datastores.may_commit()
     }

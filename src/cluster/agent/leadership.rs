@@ -2,6 +2,7 @@
 
 use crate::agent::Agent;
 use crate::agent::leader::duties::roll_back_when_due;
+use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::pair::release_partner;
 use crate::agent::leader::proposals::propose_own;
 use crate::agent::surroundings::Surroundings;
@@ -75,6 +76,7 @@ impl Agent {
         }
 
         self.around.follow_with_index();
+        raise_stored_level(&mut self.around);
         release_partner(&mut self.around);
         // A learner without data needs a snapshot. The leader that added the learner may have
         // failed before it could send one.

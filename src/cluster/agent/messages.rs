@@ -127,15 +127,13 @@ impl Agent {
                     self.leader.wait_for_members(around, Ack { txid, index, until });
                 }
             }
-            PeerMessage::Prepare(prepare) => {
-                self.member.prepare(around, ArrivedQuestion::new(around.now, from, prepare, None))
+            PeerMessage::RetiredPrepare | PeerMessage::RetiredOffer => {}
+            PeerMessage::ScopedPrepare(prepare, scope) => {
+                self.member.prepare(around, ArrivedQuestion::new(around.now, from, prepare, *scope))
             }
-            PeerMessage::ScopedPrepare(prepare, scope) => self
-                .member
-                .prepare(around, ArrivedQuestion::new(around.now, from, prepare, Some(*scope))),
             PeerMessage::PrepareFor(member, prepare, scope) => self.member.prepare(
                 around,
-                ArrivedQuestion::new(around.now, from, prepare, Some(*scope)).in_view_of(member),
+                ArrivedQuestion::new(around.now, from, prepare, *scope).in_view_of(member),
             ),
             PeerMessage::Vote { term, slot, ask, verdict } => {
                 self.leader.handle_vote(around, from, QuestionId { term, slot, ask }, verdict)
@@ -166,9 +164,6 @@ impl Agent {
             PeerMessage::Settings(settings) => {
                 around.peers.settings.note_facts(&mut around.context, from, &settings);
                 around.peers.settings.heard(from, settings);
-            }
-            PeerMessage::Offer { boot, offer } => {
-                around.view_is_stale |= around.switchover.hear(from, boot, offer)
             }
             PeerMessage::TriedOffer { boot, mut offer, prospect } => {
                 offer.prospect = Some(prospect);

@@ -29,10 +29,9 @@ pub(super) struct Question {
     pub(super) user: String,
     pub(super) session: Option<SessionId>,
     pub(super) ask: PrepareAsk,
-    /// `None` below the feature level `SEPARATE_VOTES`, where no other vote is open.
-    pub(super) scope: Option<VoteScope>,
+    pub(super) scope: VoteScope,
     /// The time by which the member must answer, so that the leader does not go on without it.
-    pub(super) due: Option<Timestamp>,
+    pub(super) due: Timestamp,
 }
 
 /// A question as the leader has sent it.
@@ -40,8 +39,8 @@ pub(super) struct Question {
 pub(super) struct ArrivedQuestion {
     pub(super) leader: Incarnation,
     pub(super) prepare: Box<Prepare>,
-    pub(super) scope: Option<VoteScope>,
-    pub(super) due: Option<Timestamp>,
+    pub(super) scope: VoteScope,
+    pub(super) due: Timestamp,
     /// The result of the change, in place of the diff, if this member is the leader.
     pub(super) result: Option<Running>,
     /// The member whose view the diff changes. Empty if everything is shared.
@@ -63,7 +62,7 @@ impl Question {
 
     /// Returns the term and the number of the slot on which the change is stacked.
     pub(super) fn below(&self) -> Option<(Term, u64)> {
-        Some((self.term, self.scope.as_ref()?.below?))
+        Some((self.term, self.scope.below?))
     }
 }
 
@@ -73,9 +72,9 @@ impl ArrivedQuestion {
         now: Now,
         leader: Incarnation,
         prepare: Box<Prepare>,
-        scope: Option<VoteScope>,
+        scope: VoteScope,
     ) -> Self {
-        let due = scope.as_ref().map(|scope| now.monotonic.plus_ms(scope.within_ms));
+        let due = now.monotonic.plus_ms(scope.within_ms);
         Self { leader, prepare, scope, due, result: None, member: SmolStr::default() }
     }
 
@@ -95,7 +94,7 @@ impl ArrivedQuestion {
 
     /// Returns the term and the number of the slot on which the change is stacked.
     pub(super) fn below(&self) -> Option<(Term, u64)> {
-        Some((self.prepare.term, self.scope.as_ref()?.below?))
+        Some((self.prepare.term, self.scope.below?))
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) struct ForeignMembers(BTreeMap<String, ForeignMember>);
 #[derive(Debug, Clone, Default)]
 struct ForeignMember {
     met_at: Timestamp,
-    /// Its last word, with the time. An earlier program says nothing.
+    /// Its last word, with the time.
     side: Option<(OtherSide, Timestamp)>,
 }
 
@@ -110,8 +110,8 @@ impl Agent {
         }
     }
 
-    /// Handles the news that the member `by` has taken over without this one (T8). An earlier program
-    /// states no `fork`.
+    /// Handles the news that the member `by` has taken over without this one (T8). There is no
+    /// `fork` if the survivor has no record of that takeover.
     pub(super) fn was_taken_over(
         &mut self,
         by: Incarnation,

@@ -9,6 +9,7 @@ use crate::agent::member::feed::feed;
 use crate::agent::origin::Order;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::{Agent, asked};
+use crate::level::OLDEST;
 use crate::replication::entry::{Body, Task};
 use crate::replication::message::Control;
 use crate::replication::state::RegisteredParticipant;
@@ -262,7 +263,7 @@ impl Agent {
     }
 
     /// Changes to the phase `Ready` when this boot is up, a confirmed commit that the restart ends
-    /// is rolled back, and the initial configuration is committed.
+    /// is rolled back, the feature level can be served, and the initial configuration is committed.
     pub(super) fn ready_when_started(&mut self) {
         if self.around.awaits_configuration() {
             // The founder of the cluster may have to start the application first.
@@ -279,6 +280,7 @@ impl Agent {
         };
         if self.around.phase != Phase::Starting
             || undecided
+            || self.around.state.level < OLDEST
             || self.around.peers.alone && self.around.head.has_proposed()
             || self.session.has_pending(initial)
         {

@@ -66,35 +66,3 @@ pub(crate) fn facts_in(settings: &CommonSettings) -> MemberFacts {
         misses_addresses: settings.contains_key(MISSES_ADDRESSES),
     }
 }
-
-/// Versions that do not compare `logins.users` state its password among their secret paths. Returns
-/// such a path that this member lacks.
-pub(crate) fn password_of_earlier_version(
-    other: &CommonSettings,
-    own: &CommonSettings,
-) -> Option<String> {
-    if other.contains_key("logins.users") {
-        return None;
-    }
-
-    let is_password =
-        |path: &&str| path.rsplit('/').next().is_some_and(|name| name.contains("pass"));
-    let known = own.get("secret-paths")?;
-    let mut paths = other.get("secret-paths")?.split('"').filter(is_password);
-    paths.find(|path| !known.contains(path)).map(str::to_owned)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_password_of_an_earlier_version_is_a_secret_path_that_only_it_has() {
-        let with = |paths: &[&str]| [("secret-paths".to_owned(), format!("{paths:?}"))].into();
-        let other = with(&["/m:bgp/password", "/m:key", "/m:user/password"]);
-
-        let found = password_of_earlier_version(&other, &with(&["/m:bgp/password"]));
-        assert_eq!(found.as_deref(), Some("/m:user/password"));
-        assert_eq!(password_of_earlier_version(&other, &other), None);
-    }
-}

@@ -121,7 +121,6 @@ impl Agent {
                 .is_none()
                 .then(|| self.around.versions_of(&self.around.state)),
             partial_locks: self.around.state.partial_locks.clone(),
-            has_access_control: self.around.state.has_access_control(),
             sessions,
             locks: self.lock_states(),
             cluster: Arc::new(self.cluster_view()),
@@ -169,7 +168,7 @@ impl Agent {
 impl Context {
     /// Returns the bytes that this member has for running.
     pub(super) fn memory_for_running(&self) -> usize {
-        self.state.level.memory_for_running(self.parameters.memory)
+        self.parameters.memory.configuration()
     }
 
     /// Replaces an estimate that says that running does not fit by its real size.

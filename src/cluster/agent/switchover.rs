@@ -273,7 +273,7 @@ fn make_offer(around: &mut Surroundings) {
     }
 
     let boot = around.context.parameters.boot.counter;
-    let receivers = around.peers.with_offers(&around.context.state);
+    let receivers = around.peers.started_members(&around.context.state);
     around.context.effects.sends.extend(others.tell(
         around.context.now.monotonic,
         (boot, offer),

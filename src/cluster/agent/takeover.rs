@@ -7,7 +7,6 @@ use crate::agent::input::SnapshotContent;
 use crate::agent::replay::replay;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::{Agent, fault};
-use crate::level::{ONE_DEVICE, ROLES};
 use crate::limits::TAKEOVER_WAIT_MS;
 use crate::logging;
 use crate::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
@@ -121,9 +120,7 @@ impl Agent {
             .iter()
             .filter(|it| self.around.peers.connected().contains(&it.incarnation));
         output.extend(others.clone().map(|member| ("connected", member.name.to_string())));
-        output.extend(
-            (self.around.state.level >= ONE_DEVICE).then(|| ("members-follow", "true".to_owned())),
-        );
+        output.push(("members-follow", "true".to_owned()));
         let runs = |it: &&Member| {
             self.around.facts.refusal_of(it.incarnation, self.around.now.monotonic).is_some()
                 && is_lost(it)
@@ -199,7 +196,6 @@ impl Agent {
                 pending.base_revision
             )
         });
-        let is_old = |member: &Member| !member.has_not_started() && member.newest_level < ROLES;
         let others = [
             (
                 self.around.state.revision == Revision(0),
@@ -219,11 +215,6 @@ impl Agent {
                 "The files of this node have other YANG modules than those in force. Once it is \
                  alone, it can switch to them: update its firmware first if they are older.",
             ),
-            (
-                self.around.state.members.iter().any(is_old),
-                "Members with an earlier version of Quorate do not stop by themselves: never start \
-                 them with their data.",
-            ),
         ];
         pending.into_iter().chain(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()))
     }
@@ -235,7 +226,7 @@ fn number_of(random: [u8; 16]) -> u64 {
 
 /// Sends each connected member the secret of a token for the new lineage, while it still trusts this one (T9).
 fn invite_followers(around: &mut Surroundings, random: [u8; 16]) -> Vec<Follower> {
-    let may_follow = around.state.level >= ONE_DEVICE && around.rules.hold(Rule::SurvivorsFollow);
+    let may_follow = around.rules.hold(Rule::SurvivorsFollow);
     let connected = around
         .context
         .state

@@ -67,7 +67,7 @@ fn matches(index: u64, term: u64, stated: Option<Mark>, own: OwnMark<'_>) -> boo
     known.is_none() || known == stated
 }
 
-/// Returns the mark in a message. Members with an earlier program send none.
+/// Returns the mark in a message. There is none if the sender does not know it.
 fn stated_mark(message: &Message) -> Option<Mark> {
     message.context.as_slice().try_into().ok().map(Mark::from_le_bytes)
 }

@@ -14,9 +14,10 @@ use super::state::{Committed, FIRST_EARLY_ID, LockTarget, Member, State};
 use super::validators::change_validators;
 use super::voting_site::VotingSite;
 use super::web_logins::change_logins;
-use crate::level::{ACCESS_RULES, FeatureLevel, HOLDERS, ONE_CANDIDATE, PARTIAL_LOCKS};
+use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
 use crate::replication::limits::SESSION_ID_BLOCK;
+use crate::replication::stored_levels::{ACCESS_RULES, HOLDERS, PARTIAL_LOCKS};
 use crate::rules::{Rule, Rules};
 use quorate_model::base::ids::{
     Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, Term, TxId,
@@ -205,7 +206,7 @@ fn apply_body(
 }
 
 /// Returns running with the first access rules, if they come into force with this new level (M6).
-pub(crate) fn first_rules(state: &State, level: FeatureLevel, own: &Schema) -> Option<Tree> {
+pub(super) fn first_rules(state: &State, level: FeatureLevel, own: &Schema) -> Option<Tree> {
     let begins = state.level < ACCESS_RULES && level >= ACCESS_RULES;
     begins.then(|| with_first_rules(state.models(own), &state.running.shared)).flatten()
 }

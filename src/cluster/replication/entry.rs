@@ -129,42 +129,40 @@ pub enum Body {
         request: RequestHead,
         change: Seat,
     },
-    /// From the feature level `LOCAL_DATA` on.
     Layout {
         request: RequestHead,
         change: LayoutChange,
     },
-    /// From the feature level `ROLES` on.
     Switch {
         request: RequestHead,
         switch: Switch,
     },
-    /// A new join token for a learner. From the feature level `SEEDS` on.
+    /// A new join token for a learner.
     LearnerToken {
         request: RequestHead,
         token: Token,
     },
-    /// An edit of the candidate of the cluster, or the end of its changes. From the feature level `ONE_DEVICE` on.
+    /// An edit of the candidate of the cluster, or the end of its changes.
     Candidate {
         request: RequestHead,
         step: Option<Box<CandidateStep>>,
     },
-    /// The SSH host keys of all members. From the feature level `ONE_DEVICE` on.
+    /// The SSH host keys of all members.
     HostKeys {
         request: RequestHead,
         keys: Arc<HostKeys>,
     },
-    /// A partial lock, or its end. From the feature level `PARTIAL_LOCKS` on.
+    /// A partial lock, or its end.
     Partial {
         request: RequestHead,
         step: PartialStep<NamedPath>,
     },
-    /// The end of logins, or a new key for cookies. From the feature level `WEB_LOGINS` on.
+    /// The end of logins, or a new key for cookies.
     Logins {
         request: RequestHead,
         change: WebLoginChange,
     },
-    /// A flip to this site is complete. From the feature level `CONVERGENCE` on.
+    /// A flip to this site is complete.
     Site {
         request: RequestHead,
         site: SmolStr,
@@ -233,9 +231,9 @@ pub enum Seat {
     Settled,
     /// A member was removed.
     Removed { incarnation: Incarnation },
-    /// A member became a learner for good, or may get a vote again. From the feature level `ROLES` on.
+    /// A member became a learner for good, or may get a vote again.
     Role { incarnation: Incarnation, stays_learner: bool },
-    /// A card of a pair gave up its vote (PROTOCOL P1). From the feature level `PAIRS` on.
+    /// A card of a pair gave up its vote (PROTOCOL P1).
     Yielded { incarnation: Incarnation },
     /// These boots of both cards are armed (P2). This alone changes nothing in Raft.
     Paired { boots: [(Incarnation, Boot); 2] },

@@ -1,6 +1,8 @@
 //! The messages between members (PROTOCOL, MESSAGES). The connection identifies the sender.
 
 mod encoding;
+#[cfg(test)]
+mod tests;
 
 pub use super::room::Room;
 pub use encoding::MessageError;
@@ -37,7 +39,8 @@ use smol_str::SmolStr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// One message to another member.
+/// One message to another member. Its position is its number, so a retired one keeps its place. The
+/// decoder ignores the content of that, which a member may send while it catches up.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum PeerMessage {
     /// A Raft frame, on the connection that `lane` names.
@@ -51,13 +54,19 @@ pub enum PeerMessage {
     },
     /// The first message on a new connection: the boot of the sender, the end of its log, and the
     /// last position that the receiver has acknowledged to the sender (PROTOCOL M3).
-    Hello { boot: Boot, last: LogPosition, you_acked: LogPosition },
+    Hello {
+        boot: Boot,
+        last: LogPosition,
+        you_acked: LogPosition,
+    },
     /// To the leader, every `KEEPALIVE_MS` (PROTOCOL M2).
     Keepalive(Keepalive),
     /// The answer of the leader to a `Keepalive`.
     KeepaliveOk(KeepaliveOk),
     /// To the leader: readers on this member see everything up to `index`.
-    Applied { index: LogIndex },
+    Applied {
+        index: LogIndex,
+    },
     /// To the leader: a request that only the leader can evaluate.
     Request(Box<TxRequest>),
     /// To the origin: the request failed with these errors. This leader will not write it to the
@@ -70,91 +79,130 @@ pub enum PeerMessage {
     },
     /// To the origin: the request changes nothing. The origin replies when it has applied
     /// `read_index`.
-    Unchanged { txid: TxId, term: Term, read_index: LogIndex },
+    Unchanged {
+        txid: TxId,
+        term: Term,
+        read_index: LogIndex,
+    },
     /// To the origin: the wait for the acknowledgement is over. `missing` are the members that have
     /// not applied the change in time.
-    AckDone { txid: TxId, missing: Vec<Incarnation> },
+    AckDone {
+        txid: TxId,
+        missing: Vec<Incarnation>,
+    },
     /// To the leader: report when the members have applied the commit at `index`, at the latest
     /// after `within_ms`. If the leader changes, the new one gets this message too (PROTOCOL F21).
-    AwaitAck { txid: TxId, index: LogIndex, within_ms: u64 },
+    AwaitAck {
+        txid: TxId,
+        index: LogIndex,
+        within_ms: u64,
+    },
     /// To a node that was removed from the cluster: it gets no further messages.
     Removed,
-    /// To a member with participants: let them vote on a change.
-    Prepare(Box<Prepare>),
+    RetiredPrepare,
     /// To the leader: the answer of the participants.
-    Vote { term: Term, slot: u64, ask: PrepareAsk, verdict: Verdict },
+    Vote {
+        term: Term,
+        slot: u64,
+        ask: PrepareAsk,
+        verdict: Verdict,
+    },
     /// To a member whose participants were asked to vote on a change: the vote has ended, and the
     /// change was not committed. The participants release what they have prepared.
-    SlotAbort { term: Term, slot: u64 },
+    SlotAbort {
+        term: Term,
+        slot: u64,
+    },
     /// To the member that serves the session: a question whether it is open.
-    SessionQuery { session: SessionKey },
+    SessionQuery {
+        session: SessionKey,
+    },
     /// The answer to `SessionQuery`.
-    SessionIs { session: SessionKey, open: bool },
+    SessionIs {
+        session: SessionKey,
+        open: bool,
+    },
     /// The agent of the sender is busy with a long computation. The transport sends this message in
     /// its place, for a limited time. This delays elections, but extends no read lease (PROTOCOL
     /// F12).
     Working,
     /// To all members: the sender has diverged. Its data have the digest `found`, but the log entry
     /// at `index` states another one (PROTOCOL A7).
-    Diverged { index: LogIndex, found: Digest },
+    Diverged {
+        index: LogIndex,
+        found: Digest,
+    },
     /// From the leader: a majority has the data that the entry states, so the receiver must request
     /// a snapshot.
-    Rebuild { index: LogIndex },
+    Rebuild {
+        index: LogIndex,
+    },
     /// To a member that has just sent its `Hello`: the log contains a later boot of the member, so
     /// its disk is an older copy.
     Restored,
     /// To the leader: a request to remove this member. It will join again as a new incarnation,
     /// with the token of this digest (PROTOCOL M3).
-    Quarantined { token: Digest },
+    Quarantined {
+        token: Digest,
+    },
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
     Reaches(BTreeSet<Incarnation>),
-    /// Replaces `Prepare` from the feature level `SEPARATE_VOTES` on (PROTOCOL L13).
+    /// To a member with participants: let them vote on a change (PROTOCOL L13).
     ScopedPrepare(Box<Prepare>, Box<VoteScope>),
-    /// A `Request` for the view of the member with this name. From the feature level `LOCAL_DATA` on.
+    /// A `Request` for the view of the member with this name.
     RequestFor(SmolStr, Box<TxRequest>),
     /// Replaces `ScopedPrepare` while data are node-local: the diff changes the view of this member.
     PrepareFor(SmolStr, Box<Prepare>, Box<VoteScope>),
     /// To all members: the virtual addresses of this term and all earlier ones are gone for good
-    /// (PROTOCOL VA3). From the feature level `ADDRESSES` on.
-    Vacated { term: Term },
-    /// To all members: the settings of the sender (PROTOCOL G5). From the feature level `SEEDS` on.
+    /// (PROTOCOL VA3).
+    Vacated {
+        term: Term,
+    },
+    /// To all members: the settings of the sender (PROTOCOL G5).
     Settings(CommonSettings),
-    /// To all members whose programs support the feature level `ONE_DEVICE`: this boot of the sender has other
-    /// models in its files than it serves (PROTOCOL K1).
-    Offer { boot: u64, offer: ModelOffer },
+    RetiredOffer,
     /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
     SwitchModels(SwitchOrder),
-    /// To the leader: the setting `leader-preference` of a member that is fit to lead (PROTOCOL L15). From the feature
-    /// level `ONE_DEVICE` on.
+    /// To the leader: the setting `leader-preference` of a member that is fit to lead (PROTOCOL L15).
     Prefers(u8),
-    /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9). From the feature
-    /// level `ONE_DEVICE` on.
+    /// From a member that takes over: join its new lineage with a token of this secret (PROTOCOL T9).
     Follow([u8; 16]),
-    /// Something that members share outside the log. From the feature level `ONE_DEVICE` on.
+    /// Something that members share outside the log.
     Shared(Box<SharedMessage>),
-    /// A `Request` or `RequestFor` with conditions. From the feature level `PARTIAL_LOCKS` on.
+    /// A `Request` or `RequestFor` with conditions.
     RequestIf((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
-    /// Replaces `Offer` between programs that support the feature level `SAFE_UPDATES` (PROTOCOL K5).
-    TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
+    /// To all members: this boot of the sender has other models in its files than it serves (PROTOCOL K1, K5).
+    TriedOffer {
+        boot: u64,
+        offer: Box<ModelOffer>,
+        prospect: SwitchProspect,
+    },
     /// From the leader to the senders of `TriedOffer`.
     DryRun(DryRunOrder),
-    /// To the other card of a pair. From the feature level `PAIRS` on.
+    /// To the other card of a pair.
     Pair(PairReport),
     /// A `KeepaliveOk` that supports only virtual addresses behind a gate (PROTOCOL VA9).
-    /// `is_cleared` says that those of earlier terms are gone. From the feature level `PAIRS` on.
-    GatedKeepaliveOk { ok: KeepaliveOk, is_cleared: bool },
+    /// `is_cleared` says that those of earlier terms are gone.
+    GatedKeepaliveOk {
+        ok: KeepaliveOk,
+        is_cleared: bool,
+    },
     /// From the leader of `term`: a question when the virtual addresses of earlier terms expire
-    /// (PROTOCOL VA9). From the feature level `PAIRS` on.
-    ExpiryQuery { term: Term },
+    /// (PROTOCOL VA9).
+    ExpiryQuery {
+        term: Term,
+    },
     /// The answer to `ExpiryQuery`.
-    ExpiryIs { term: Term, within_ms: u64 },
+    ExpiryIs {
+        term: Term,
+        within_ms: u64,
+    },
     /// To the leader of this term: the sender has received this entry, and answers no read before it
-    /// has applied it (PROTOCOL ACK). From the feature level `PAIRS` on.
+    /// has applied it (PROTOCOL ACK).
     Received(LogPosition),
-    /// To all members whose programs support the feature level `DEVICE_HEALTH` (PROTOCOL AO3).
+    /// To all members (PROTOCOL AO3).
     Activity(ActivityReport),
-    /// From the leader to a voter: this entry of its term is on its disk (PROTOCOL ST). From the feature level
-    /// `DEVICE_HEALTH` on.
+    /// From the leader to a voter: this entry of its term is on its disk (PROTOCOL ST).
     Stored(LogPosition),
     /// Replaces `RequestIf` if the conditions have an exemption. From the feature level `KNOWN_VALIDATORS` on.
     ExemptRequest(Box<ChangeConditions>, Option<SmolStr>, Box<TxRequest>),
@@ -274,9 +322,8 @@ pub(crate) enum RequestBody {
     Unlock(LockTarget),
     SessionEnd(SessionKey),
     Control(Box<Control>),
-    /// From the feature level `ONE_DEVICE` on.
     Shared(SharedRequest),
-    /// Like `Validate`, as the difference from a revision. Only leaders from 0.1.6 on read it.
+    /// Like `Validate`, as the difference from a revision.
     ValidateChange(Revision, #[serde(with = "serde_bytes")] Vec<u8>, StatedNodes),
 }
 
@@ -353,19 +400,14 @@ pub enum Control {
         member: Incarnation,
         stays_learner: bool,
     },
-    /// From the feature level `SEEDS` on.
     LearnerToken(Token),
-    /// A token for a node that knows the secret (PROTOCOL G2). From the feature level `SEEDS` on.
+    /// A token for a node that knows the secret (PROTOCOL G2).
     Invite(Token, Invitee),
-    /// From the feature level `ONE_DEVICE` on.
     HostKeys(Arc<HostKeys>),
-    /// From the feature level `PARTIAL_LOCKS` on.
     Partial(PartialStep<KeyPath>),
-    /// Only for programs that support the feature level `SAFE_UPDATES`.
     SwitchModels(OnLoss),
-    /// From the feature level `WEB_LOGINS` on.
     Logins(WebLoginChange),
-    /// The site of a flip, and the addresses that it leaves. From the feature level `CONVERGENCE` on.
+    /// The site of a flip, and the addresses that it leaves.
     Site(String, Option<String>),
     /// From the feature level `KNOWN_VALIDATORS` on.
     Validators(ValidatorChange),
@@ -481,11 +523,11 @@ pub enum Verdict {
         participant: String,
         reason: String,
     },
-    /// A refusal with details for the client. Only from the feature level `SEPARATE_VOTES` on.
+    /// A refusal with details for the client.
     Refuses(Box<DetailedRefusal>),
-    /// The same with an `error-tag`. Only from the feature level `AMENDMENTS` on.
+    /// The same with an `error-tag`.
     RefusesWithTag(Box<DetailedRefusal>, String),
-    /// A yes of a member with required applications. Only from the feature level `SAFE_UPDATES` on.
+    /// A yes of a member with required applications.
     YesWith(super::turnout::Turnout),
 }
 
@@ -536,7 +578,7 @@ impl PeerMessage {
             | Self::Reaches(_)
             | Self::Vacated { .. }
             | Self::Settings(_)
-            | Self::Offer { .. }
+            | Self::RetiredOffer
             | Self::TriedOffer { .. }
             | Self::DryRun(_)
             | Self::Pair(_)
@@ -553,7 +595,7 @@ impl PeerMessage {
             | Self::AckDone { .. }
             | Self::AwaitAck { .. }
             | Self::Removed
-            | Self::Prepare(_)
+            | Self::RetiredPrepare
             | Self::ScopedPrepare(..)
             | Self::RequestFor(..)
             | Self::RequestIf(..)

@@ -27,6 +27,7 @@ mod room;
 pub mod shared;
 pub mod snapshot;
 pub mod state;
+mod stored_levels;
 pub mod takeover;
 pub(crate) mod turnout;
 pub mod validators;

@@ -3,15 +3,14 @@
 use quorate_model::base::identity::Identity;
 use quorate_model::base::ids::{Incarnation, SessionId};
 use quorate_model::base::report::MemberReport;
-use quorate_model::base::unapplied::{ApplicationReport, BriefReport};
+use quorate_model::base::unapplied::ApplicationReport;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// A message that is sent from the feature level `ONE_DEVICE` on.
+/// A message about something that members share outside the log. A retired one keeps its place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SharedMessage {
-    /// To all members: the problems of the sender. It replaces reports with a lower serial.
-    Report(Serial, MemberReport),
+    RetiredReport,
     /// To one member: carry out this request of a client. It is never sent again.
     Request(Serial, RelayedRequest),
     /// The answer to the `Request` with this serial.
@@ -20,8 +19,7 @@ pub enum SharedMessage {
     Holds(Vec<(CopyName, Serial)>),
     /// To a member that holds a newer version: send it.
     Wants(CopyName),
-    /// The answer to `Wants`. The state was pushed `age_ms` ago. From the feature level `SAFE_UPDATES`
-    /// on, state that was adopted has no bytes.
+    /// The answer to `Wants`. The state was pushed `age_ms` ago. State that was adopted has no bytes.
     Copy {
         name: CopyName,
         serial: Serial,
@@ -29,9 +27,8 @@ pub enum SharedMessage {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
-    /// A `Report` with the applications of the sender. From the feature level `CONVERGENCE` on.
-    DeviceReport(Serial, MemberReport, Vec<BriefReport>),
-    /// The same with more about each application. From the feature level `DEVICE_HEALTH` on.
+    RetiredDeviceReport,
+    /// To all members: the problems and the applications of the sender. It replaces reports with a lower serial.
     HealthReport(Serial, MemberReport, Vec<ApplicationReport>),
 }
 
@@ -76,10 +73,7 @@ pub enum RelayedReply {
 
 impl SharedMessage {
     pub(crate) fn is_report(&self) -> bool {
-        matches!(
-            self,
-            Self::Report(..) | Self::DeviceReport(..) | Self::HealthReport(..) | Self::Holds(_)
-        )
+        matches!(self, Self::HealthReport(..))
     }
 }
 

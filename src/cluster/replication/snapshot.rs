@@ -19,16 +19,22 @@ use super::revisions::{RevisionsBuilder, WayBack};
 use super::state::State;
 use super::validators::Validators;
 use super::voting_site::VotingSite;
-use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
+use crate::level::{self, FeatureLevel};
 use crate::replication::confirmed::ConfirmedCommit;
+use crate::replication::state::Member;
+use crate::replication::stored_levels::{
+    HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
+};
 use crate::shelf::Shelving;
 use quorate_model::base::ids::Digest;
+use quorate_model::base::ids::Revision;
 use quorate_model::base::time::EventTime;
 use quorate_model::base::web_logins::WebLogins;
 use quorate_model::datastore::ages::{Ages, NamedAges};
 use quorate_model::datastore::partial_locks::NamedLocks;
 use quorate_model::datastore::running::Running;
 use quorate_model::yang::schema::Schema;
+use quorate_model::yang::tree::Seed;
 use quorate_model::yang::tree::{Tree, TreeDecoder, apply_encoded, encode_difference, encode_tree};
 use std::sync::Arc;
 
@@ -142,6 +148,15 @@ fn write_tree(tree: &Tree, schema: &Schema, write: &mut dyn FnMut(&[u8])) {
 pub fn schema_id_of(beginning: &[u8]) -> Option<Digest> {
     let head = beginning.get(START_BYTES..)?;
     postcard::from_bytes::<(FeatureLevel, Digest)>(head).ok().map(|(_, schema_id)| schema_id)
+}
+
+/// Returns the feature level and the members of a snapshot that begins with these bytes, or `None` if
+/// more bytes are needed.
+pub fn members_of(beginning: &[u8]) -> Option<(FeatureLevel, Vec<Member>)> {
+    type HeadStart = (FeatureLevel, Digest, Seed, Revision, Vec<Member>);
+    let (level, .., members): HeadStart =
+        postcard::from_bytes(beginning.get(START_BYTES..)?).ok()?;
+    Some((level, members))
 }
 
 /// Decodes a complete snapshot.
@@ -390,20 +405,20 @@ impl<'a> SnapshotDecoder<'a> {
             head.members.iter_mut().zip(roles.members).for_each(|(it, role)| it.role = role);
             self.is_read_only = roles.is_read_only;
         }
-        if level >= level::SEEDS {
+        if level >= SEEDS {
             let of_learners: Vec<Digest>;
             (of_learners, rest) = postcard::take_from_bytes(rest).map_err(error)?;
             head.tokens.iter_mut().for_each(|it| it.is_learner = of_learners.contains(&it.digest));
         }
-        if level >= level::ONE_DEVICE {
+        if level >= ONE_DEVICE {
             (self.device, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
-        if level >= level::PARTIAL_LOCKS {
+        if level >= PARTIAL_LOCKS {
             let parts;
             (parts, rest) = postcard::take_from_bytes(rest).map_err(error)?;
             self.partial = Some(parts);
         }
-        if level >= level::WEB_LOGINS {
+        if level >= WEB_LOGINS {
             (self.web_logins, rest) = postcard::take_from_bytes(rest).map_err(error)?;
         }
         let times = head.history.iter().map(|line| line.at);

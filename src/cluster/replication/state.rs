@@ -8,12 +8,13 @@ use super::revisions::{EarlierRevisions, Recall};
 use super::validators::Validators;
 use super::voting_site::VotingSite;
 use super::window::Window;
-use crate::level::{FeatureLevel, HOLDERS};
+use crate::level::FeatureLevel;
 use crate::replication::confirmed::ConfirmedCommit;
 use crate::replication::entry::RequestHead;
 use crate::replication::limits::{
     EARLY_SESSION_IDS, EARLY_SESSION_MEMBERS, HISTORY_MAX, SESSION_ID_BLOCK,
 };
+use crate::replication::stored_levels::{ACCESS_RULES, HOLDERS};
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::ids::{
     Boot, Digest, Incarnation, LogIndex, Revision, SessionId, SessionKey, TxId,
@@ -52,7 +53,7 @@ impl std::fmt::Debug for Authority {
 pub enum LockTarget {
     Running,
     Startup,
-    /// The candidate of the cluster. From the feature level `ONE_DEVICE` on.
+    /// The candidate of the cluster.
     Candidate,
 }
 
@@ -459,9 +460,9 @@ impl State {
         self.running.bytes_beside(&Running::default(), usize::MAX)
     }
 
-    /// Returns whether the rules in `/nacm` apply.
+    /// Returns false for stored data that have yet to get their first access rules.
     pub fn has_access_control(&self) -> bool {
-        self.level >= crate::level::ACCESS_RULES
+        self.level >= ACCESS_RULES
     }
 
     /// Returns the host keys of the cluster. Those from before a founding that has failed do not count.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The names of the applications of one member that a change concerns.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Turnout {
-    /// These have taken part in the vote. Before the feature level `DEVICE_HEALTH`, only required ones are named.
+    /// These have taken part in the vote.
     pub(crate) present: BTreeSet<String>,
     /// These are required, and have not attached since the start of the member. Each needs a stand-in.
     pub(crate) starting: BTreeSet<String>,

@@ -4,7 +4,7 @@ use super::apply::{Applied, Effect, is_closed, note};
 use super::entry::RequestHead;
 use super::limits::{LOGIN_EPOCH_KEPT_H, LOGIN_EPOCHS_MAX, SIGN_OUTS};
 use super::state::State;
-use crate::level::WEB_LOGINS;
+use crate::replication::stored_levels::WEB_LOGINS;
 use quorate_model::base::time::WallTime;
 use quorate_model::base::web_logins::{
     CookieKeyState, CookieSecret, LoginEpoch, WebLoginId, WebLogins,

@@ -4,7 +4,6 @@ use super::oracle::{Fate, Violation, ensure};
 use super::sharing::{STRAY, settle_us};
 use super::world::{MS, World};
 use crate::agent::sharing::ShareRequest;
-use crate::level::{CONVERGENCE, DEVICE_HEALTH};
 use crate::replication::history_marks::unchecked;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::policy::Policy;
@@ -24,7 +23,7 @@ impl World {
             return Ok(());
         };
         let others: Vec<usize> = alive.into_iter().filter(|n| *n != leader).collect();
-        if others.is_empty() || self.oracle.history.last_state().level < CONVERGENCE {
+        if others.is_empty() {
             return Ok(());
         }
 
@@ -56,7 +55,7 @@ impl World {
         let state = self.oracle.history.last_state();
         let is_blocked =
             state.policy == Policy::FullySynchronous && alive.len() < state.members.len();
-        if !has_leader || is_blocked || state.level < DEVICE_HEALTH {
+        if !has_leader || is_blocked {
             return Ok(());
         }
 

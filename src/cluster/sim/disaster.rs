@@ -13,7 +13,7 @@ use super::plans::Action;
 use super::world::{MS, World};
 use crate::agent::effects::NextStart;
 use crate::agent::takeover::{first_snapshot, fork_of};
-use crate::level::{ONE_DEVICE, WEB_LOGINS};
+use crate::level::OLDEST;
 use crate::limits::{PEER_SILENCE_MS, TAKEOVER_WAIT_MS};
 use crate::raft::{LogPosition, RecoveredLog};
 use crate::replication::fork::{Fork, is_ahead};
@@ -41,9 +41,9 @@ impl World {
             && !self.habits.applications_edit
     }
 
-    /// Returns whether this run checks what a takeover does from feature level 15 on.
+    /// Returns whether this run checks that connected members follow a takeover.
     pub(super) fn checks_followers(&self) -> bool {
-        self.seed > 1000 && self.oracle.history.last_state().level >= ONE_DEVICE
+        self.seed > 1000
     }
 
     /// Divides the members into two sides, and lets the operators act.
@@ -204,7 +204,7 @@ impl World {
             format!("{n} loses the host keys")
         })?;
         let is_withdrawn = first.web_logins.key == CookieKeyState::Withdrawn;
-        ensure("S44", is_withdrawn == (first.level >= WEB_LOGINS), || {
+        ensure("S44", is_withdrawn || first.level < OLDEST, || {
             format!("{n} has the wrong key for cookies after its takeover")
         })?;
         let is_alone = first.members.iter().map(|it| it.incarnation).eq([takeover.survivor]);

@@ -4,7 +4,6 @@ use super::node::{Boundary, Death, Doom, Node};
 use super::oracle::Violation;
 use super::world::{MS, World, WorldEvent, WorldPhase};
 use crate::agent::effects::KINDS;
-use crate::level;
 use crate::limits::{BROKEN_LINK_MS, SESSION_LEASE_S, UNSTEADY_LINK_MS};
 use crate::raft::SplitMix64;
 use crate::storage::simulated_disk::Unsynced;
@@ -241,7 +240,7 @@ impl World {
         let leader = members.iter().copied().find(|n| self.nodes[*n].decides());
         let other = members.iter().copied().find(|n| Some(*n) != leader);
         let Some((leader, other)) = leader.zip(other) else { return Ok(()) };
-        if members.len() < 3 || self.oracle.history.last_state().level < level::LINKS {
+        if members.len() < 3 {
             return Ok(());
         }
         self.say(format_args!("the link between {leader} and {other} breaks"));

@@ -97,13 +97,20 @@ pub(super) fn steps_at_once(seed: u64) -> u64 {
     }
 }
 
-/// Returns the feature level at the beginning. Most clusters can be upgraded during the run.
+/// Returns the newest feature level of the first programs. Some clusters can be upgraded during the run.
 pub(super) fn first_level(seed: u64) -> FeatureLevel {
-    let may_stack = Cast::of(seed) != Cast::Nobody || have_pipelines(seed);
-    let is_chosen = seed % 17 == 9 || seed % 6 == 1;
-    if is_chosen || may_stack && !seed.is_multiple_of(7) || has_views(seed) || has_roles(seed) {
-        level::NEWEST
-    } else {
-        level::OLDEST
+    let is_upgraded = seed % 5 == 2 && !has_views(seed) && !has_roles(seed);
+    if is_upgraded { level::OLDEST } else { level::NEWEST }
+}
+
+/// Returns the feature level of the data at the beginning. One run in twenty has those of an old release.
+pub(super) fn stored_level(seed: u64) -> FeatureLevel {
+    match (seed % 20, seed / 20 % 5) {
+        (16, 0) => level::FIRST_STORED,
+        (16, 1) => FeatureLevel(12),
+        (16, 2) => FeatureLevel(16),
+        (16, 3) => FeatureLevel(19),
+        (16, _) => FeatureLevel(20),
+        _ => first_level(seed),
     }
 }

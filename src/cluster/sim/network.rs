@@ -165,9 +165,8 @@ impl World {
     /// Encodes a message and sends it, if there is a connection.
     pub(super) fn send(&mut self, from: usize, to: Incarnation, message: &PeerMessage) {
         let Some(to) = self.node_of(to).filter(|to| *to != from) else { return };
-        if let PeerMessage::Prepare(prepare)
-        | PeerMessage::ScopedPrepare(prepare, _)
-        | PeerMessage::PrepareFor(_, prepare, _) = message
+        if let PeerMessage::ScopedPrepare(prepare, _) | PeerMessage::PrepareFor(_, prepare, _) =
+            message
         {
             let asked = (prepare.term, prepare.result_digest, self.nodes[to].incarnation);
             self.oracle.history.asked.insert(asked);

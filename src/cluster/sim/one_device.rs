@@ -8,7 +8,6 @@ use super::node::{Death, NodeInput};
 use super::oracle::{Fate, Violation, ensure};
 use super::world::{MS, World};
 use crate::agent::event::{Answer, Client, ReplyTo, SessionEvent};
-use crate::level::{CONVERGENCE, ONE_DEVICE};
 use crate::limits::PREFERENCE_FIT_MS;
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::identity::Identity;
@@ -48,7 +47,6 @@ impl World {
     pub(super) fn is_one_device(&self) -> bool {
         let habits = &self.habits;
         self.seed % 11 == 4
-            && self.oracle.history.last_state().level >= ONE_DEVICE
             && self.members().len() > 2
             && !(habits.has_roles
                 || habits.has_views
@@ -113,10 +111,6 @@ impl World {
     /// Lets a manager edit on top of its confirmed commit and cancel it, while another member restarts.
     /// Then it commits again, or another manager does.
     pub(super) fn edit_beyond_a_rollback(&mut self) -> Result<(), Violation> {
-        if self.oracle.history.last_state().level < CONVERGENCE {
-            return Ok(());
-        }
-
         for author_commits in [true, false] {
             let (n, author) = self.connect_anywhere()?;
             self.demand(n, author, Request::DiscardChanges)?;

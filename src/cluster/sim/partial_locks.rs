@@ -6,7 +6,6 @@ use super::model::{SPOTS, Spot};
 use super::oracle::{Fate, Violation, ensure};
 use super::world::World;
 use crate::agent::event::{Answer, SessionEvent};
-use crate::level::PARTIAL_LOCKS;
 use quorate_model::base::ids::{Revision, SessionKey};
 use quorate_model::datastore::ages::Etag;
 use quorate_model::datastore::conditions::{ChangeConditions, digest_at};
@@ -42,9 +41,6 @@ fn tag_of(answer: &Answer) -> Option<ErrorTag> {
 
 impl World {
     pub(super) fn lock_parts(&mut self) -> Result<(), Violation> {
-        if self.oracle.history.last_state().level < PARTIAL_LOCKS {
-            return Ok(());
-        }
         let managers = (0..MANAGERS).map(|_| self.connect_anywhere()).collect::<Result<_, _>>()?;
         let mut expected = Expected { managers, locks: BTreeMap::new() };
         for step in 0..STEPS {

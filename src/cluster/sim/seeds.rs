@@ -8,7 +8,6 @@ use super::plans::Action;
 use super::world::{MS, World};
 use crate::agent::SeedParameters;
 use crate::agent::event::SessionEvent;
-use crate::level::CONVERGENCE;
 use crate::replication::message::{CommonSettings, Invitee};
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::management::request::ClusterRequest;
@@ -85,7 +84,7 @@ impl World {
     /// lose its disk (G7).
     pub(super) fn rejoin_after_flip(&mut self) -> Result<(), Violation> {
         let voters = self.members();
-        if voters.len() < 3 || self.oracle.history.last_state().level < CONVERGENCE {
+        if voters.len() < 3 {
             return Ok(());
         }
         let count = |world: &Self| world.oracle.history.last_seats().voters.len();

@@ -10,7 +10,6 @@ use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World, WorldPhase};
 use super::{HEALED_US, QUIET_US};
-use crate::level;
 use crate::limits::FALL_BACK_GRACE_MS;
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::api::hook::Proposed;
@@ -71,8 +70,7 @@ impl World {
         self.run_plan(n, vec![Action::FinishUpgrade, Action::Discard, Action::Edit(SPOT)])?;
         self.converge()?;
         let state = self.oracle.history.last_state();
-        let (revision, by_hand) =
-            (state.revision.0, self.seed % 3 == 1 && state.level >= level::LOCAL_DATA);
+        let (revision, by_hand) = (state.revision.0, self.seed % 3 == 1);
         self.link_value = Some(LinkValue(self.model.values(&state.running.shared).remove(&SPOT)));
         let confirmed =
             Action::CommitConfirmed { timeout_s: TIMEOUT_S, persist: Some("links".to_owned()) };

@@ -6,7 +6,6 @@ use super::node::Death;
 use super::oracle::{Violation, ensure};
 use super::plans::Action;
 use super::world::{MS, World};
-use crate::level::SAFE_UPDATES;
 use crate::storage::simulated_disk::Unsynced;
 use quorate_model::base::policy::Policy;
 
@@ -24,10 +23,7 @@ impl World {
     /// none passes after that (S22).
     pub(super) fn restart_without_application(&mut self) -> Result<(), Violation> {
         let state = self.oracle.history.last_state();
-        if state.level < SAFE_UPDATES
-            || state.policy == Policy::FullySynchronous
-            || self.habits.has_roles
-        {
+        if state.policy == Policy::FullySynchronous || self.habits.has_roles {
             return Ok(());
         }
 

@@ -3,7 +3,6 @@
 use super::oracle::{Violation, ensure};
 use super::world::{MS, World};
 use crate::agent::sharing::ShareRequest;
-use crate::level::DEVICE_HEALTH;
 use crate::limits::LEADER_PROVEN_MS;
 use quorate_model::base::ids::Revision;
 use quorate_model::base::unapplied::{
@@ -56,7 +55,7 @@ impl Driver {
 impl World {
     /// Checks that the leadership comes to rest (V27), and that no voter would then do better (V28).
     pub(super) fn outlast_device_faults(&mut self) -> Result<(), Violation> {
-        if self.has_disaster() || self.oracle.history.last_state().level < DEVICE_HEALTH {
+        if self.has_disaster() {
             return Ok(());
         }
 

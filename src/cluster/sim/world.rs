@@ -4,7 +4,7 @@ use super::address::SimAttendant;
 use super::applications::{ApplicationEvent, Cast};
 use super::clients::SimClient;
 use super::faults::Faults;
-use super::habits::{Habits, first_level, steps_at_once, wire, with_applications};
+use super::habits::{Habits, first_level, steps_at_once, stored_level, wire, with_applications};
 use super::members::{JoiningNode, first_state};
 use super::model::{Model, SPOTS, Spot};
 use super::network::{Network, Packet, Stray, Weather};
@@ -225,7 +225,7 @@ impl World {
         // frequent, so that messages of one term often arrive in the next.
         let is_hostile = size > 1 && !outage && chance.below(4) == 0;
         let weather = weather(seed, &mut chance, is_hostile);
-        let state = first_state(size, Seed(u128::from(chance.next())), first_level(seed));
+        let state = first_state(size, Seed(u128::from(chance.next())), stored_level(seed));
         let node = |(n, id)| new_node(Incarnation(id), format!("node-{n}"), &mut chance);
         let nodes: Vec<Node> = (0..size).zip(1..).map(node).collect();
         let founders = nodes.iter().map(|node| node.incarnation).collect();

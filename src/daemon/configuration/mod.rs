@@ -80,6 +80,8 @@ pub(crate) struct Settings {
     pub(crate) model_switch: served::ModelSwitch,
     /// True while a single node may try to convert its data to new models before it serves anybody.
     pub(crate) converts_at_start: bool,
+    /// True if the start may take away the fallback to a program that lacks the oldest feature level.
+    pub(crate) accepts_level_raise: bool,
     /// `None` means that it follows from the control group or the machine.
     pub(crate) memory_mib: Option<u64>,
     pub(crate) ssh: SshTransportSettings,
@@ -265,6 +267,7 @@ pub(crate) struct Overrides {
     pub(crate) join: Option<HostPort>,
     pub(crate) token: Option<JoinToken>,
     pub(crate) discard_local_data: bool,
+    pub(crate) accept_level_raise: bool,
     pub(crate) log: Option<LogLevel>,
     pub(crate) log_format: Option<LogFormat>,
 }
@@ -350,6 +353,7 @@ impl Settings {
             record: flags.record,
             model_switch: file.model_switch.unwrap_or_default(),
             converts_at_start: file.model_switch != Some(served::ModelSwitch::Manual),
+            accepts_level_raise: flags.accept_level_raise,
             data_converter: file.data_converter,
             data_converter_timeout_s: file
                 .data_converter_timeout_s

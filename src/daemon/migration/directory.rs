@@ -18,7 +18,7 @@ use crate::daemon::startup::replay::recovered_state;
 use crate::daemon::startup::start::FOUNDER;
 use anyhow::Context;
 use quorate_cluster::agent::input::SnapshotContent;
-use quorate_cluster::level::OLDEST;
+use quorate_cluster::level::FIRST_STORED;
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::raft::{ConfState, LogPosition, RecoveredLog, SnapshotMeta};
 use quorate_cluster::replication::state::State;
@@ -109,8 +109,8 @@ pub(in crate::daemon) fn old_state(
     };
     let mut state =
         base_state(disk, log, schema, identity).map_err(|it| unreadable("the snapshot", it))?;
-    // At this level, there is no access control yet, so all users keep their rights.
-    state.level = OLDEST;
+    // The raise from this level adds the first access rules.
+    state.level = FIRST_STORED;
     for entry in &log.entries {
         state = format2::apply_entry(state, entry, schema)
             .map_err(|it| unreadable(&format!("log entry {}", entry.index), it))?;

@@ -22,6 +22,7 @@ use quorate_cluster::agent::effects::NextStart;
 use quorate_cluster::agent::input::SnapshotContent;
 use quorate_cluster::agent::replay::replay;
 use quorate_cluster::agent::takeover::{first_snapshot, fork_of};
+use quorate_cluster::level::NEWEST;
 use quorate_cluster::raft::{RecoveredLog, SnapshotMeta};
 use quorate_cluster::replication::history_marks::new_beginning;
 use quorate_cluster::replication::state::State;
@@ -156,6 +157,10 @@ pub(crate) fn restore(source: &Path, settings: &Settings) -> anyhow::Result<Rest
     // Nobody expects these changes in the next commit any more.
     first.state.candidate = None;
     first.state.lost_edits = Default::default();
+    // No earlier program has run with the new directory, so its start takes away no fallback.
+    for member in &mut first.state.members {
+        member.newest_level = NEWEST;
+    }
     let counter = own.map_or(0, |own| own.boot.counter).max(former.boot.counter);
     let boot = Boot { counter, nonce: 0 };
     let identity =

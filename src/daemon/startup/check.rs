@@ -18,7 +18,6 @@ use crate::runtime::memory;
 use crate::runtime::storage_keys::StorageKeys;
 use anyhow::Context;
 use anyhow::{anyhow, ensure};
-use quorate_cluster::level::{self, FeatureLevel};
 use quorate_cluster::misfits::misfits;
 use quorate_cluster::storage::{Disk, IDENTITY_FILE};
 use quorate_model::base::encoding::decode_file;
@@ -54,6 +53,7 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
 
     let mut problems = Vec::from_iter(start::check_first_configuration(settings).err());
     problems.extend(settings.applications.required_in(&schema).err());
+    problems.extend(super::level_raise::check(settings).err());
     problems.extend(settings.audit.check().err());
     problems.extend(super::stores::check_url_dir(settings).err());
     problems.extend(check_encodings(settings).err());
@@ -82,7 +82,8 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<StartCheck> {
     if update.is_some() {
         warn_of_validators(settings);
     }
-    warn_of_memory("running", report.running_bytes, report.level);
+    warn_of_memory("running", report.running_bytes);
+    super::level_raise::warn_of_raise(report.level);
     match check_initial(settings, &schema) {
         Err(error) if report.revision > Some(0) => {
             tracing::warn!("not using the initial configuration: {error:#}")
@@ -145,8 +146,8 @@ fn warn_of_validators(settings: &Settings) {
 }
 
 /// Warns if a configuration leaves less than an eighth of its share. The agent starts all the same.
-fn warn_of_memory(name: &str, bytes: usize, level: FeatureLevel) {
-    let share = level.memory_for_running(memory::shares());
+fn warn_of_memory(name: &str, bytes: usize) {
+    let share = memory::shares().configuration();
     if bytes > share / 8 * 7 {
         tracing::warn!(
             "{name} takes {} KiB of memory, and this node has {} KiB for it. Changes that enlarge it \
@@ -205,7 +206,7 @@ fn check_initial(settings: &Settings, schema: &Arc<Schema>) -> anyhow::Result<()
     let faults = match apply_edit(schema, &Tree::default(), &edit) {
         Ok(edited) => {
             let bytes = edited.tree.bytes_beside(&Tree::default(), usize::MAX);
-            warn_of_memory("the initial configuration", bytes, level::NEWEST);
+            warn_of_memory("the initial configuration", bytes);
             misfits(schema, &edited.tree)
         }
         Err(error) => vec![error.message],

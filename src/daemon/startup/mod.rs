@@ -9,6 +9,7 @@ mod host_name;
 pub(crate) mod image;
 pub(super) mod initial;
 pub(super) mod introduction;
+pub(super) mod level_raise;
 pub(super) mod listeners;
 pub(super) mod member;
 pub(super) mod memory_need;

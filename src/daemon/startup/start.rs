@@ -502,7 +502,6 @@ fn view_of(state: &State, own: Incarnation, datastores: Datastores) -> View {
         versions: None,
         partial_locks: Default::default(),
         is_open: false,
-        has_access_control: state.has_access_control(),
         has_member_applications: false,
         oldest_revision: Default::default(),
         copies: Arc::default(),

@@ -5,7 +5,7 @@ use super::input::MessageReader;
 use super::listening::{Listening, notification_nodes, tell_of_subscribers};
 use super::requests::{ApplicationUser, is_for_agent, report_of_device};
 use super::trace;
-use crate::application::attach::{Attach, ChangePhase, has_subscriptions, name_in, welcome};
+use crate::application::attach::{Attach, has_subscriptions, name_in, welcome};
 use crate::application::later_paths::without_later_paths;
 use crate::application::message::{self, ApplicationRequest, ReceivedMessage, invalid};
 use crate::application::offers::Offers;
@@ -23,10 +23,9 @@ use crate::limits::{
 };
 use crate::runtime::connection::AuthenticatedClient;
 use crate::runtime::tasks::boxed;
-use crate::service::{ClientSession, SessionService};
+use crate::service::ClientSession;
 use quorate_cluster::agent::event::EndCause;
-use quorate_cluster::level::AMENDMENTS;
-use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
+use quorate_model::management::error::{ErrorTag, RequestError};
 use quorate_model::yang::schema::NodeId;
 use std::future::pending;
 use std::sync::{Arc, LazyLock};
@@ -224,7 +223,6 @@ impl ApplicationConnection<'_> {
         })?;
         let listening = Listening::begin(&session, &attach.notifications).await?;
         let supervised = notification_nodes(&session, &attach.subscribers)?;
-        check_level(sessions, &attach)?;
         if takes_part {
             let schema = Arc::clone(&models);
             let analyse = move || {
@@ -422,21 +420,6 @@ fn process_name(process: u32) -> Option<String> {
         LazyLock::new(|| std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok());
     // The id of a process in another namespace is 0.
     BOOT.as_ref().filter(|_| process != 0).map(|boot| format!("{}/{process}", boot.trim()))
-}
-
-/// Refuses the phase `amend` while a member of an earlier version can lead.
-fn check_level(sessions: &SessionService, attach: &Attach) -> Result<(), RequestError> {
-    let cluster = sessions.cluster();
-    if attach.has(ChangePhase::Amend)
-        && cluster.members.len() > 1
-        && cluster.feature_level < AMENDMENTS.0
-    {
-        let message = format!(
-            "the phase amend needs feature level {AMENDMENTS}: run `quorate cluster finish-upgrade`"
-        );
-        return Err(RequestError::new(ErrorType::Protocol, ErrorTag::ResourceDenied, message));
-    }
-    Ok(())
 }
 
 async fn answer(user: &ApplicationUser, outbox: &mpsc::Sender<QueuedMessage>, admitted: Admitted) {

@@ -167,9 +167,8 @@ impl ShellSession<'_> {
         member: &str,
         reply: &RelayedMessage,
     ) -> ShellResult<(Lines, Vec<String>)> {
-        // An earlier version takes the request for one of NETCONF.
         let Some(RelayedOutput { lines, warnings, errors }) = decode(&reply.bytes) else {
-            let message = format!("the program of {member} is too old for this: log in there");
+            let message = format!("the answer of {member} cannot be read: log in there");
             return Err(ShellFault::new(message).into());
         };
         if !errors.is_empty() {

@@ -22,7 +22,7 @@ pub struct AttendReport {
     /// set, and that none will be set unless a later answer permits it.
     pub held: Option<String>,
     pub trouble: Option<AttendTrouble>,
-    /// All configured addresses, sorted. Earlier versions do not report them.
+    /// All configured addresses, sorted.
     pub configured: Option<String>,
     pub fence: Option<FenceReport>,
     /// True promises that the answer is used only behind a working gate (VA8).

@@ -36,11 +36,6 @@ impl MemoryShares {
         self.limit(6)
     }
 
-    /// Returns the bytes for running while a program of 0.1.7 may have to hold it, which needs more copies.
-    pub fn earlier_configuration(self) -> usize {
-        self.limit(7)
-    }
-
     /// Returns the bytes for the replicated state of all members.
     pub fn replicated_state(self) -> usize {
         self.limit(7)

@@ -18,7 +18,7 @@ pub struct ModelOffer {
     pub schema_id: Digest,
     /// The modules that differ from the served ones, as a text for people.
     pub modules: String,
-    /// Programs below the feature level `SAFE_UPDATES` have none, so it is sent beside the offer.
+    /// `None` until the agent has made the offer. A message has it beside the offer.
     #[serde(skip)]
     pub prospect: Option<SwitchProspect>,
 }
@@ -64,8 +64,7 @@ pub struct DryRunResult {
     pub change_bytes: u64,
 }
 
-/// The beginning of the loss that stands for a lack of memory. Together with `lacks_space`, it also keeps a
-/// leader with an earlier program from switching.
+/// The beginning of the loss that stands for a lack of memory.
 const NO_MEMORY: &str = "there is too little memory for the conversion";
 /// The words between that and the memory that would suffice.
 const NEEDED_MIB: &str = ". The MiB that it needs: ";
@@ -84,7 +83,7 @@ impl SwitchProspect {
         self.loss.as_ref().is_some_and(|loss| loss.starts_with(NO_MEMORY))
     }
 
-    /// Returns the memory with which the member could switch. Members of 0.1.7 do not say it.
+    /// Returns the memory with which the member could switch.
     pub fn needed_mib(&self) -> Option<u64> {
         let rest = self.loss.as_ref()?.strip_prefix(NO_MEMORY)?;
         rest.strip_prefix(NEEDED_MIB)?.parse().ok()
@@ -93,13 +92,6 @@ impl SwitchProspect {
     /// Returns whether the member agrees to a switch without a command.
     pub fn is_clear(&self) -> bool {
         self.is_known && self.loss.is_none() && !self.lacks_space && !self.is_manual
-    }
-}
-
-impl ModelOffer {
-    /// Returns whether the member agrees to a switch without a command.
-    pub fn is_clear(&self) -> bool {
-        self.prospect.as_ref().is_none_or(SwitchProspect::is_clear)
     }
 }
 

@@ -58,16 +58,6 @@ pub struct ApplicationReport {
     pub active_wait_ms: Option<u64>,
 }
 
-/// The part of such a report that feature level 20 has.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BriefReport {
-    name: String,
-    wait_ms: Option<u64>,
-    has_failed: bool,
-    fitness: Fitness,
-    unapplied: Vec<UnappliedPath>,
-}
-
 /// The effect of a required application on the choice of the leader (PROTOCOL L18).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fitness {
@@ -81,21 +71,6 @@ pub enum Fitness {
     Unfit,
     /// It has not applied this revision for so long that its member should not lead.
     Stuck(Revision),
-}
-
-impl From<ApplicationReport> for BriefReport {
-    fn from(report: ApplicationReport) -> Self {
-        let ApplicationReport { name, wait_ms, has_failed, fitness, unapplied, .. } = report;
-        Self { name, wait_ms, has_failed, fitness, unapplied }
-    }
-}
-
-impl From<BriefReport> for ApplicationReport {
-    fn from(BriefReport { name, wait_ms, has_failed, fitness, unapplied }: BriefReport) -> Self {
-        let is_out = matches!(fitness, Fitness::Unfit | Fitness::Stuck(_))
-            && unapplied.iter().all(|it| it.cause != UnappliedCause::Failed);
-        Self { name, wait_ms, has_failed, fitness, unapplied, is_out, ..Self::default() }
-    }
 }
 
 impl UnappliedChange {

@@ -2,14 +2,12 @@
 
 use super::error::{ErrorInfo, ErrorTag, ErrorType, RequestError};
 use crate::management::app_tag::AppTag;
-use crate::nacm::configuration::{Nacm, nacm_node};
+use crate::nacm::configuration::Nacm;
 use crate::nacm::rights::Rights;
 use crate::nacm::rule::locks_everybody_out;
 use crate::nacm::write::WriteDenied;
 use crate::yang::path::{InstancePath, Selector};
 use crate::yang::schema::{NodeId, Schema};
-use crate::yang::tree::ContainerRef;
-use crate::yang::visibility::Visibility;
 
 /// The module of the operations of RFC 6241.
 pub const BASE_MODULE: &str = "ietf-netconf";
@@ -26,9 +24,7 @@ pub const PRIVATE_CANDIDATE_MODULE: &str = "ietf-netconf-private-candidate";
 /// Whether access rules are enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Enforcement {
-    /// The cluster still uses the feature level of a version without access control.
     #[default]
-    AwaitsUpgrade,
     Enforced,
     /// The rules are enforced, and none of them permits to change them.
     LockedOut,
@@ -39,39 +35,27 @@ pub enum Enforcement {
 }
 
 impl Enforcement {
-    /// Returns the state under these rules. There are none before the upgrade.
-    pub fn of(nacm: Option<Nacm<'_>>) -> Self {
-        match nacm {
-            None => Self::AwaitsUpgrade,
-            Some(nacm) if nacm.needs_repair() => Self::NeedsRepair,
-            Some(nacm) if locks_everybody_out(nacm) => Self::LockedOut,
-            Some(nacm) if nacm.is_enabled() => Self::Enforced,
-            Some(_) => Self::Disabled,
+    /// Returns the state under these rules.
+    pub fn of(nacm: Nacm<'_>) -> Self {
+        if nacm.needs_repair() {
+            Self::NeedsRepair
+        } else if locks_everybody_out(nacm) {
+            Self::LockedOut
+        } else if nacm.is_enabled() {
+            Self::Enforced
+        } else {
+            Self::Disabled
         }
     }
 
     /// Returns the value of the leaf `access-control`.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::AwaitsUpgrade => "awaits-upgrade",
             Self::Enforced => "enforced",
             Self::LockedOut => "locked-out",
             Self::Disabled => "disabled",
             Self::NeedsRepair => "needs-repair",
         }
-    }
-}
-
-/// Hides the default values of `/nacm`. They are not in use while the upgrade is not finished.
-pub(super) struct WithoutNacm<'a>(pub(super) &'a Schema);
-
-impl Visibility for WithoutNacm<'_> {
-    fn of_node(&self, node: NodeId) -> Option<bool> {
-        Some(self.is_visible(&[], node, None))
-    }
-
-    fn is_visible(&self, _: &[(NodeId, ContainerRef<'_>)], node: NodeId, _: Option<&str>) -> bool {
-        self.0.node(node).parent.is_some() || Some(node) != nacm_node(self.0)
     }
 }
 

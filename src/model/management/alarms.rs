@@ -94,7 +94,6 @@ pub(crate) const ALARM_IDS: &[&str] = &[
     "models-blocked",
     "access-needs-repair",
     "access-locked-out",
-    "access-awaits-upgrade",
     "access-disabled",
     "no-majority",
     "no-leader",

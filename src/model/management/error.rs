@@ -72,7 +72,7 @@ pub enum ErrorInfo {
         element: Cow<'static, str>,
         text: String,
     },
-    /// A node whose transaction id does not match, and that id. Only from the feature level `PARTIAL_LOCKS` on.
+    /// A node whose transaction id does not match, and that id.
     EtagMismatch(InstancePath, String),
     /// Advice for a refused subscription. It never goes to another member.
     Hint(Box<ErrorHint>),

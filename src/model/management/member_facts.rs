@@ -2,7 +2,7 @@
 
 use super::view::{ClusterState, MemberState};
 
-/// The last statements of a member. Earlier versions state only `addresses`.
+/// The last statements of a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberFacts {
     pub site: Option<String>,

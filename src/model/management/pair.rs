@@ -48,8 +48,6 @@ pub enum CardRole {
 /// The reason why a crash of one card would stop all writes. A name is that of a card.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FailoverObstacle {
-    /// The cluster uses a feature level without pairs.
-    NotUpgraded,
     TooManyMembers,
     /// There is no other member, or it is not connected.
     NoPartner,
@@ -80,10 +78,7 @@ pub enum FailoverObstacle {
 impl PairState {
     /// Returns whether the rules of a pair apply. Otherwise, the members are an ordinary cluster.
     pub(crate) fn is_in_force(&self) -> bool {
-        !matches!(
-            self.obstacle,
-            Some(FailoverObstacle::NotUpgraded | FailoverObstacle::TooManyMembers)
-        )
+        self.obstacle != Some(FailoverObstacle::TooManyMembers)
     }
 
     pub(crate) fn lacks_partner(&self) -> bool {
@@ -136,7 +131,6 @@ impl CardRole {
 impl fmt::Display for FailoverObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotUpgraded => f.write_str("the upgrade of the cluster is not finished"),
             Self::TooManyMembers => f.write_str("the cluster has more than two members"),
             Self::NoPartner => f.write_str("there is no contact with a partner"),
             Self::PartnerIsNoPair => f.write_str("the partner does not act as a card of a pair"),

@@ -1,6 +1,6 @@
 //! Requests that only read. They are answered from a view.
 
-use super::access::{BASE_MODULE, NMDA_MODULE, WithoutNacm};
+use super::access::{BASE_MODULE, NMDA_MODULE};
 use super::error::{ErrorTag, ErrorType, RequestError};
 use super::filter::Filter;
 use super::filter::demand::Demand;
@@ -278,17 +278,13 @@ fn answer(
 }
 
 fn tree(
-    Reading { read, server, view, rights, device }: &Reading,
+    Reading { read, server, rights, device, .. }: &Reading,
     mode: RetrievalMode,
     tree: &Tree,
     provenance: Provenance,
     steps: &Steps<'_>,
 ) -> Result<ReadOutput, Failure> {
-    let visibility: Option<&dyn Visibility> = match rights {
-        Some(rights) => Some(&**rights),
-        None if view.has_access_control => None,
-        None => Some(&WithoutNacm(&server.schema)),
-    };
+    let visibility = rights.as_deref().map(|rights| -> &dyn Visibility { rights });
     // The basic mode omits only the defaults of configuration (RFC 6243, 2.3.1).
     let is_plain_get = mode == RetrievalMode::Explicit && !read.is_operational();
     let provided = provided_defaults(&server.schema, if is_plain_get { device } else { &[] });
@@ -376,7 +372,7 @@ pub fn operational(
     if monitoring::node(&server.schema).is_some_and(wanted) {
         monitoring::add_current(server, view, &mut tree.root);
     }
-    if view.has_access_control && nacm_node(&server.schema).is_some_and(wanted) {
+    if nacm_node(&server.schema).is_some_and(wanted) {
         nacm::add_current(server, &mut tree.root);
     }
     if let Some(origin) = &view.web_origin {

@@ -127,7 +127,6 @@ pub fn view() -> View {
         },
     };
     View {
-        has_access_control: false,
         has_member_applications: false,
         oldest_revision: Default::default(),
         copies: Arc::default(),

@@ -70,8 +70,6 @@ pub struct View {
     pub misses_commits: bool,
     /// True until this node has led or followed since its start. It may have missed any change.
     pub is_recovering: bool,
-    /// True if the rules in `/nacm` of running apply.
-    pub has_access_control: bool,
     /// True if `cluster` lists applications of other members. Reading that takes longer.
     pub has_member_applications: bool,
     /// The open sessions, sorted by id.
@@ -87,11 +85,9 @@ pub struct View {
 }
 
 impl View {
-    /// Returns whether running, the access rules and the replicated state are certainly those of `other`.
+    /// Returns whether running and the replicated state are certainly those of `other`.
     pub fn has_data_of(&self, other: &Self) -> bool {
-        self.running.root.same(&other.running.root)
-            && self.has_access_control == other.has_access_control
-            && Arc::ptr_eq(&self.copies, &other.copies)
+        self.running.root.same(&other.running.root) && Arc::ptr_eq(&self.copies, &other.copies)
     }
 
     /// Returns a number that `end-logins` raises for this user. A login with a lower one has ended.

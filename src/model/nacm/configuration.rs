@@ -2,7 +2,6 @@
 
 use crate::base::identity::{ADMINISTRATOR_MARK, EXTERNAL_MARK, Identity};
 use crate::base::steps::{Steps, Stopped};
-use crate::datastore::edit::Edit;
 use crate::yang::schema::{ACCESS_CONTROL, NodeId, OrderedBy, Schema};
 use crate::yang::tree::{
     Child, Container, ContainerRef, Entries, InsertPosition, ListRef, Seed, Text, Tree,
@@ -26,12 +25,6 @@ pub struct Nacm<'a> {
 /// Returns the schema node of `/nacm`, if the schema has it.
 pub fn nacm_node(schema: &Schema) -> Option<NodeId> {
     schema.child_in_module(None, ACCESS_CONTROL, "nacm").found()
-}
-
-/// Returns whether an edit contains `/nacm`.
-pub fn names_nacm(schema: &Schema, edit: &Edit) -> bool {
-    let nacm = nacm_node(schema);
-    edit.nodes.iter().any(|top| Some(top.node) == nacm)
 }
 
 /// Returns `tree` with the `/nacm` of `other`, or without `/nacm` if `other` has none.

@@ -246,9 +246,7 @@ impl ChangedRoots {
         // Other access rules can show or hide any data.
         let rules = nacm_node(schema);
         let is_in_rules = |root: &KeyPath| root.0.first().map(|(node, _)| *node) == rules;
-        if old.view.has_access_control != new.view.has_access_control
-            || running.iter().any(is_in_rules)
-        {
+        if running.iter().any(is_in_rules) {
             running = vec![KeyPath::default()];
         }
 

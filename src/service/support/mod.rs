@@ -116,10 +116,9 @@ impl ClientSession {
         let reply = timeout(Duration::from_secs(MEMBER_ANSWER_S), asked).await;
         let reply = reply.map_err(|_late| "it is too slow")?.map_err(|error| error.message)?;
 
-        // An earlier version takes the request for one of NETCONF.
         let files =
             reply.bytes.strip_prefix(MARK).and_then(|json| serde_json::from_slice(json).ok());
-        files.unwrap_or_else(|| Err("its program is too old for this".to_owned()))
+        files.unwrap_or_else(|| Err("its answer cannot be read".to_owned()))
     }
 
     /// Adds running once, or the view of each member if they differ.

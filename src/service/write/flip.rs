@@ -5,7 +5,6 @@ use crate::limits::{ALARM_LOOK_MS, FLIP_STEP_S};
 use crate::policy::startup::Save;
 use crate::service::ClientSession;
 use crate::service::access::Authorized;
-use quorate_cluster::level::CONVERGENCE;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
 use quorate_model::management::flip::FlipPlan;
 use quorate_model::management::request::ClusterRequest;
@@ -97,10 +96,7 @@ impl SiteFlip<'_> {
         self.await_cluster(|cluster| plan.is_done(cluster), "the site does not lead alone yet")
             .await?;
 
-        if self.session.service.cluster().feature_level >= CONVERGENCE.0 {
-            self.submit(last_step).await?;
-        }
-        Ok(())
+        self.submit(last_step).await
     }
 
     async fn submit(&self, request: ClusterRequest) -> Result<(), RequestError> {

@@ -9,7 +9,6 @@ use crate::service::write::draft::ExpectedDifference;
 use crate::service::write::requests::{Accepted, NotAccepted, RequestOptions};
 use crate::service::write::{conflict, is_conflict};
 use quorate_cluster::agent::takeover::advises_takeover;
-use quorate_cluster::level::PARTIAL_LOCKS;
 use quorate_model::base::compact::Compact;
 use quorate_model::base::ids::Digest;
 use quorate_model::base::limits::FOOTPRINT_ROOTS_MAX;
@@ -339,15 +338,10 @@ impl ClientSession {
         }
 
         // Equal changes are no conflict for a commit, but only one client can create an entry.
-        if depends_on_data && self.has_conditions() {
+        if depends_on_data {
             options.conditions.contents.extend(candidate.unchanged_base().await);
         }
         Ok(candidate.request_for(transaction.clone()).await?)
-    }
-
-    /// Returns whether the feature level of the cluster lets a change have conditions.
-    pub(super) fn has_conditions(&self) -> bool {
-        self.service.cluster().feature_level >= PARTIAL_LOCKS.0
     }
 
     /// Returns one edit with the effect of all these, in their order.

@@ -87,17 +87,14 @@ impl Replacement<'_> {
             };
 
             let mut conditional = options.clone();
-            if session.has_conditions() {
-                let whole =
-                    view.running_in(&ViewScope { is_local: false, ..options.scope.clone() })?;
-                let schema = Arc::clone(session.schema());
-                let with_digest = move |root| {
-                    let digest = digest_at(&schema, &whole, &root);
-                    (root, digest)
-                };
-                let digests = move || Vec::from_iter(roots.into_iter().map(with_digest));
-                conditional.conditions.contents.extend(session.work(digests).await);
-            }
+            let whole = view.running_in(&ViewScope { is_local: false, ..options.scope.clone() })?;
+            let schema = Arc::clone(session.schema());
+            let with_digest = move |root| {
+                let digest = digest_at(&schema, &whole, &root);
+                (root, digest)
+            };
+            let digests = move || Vec::from_iter(roots.into_iter().map(with_digest));
+            conditional.conditions.contents.extend(session.work(digests).await);
 
             // A caller with conditions of its own must check them again.
             let may_repeat = options.conditions.contents.is_empty();

@@ -177,7 +177,7 @@ impl LeaderRole {
         });
         let views = Views::of(head, &shared.member);
         let mut evaluation = around.evaluation_on(head.revision, views, subject);
-        evaluation.requester = around.rights.requester(head, &request.identity);
+        evaluation.requester = around.rights.requester(&request.identity);
 
         match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
             Ok(outcome) => self.shared_was_edited(around, &request, outcome),

@@ -18,7 +18,6 @@ use crate::agent::leader::subjects::view_at;
 use crate::agent::notice::Notice;
 use crate::agent::read_index::{QuestionPurpose, ReadIndex};
 use crate::agent::surroundings::Surroundings;
-use crate::level::PAIRS;
 use crate::limits::{ACK_TIMEOUT_MS, LEASE_MS, RAFT_LARGE_BYTES, TX_QUEUE_MAX};
 use crate::logging;
 use crate::replication::message::{Control, PeerMessage, TxRequest};
@@ -345,7 +344,7 @@ impl LeaderRole {
         txid: TxId,
         index: LogIndex,
     ) {
-        let is_awaited = around.state.policy != Policy::Majority && around.state.level >= PAIRS;
+        let is_awaited = around.state.policy != Policy::Majority;
         let is_forwarded = txid.incarnation != around.parameters.incarnation;
         if is_awaited && is_forwarded && around.leading_term().is_some() {
             let until = around.now.monotonic.plus_ms(ACK_TIMEOUT_MS);

@@ -2,6 +2,7 @@
 
 use crate::agent::asked::{LeaderRequest, RequestedChange};
 use crate::agent::leader::LeaderRole;
+use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::proposals::propose;
 use crate::agent::leader::subjects::undone;
 use crate::agent::leader::transactions::decide;
@@ -17,6 +18,7 @@ use quorate_model::base::time::{Now, Timestamp};
 impl LeaderRole {
     /// Carries out the duties that are due (PROTOCOL L8).
     pub(in crate::agent) fn duties(&mut self, around: &mut Surroundings) {
+        raise_stored_level(around);
         roll_back_when_due(around);
         self.take_confirmations(around);
         self.adopt_marks(around);
@@ -108,6 +110,14 @@ pub(in crate::agent) fn roll_back_when_due(around: &mut Surroundings) {
     } else if rollback_due(around, around.now).is_some_and(|due| around.now.monotonic >= due) {
         RollbackCause::Timeout
     } else {
+        return;
+    };
+    roll_back(around, cause);
+}
+
+/// Proposes the rollback of the pending confirmed commit, if there is one.
+pub(super) fn roll_back(around: &mut Surroundings, cause: RollbackCause) {
+    let Some(pending) = around.head.state().and_then(|head| head.confirmed.as_ref()) else {
         return;
     };
     let step = ConfirmedStep::Rollback { generation: pending.generation, cause };

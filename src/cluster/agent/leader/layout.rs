@@ -7,7 +7,6 @@ use crate::agent::leader::conditions::{absent_member, nobody_blocks};
 use crate::agent::leader::proposals::propose;
 use crate::agent::status::pending_commit;
 use crate::agent::surroundings::Surroundings;
-use crate::level::LOCAL_DATA;
 use crate::replication::entry::{Author, Body, LayoutChange, Task};
 use crate::replication::state::State;
 use quorate_model::datastore::layout::{Layout, LayoutPaths, initial_paths};
@@ -24,7 +23,7 @@ impl LeaderRole {
         let is_up = head
             .member(around.parameters.incarnation)
             .is_some_and(|it| it.boot == around.parameters.boot);
-        if !is_up || head.level < LOCAL_DATA || head.confirmed.is_some() {
+        if !is_up || head.confirmed.is_some() {
             return;
         }
         let current = head.running.layout_paths();
@@ -47,7 +46,7 @@ impl LeaderRole {
 /// The layout cannot change now, so nobody may join.
 pub(super) fn adopt_initial_layout(around: &mut Surroundings) -> Result<(), RequestError> {
     let head = around.head.deciding();
-    if head.next_incarnation > 2 || head.level < LOCAL_DATA {
+    if head.next_incarnation > 2 {
         return Ok(());
     }
 

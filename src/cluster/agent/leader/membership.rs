@@ -8,20 +8,20 @@ use crate::agent::leader::LeaderRole;
 use crate::agent::leader::candidate::candidate_at_raise;
 use crate::agent::leader::layout::{adopt_initial_layout, layout_change};
 use crate::agent::leader::learners::remove_silent;
+use crate::agent::leader::level_raise::raise_stored_level;
 use crate::agent::leader::pair::check_free_slot;
 use crate::agent::leader::proposals::{propose, propose_membership};
 use crate::agent::leader::silence::Place;
 use crate::agent::notice::Notice;
-use crate::agent::status::{lock_holder, pending_commit};
+use crate::agent::status::pending_commit;
 use crate::agent::surroundings::Surroundings;
 use crate::level::FeatureLevel;
 use crate::limits::LEADER_STAYS_MS;
 use crate::logging;
 use crate::raft::{MembershipChange, RoleChange};
-use crate::replication::apply::first_rules;
 use crate::replication::entry::{Body, Seat, Switch};
 use crate::replication::message::{Applicant, Control, Invitee};
-use crate::replication::state::{LockTarget, Member, RegisteredParticipant, State};
+use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::replication::validators::ValidatorChange;
 use crate::replication::web_logins::WebLoginChange;
 use crate::rules::Rule;
@@ -204,6 +204,7 @@ impl LeaderRole {
             // A repeated `NodeUp` has no effect.
             Ok(_) | Err(NotProposed::NoLeader | NotProposed::Void | NotProposed::Refused(_)) => {
                 self.decisions.forget(txid);
+                raise_stored_level(around);
                 self.adopt_marks(around);
             }
             Err(error) => self.abort(around, txid, vec![fault::not_proposed(&error)]),
@@ -334,8 +335,7 @@ impl LeaderRole {
         to: Incarnation,
     ) {
         let txid = asked.txid();
-        // Members of earlier versions ask without a session if they suspect a broken link.
-        if to == around.parameters.incarnation || asked.session().is_none() {
+        if to == around.parameters.incarnation {
             return self.unchanged(around, txid);
         }
         if !around.head.has_member(to) {
@@ -432,17 +432,7 @@ fn next_level(around: &Surroundings) -> Result<Option<FeatureLevel>, RequestErro
              version there, start it, and repeat this command"
         )));
     }
-    let level = head.members.iter().map(|member| member.newest_level.max(next)).min();
-    // The first access rules are a change of running.
-    if level.and_then(|level| first_rules(head, level, &around.schema)).is_some() {
-        if let Some(lock) = head.lock(LockTarget::Running) {
-            return Err(fault::locked_by("running", &lock_holder(head, lock)));
-        }
-        if let Some(pending) = pending_commit(head) {
-            return Err(fault::in_use(fault::pending_commit(&pending, None)));
-        }
-    }
-    Ok(level)
+    Ok(head.members.iter().map(|member| member.newest_level.max(next)).min())
 }
 
 /// Returns an error if too few connected voters with space on their disks would be left without

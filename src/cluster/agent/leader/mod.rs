@@ -9,6 +9,7 @@ pub(super) mod duties;
 mod evaluations;
 mod layout;
 mod learners;
+pub(super) mod level_raise;
 mod locks;
 mod membership;
 mod memory;

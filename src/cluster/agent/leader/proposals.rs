@@ -2,8 +2,10 @@
 
 use crate::agent::capacity::check_replicated;
 use crate::agent::head::{InFlight, NotProposed};
+use crate::agent::leader::level_raise::may_precede_raise;
 use crate::agent::leader::memory::check_memory;
 use crate::agent::surroundings::Surroundings;
+use crate::level::OLDEST;
 use crate::limits::LOG_ENTRY_BYTES_MAX;
 use crate::raft::{MembershipChange, MembershipError, ProposeError, RaftNode};
 use crate::replication::apply::{Applied, Knowledge, Position, apply};
@@ -73,6 +75,11 @@ fn propose_with(
     let term: Term = around.node.term();
     let state = around.head.state().ok_or(NotProposed::NoLeader)?;
     if !around.node.is_leader() || around.node.transferring_to().is_some() {
+        return Err(NotProposed::NoLeader);
+    }
+
+    // The origin sends the request again.
+    if state.level < OLDEST && !may_precede_raise(&body) {
         return Err(NotProposed::NoLeader);
     }
 

@@ -1,7 +1,6 @@
 //! A leader whose required application is stuck hands over to a voter that lacks less (PROTOCOL L18).
 
 use crate::agent::surroundings::Surroundings;
-use crate::level::DEVICE_HEALTH;
 use crate::limits::{KEEPALIVE_MS, LEAD_AT_LEAST_MS, LESSER_LACK_MS};
 use crate::logging;
 use crate::rules::Rule;
@@ -91,11 +90,9 @@ impl Search {
         let is_outdone = around.node.best_voter_of(is_better).is_some();
         self.outdone_since = is_outdone.then(|| self.outdone_since.unwrap_or(now));
 
-        // A restart, or a change that the other member has yet to answer, makes a short difference. And
-        // earlier reports do not tell a failed entry from a dead application.
+        // A restart, or a change that the other member has yet to answer, makes a short difference.
         let is_lasting =
             self.outdone_since.is_some_and(|since| now.ms_since(since) >= LESSER_LACK_MS)
-                && around.state.level >= DEVICE_HEALTH
                 && around.rules.hold(Rule::LesserLackLeads);
         let can_help = |voter| {
             if !peers.expected_lacks(around, voter).is_flawless() {

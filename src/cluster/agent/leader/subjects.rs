@@ -78,7 +78,7 @@ pub(super) fn evaluation_on_head(
 ) -> Option<Evaluation> {
     let head = to_decide_on(around)?;
     let views = Views::of(head, member_for(around, head, asked, Rule::ViewOfOrigin));
-    let requester = asked.session().and_then(|_| around.rights.requester(head, &asked.identity));
+    let requester = asked.session().and_then(|_| around.rights.requester(&asked.identity));
     let is_amendable = head
         .members
         .iter()

@@ -7,7 +7,6 @@ use crate::agent::question::concerns;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::validators::ValidatorCopy;
 use crate::agent::views::ChangedPaths;
-use crate::level::DEVICE_HEALTH;
 use crate::replication::state::{Member, RegisteredParticipant, State};
 use crate::rules::Rule;
 use quorate_model::base::unapplied::ApplicationReport;
@@ -58,10 +57,8 @@ pub(super) fn unchecked_validators<'a>(
     changed: &ChangedPaths,
     participation: &Participation,
 ) -> BTreeSet<&'a str> {
-    // Earlier programs do not say which of their optional applications have voted.
     let mut names = BTreeSet::new();
-    if head.level < DEVICE_HEALTH && !around.peers.alone || !around.rules.hold(Rule::UncheckedNamed)
-    {
+    if !around.rules.hold(Rule::UncheckedNamed) {
         return names;
     }
 

@@ -4,7 +4,6 @@ use crate::agent::member::MemberRole;
 use crate::agent::question::{Question, RequiredData};
 use crate::agent::sharing::KnownReports;
 use crate::agent::surroundings::Surroundings;
-use crate::level::SAFE_UPDATES;
 use crate::replication::turnout::stand_ins;
 use crate::rules::Rule;
 use quorate_model::base::policy::Policy;
@@ -19,7 +18,7 @@ impl MemberRole {
         data: &RequiredData,
         question: &Question,
     ) -> bool {
-        let policy = question.scope.as_ref().map_or(around.state.policy, |scope| scope.policy);
+        let policy = question.scope.policy;
         if !self.unseen_applications().contains(name) || !allows_stand_ins(around, policy) {
             return false;
         }
@@ -73,8 +72,7 @@ impl MemberRole {
 }
 
 fn allows_stand_ins(around: &Surroundings, policy: Policy) -> bool {
-    around.state.level >= SAFE_UPDATES
-        && policy != Policy::FullySynchronous
+    policy != Policy::FullySynchronous
         && !around.peers.alone
         && around.rules.hold(Rule::StartersAbstain)
 }

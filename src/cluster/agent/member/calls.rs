@@ -13,7 +13,6 @@ use crate::agent::member::participants::{
 use crate::agent::member::questions::send_verdict;
 use crate::agent::notice::Notice;
 use crate::agent::surroundings::Surroundings;
-use crate::level::{DEVICE_HEALTH, SAFE_UPDATES};
 use crate::limits::{PREPARE_LEASE_MS, VOTER_QUICK_MS};
 use crate::replication::message::{DetailedRefusal, PrepareAsk, Verdict};
 use crate::rules::Rule;
@@ -149,14 +148,9 @@ impl MemberRole {
         let calls = participants.answering.get(&slot).map(|it| participants.calls_for(it));
         if let Some((answering, calls)) = participants.answering.get_mut(&slot).zip(calls) {
             (answering.progress, answering.to_ask) = (AskingStage::Asking, calls);
-            if around.state.level >= SAFE_UPDATES {
-                answering.turnout.present =
-                    participants.applications.present_among(&answering.voters);
-            }
-            if around.state.level >= DEVICE_HEALTH || around.peers.alone {
-                let voting = participants.applications.voting_among(&answering.voters);
-                answering.turnout.present.extend(voting);
-            }
+            let applications = &participants.applications;
+            answering.turnout.present = applications.present_among(&answering.voters);
+            answering.turnout.present.extend(applications.voting_among(&answering.voters));
         }
         !self.refuse_for_missing(around, slot)
     }
@@ -233,8 +227,7 @@ impl MemberRole {
             return false;
         };
         let question = &answering.question;
-        let origin =
-            question.scope.as_ref().and_then(|it| around.state.member(it.txid.incarnation));
+        let origin = around.state.member(question.scope.txid.incarnation);
         let change = Proposed {
             before: question.before.clone(),
             after: question.after.clone(),

@@ -163,13 +163,12 @@ impl Participants {
     /// Returns when a question times out. A stacked one lasts as long as the one below it.
     pub(super) fn deadline_of(&self, answering: &Answering) -> Option<Timestamp> {
         let due = answering.question.due;
-        if let Some(due) = due.filter(|_| answering.progress != AskingStage::Agreed) {
+        if answering.progress != AskingStage::Agreed {
             let of_call = answering.asked.and_then(|call| self.deadline_of_call(call));
             return Some(of_call.map_or(due, |until| until.min(due)));
         }
         // The lease lasts at least as long as the leader may wait for other members.
-        let lease =
-            due.map_or(answering.until, |due| answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS)));
+        let lease = answering.until.max(due.plus_ms(PREPARE_TIMEOUT_MS));
         match answering.asked {
             Some(call) => self.deadline_of_call(call),
             None => self.below(answering).is_none().then_some(lease),
@@ -269,20 +268,17 @@ impl Participants {
     /// Returns the data after the change of this transaction, if a vote on it is open.
     pub(super) fn result_of_vote(&self, txid: TxId) -> Option<&Running> {
         let mut questions = self.answering.values().map(|it| &it.question);
-        let question = questions.find(|it| it.scope.as_ref().is_some_and(|it| it.txid == txid));
+        let question = questions.find(|it| it.scope.txid == txid);
         question.map(|it| &it.result)
     }
 
     /// Returns the vote that has led to a revision with the content `after`.
     fn vote_for(&self, txid: Option<TxId>, after: &Tree) -> Option<SlotId> {
-        let is_it = |it: &Answering| match &it.question.scope {
-            None => it.question.after == *after,
-            Some(scope) => {
-                Some(scope.txid) == txid
-                    && it.question.ask == PrepareAsk::Prepare
-                    && self.below(it).is_none()
-                    && self.look_alike(&it.voters, &it.question.after, after)
-            }
+        let is_it = |it: &Answering| {
+            Some(it.question.scope.txid) == txid
+                && it.question.ask == PrepareAsk::Prepare
+                && self.below(it).is_none()
+                && self.look_alike(&it.voters, &it.question.after, after)
         };
         self.answering.iter().find(|(_, it)| is_it(it)).map(|(slot, _)| *slot)
     }
@@ -445,7 +441,7 @@ impl MemberRole {
         match vote {
             Some(slot) => self.vote_was_decided(around, slot, &mut concerned),
             None => self.withdraw_all(around, |it| {
-                it.question.scope.as_ref().is_none_or(|scope| Some(scope.txid) == txid)
+                Some(it.question.scope.txid) == txid
                     || it.voters.iter().any(|voter| concerned.contains(voter))
             }),
         }

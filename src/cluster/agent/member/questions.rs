@@ -4,9 +4,8 @@
 use crate::agent::effects::ToPeer;
 use crate::agent::member::MemberRole;
 use crate::agent::member::participants::{Answering, AskingStage};
-use crate::agent::question::{ArrivedQuestion, Question, QuestionId, changed_paths};
+use crate::agent::question::{ArrivedQuestion, Question, QuestionId};
 use crate::agent::surroundings::Surroundings;
-use crate::level::{AMENDMENTS, SEPARATE_VOTES};
 use crate::limits::{PREPARE_LEASE_MS, TX_QUEUE_MAX};
 use crate::logging;
 use crate::replication::message::{PeerMessage, Prepare, PrepareAsk, Verdict};
@@ -27,7 +26,7 @@ impl MemberRole {
         if self.is_early(around, &arrived) {
             if around.node.lacks_room() {
                 // The base cannot arrive. The leader would go on after its timeout anyway (PROTOCOL M5).
-                let policy = arrived.scope.as_ref().map_or(around.state.policy, |it| it.policy);
+                let policy = arrived.scope.policy;
                 let verdict = without_asking(policy, arrived.prepare.ask, "its disk is full");
                 return send_verdict(around, arrived.leader, arrived.id(), verdict);
             }
@@ -111,7 +110,7 @@ impl MemberRole {
         if base == around.state.revision {
             return Some(running);
         }
-        let voters = &arrived.scope.as_ref()?.voters;
+        let voters = &arrived.scope.voters;
         let looks_alike = |kept: &&Running| {
             participants.look_alike(voters, &kept.view(around.own_name()), &around.own_view())
         };
@@ -134,19 +133,16 @@ impl MemberRole {
             }
             return;
         }
-        let voters = self.voters_of(around, &question);
+        let voters = question.scope.voters.clone();
         let is_ordered = around.rules.hold(Rule::VotesInOrder);
-        let txid_of = |question: &Question| question.scope.as_ref().map(|scope| scope.txid);
         let is_rival = |it: &Answering| {
             let other = (it.question.term, it.question.slot);
             let is_below = question.below().is_some_and(|it| other.0 == it.0 && other <= it);
-            let is_alone = question.scope.is_none() || it.question.scope.is_none();
             // The leader has begun this vote again. Its `SlotAbort` can be lost, and the voters can differ.
-            let is_repeated = txid_of(&it.question) == txid_of(&question);
+            let is_repeated = it.question.scope.txid == question.scope.txid;
             other == slot
                 || !is_below
-                    && (is_alone
-                        || is_repeated
+                    && (is_repeated
                         || is_ordered && it.voters.iter().any(|voter| voters.contains(voter)))
         };
         if answering.iter().any(|(other, it)| *other > slot && is_rival(it)) {
@@ -166,26 +162,6 @@ impl MemberRole {
         };
         self.participants.answering.insert(slot, answering);
         self.go_on_asking(around);
-    }
-
-    /// Returns the numbers of the participants that a question is for. Below the feature level
-    /// `SEPARATE_VOTES`, the leader does not name them.
-    fn voters_of(&self, around: &Surroundings, question: &Question) -> Vec<u32> {
-        if let Some(scope) = &question.scope {
-            return scope.voters.clone();
-        }
-        let participants = &self.participants;
-        let record = around.state.member(around.parameters.incarnation);
-        let has_started_in_log = |number: u32| {
-            let mut known = record.into_iter().flat_map(|member| member.participants.iter());
-            known.any(|participant| participant.number == number && participant.has_started)
-        };
-        let mut voters = participants.concerned(&changed_paths(&question.before, &question.after));
-        voters.retain(|number| {
-            participants.linked(*number).is_none_or(|it| participants.has_started(it.id))
-                || has_started_in_log(*number)
-        });
-        voters
     }
 }
 
@@ -216,21 +192,6 @@ pub(super) fn send_verdict(
     if to == around.parameters.incarnation {
         return around.own_votes.push_back((question, verdict));
     }
-    let verdict = match verdict {
-        Verdict::RefusesWithTag(refusal, _) if around.state.level < AMENDMENTS => {
-            return send_verdict(around, to, question, Verdict::Refuses(refusal));
-        }
-        Verdict::Refuses(refusal) if around.state.level < SEPARATE_VOTES => {
-            Verdict::No { participant: refusal.participant, reason: refusal.reason }
-        }
-        Verdict::Yes
-        | Verdict::YesWith(_)
-        | Verdict::Amend(_)
-        | Verdict::Stale
-        | Verdict::No { .. }
-        | Verdict::Refuses(_)
-        | Verdict::RefusesWithTag(..) => verdict,
-    };
     let QuestionId { term, slot, ask } = question;
     let message = PeerMessage::Vote { term, slot, ask, verdict };
     around.effects.sends.push(ToPeer { to, message });

@@ -38,9 +38,9 @@ impl MemberRole {
 
         let name = participants.name_of(voter).to_owned();
         let Some(answering) = participants.answering.get_mut(&slot) else { return false };
-        let txid = answering.question.scope.as_ref().map(|scope| scope.txid);
+        let txid = answering.question.scope.txid;
         let mut fatal_changes = participants.failures.fatal_changes.iter();
-        let is_fatal = fatal_changes.any(|(fatal, failed)| Some(*fatal) == txid && *failed == name);
+        let is_fatal = fatal_changes.any(|(fatal, failed)| *fatal == txid && *failed == name);
 
         // The leader names a released participant that the turnout lacks, also a linked one.
         let is_linked = participants.linked.iter().any(|linked| linked.number() == voter);
@@ -60,7 +60,7 @@ impl MemberRole {
 
         // It has not seen the changes behind the oldest one.
         let oldest = self.participants.answering.values().find(|answering| waits(answering));
-        let txid = oldest.and_then(|answering| Some(answering.question.scope.as_ref()?.txid));
+        let txid = oldest.map(|answering| answering.question.scope.txid);
 
         let fatal_changes = &mut self.participants.failures.fatal_changes;
         if fatal_changes.len() >= TX_QUEUE_MAX {

@@ -27,7 +27,6 @@ use crate::agent::pair::lone_start::LoneStart;
 use crate::agent::pair::reports::ReportExchange;
 use crate::agent::pair::slow_disk::DiskSpeed;
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::level::PAIRS;
 use crate::rules::Rule;
 use quorate_model::base::ids::Incarnation;
 use quorate_model::base::time::Timestamp;
@@ -79,9 +78,9 @@ impl Pairing {
         self.partner_in_pair(context).is_some_and(|partner| !peers.reaches(context, partner))
     }
 
-    /// Handles a change of the members, of their votes or of the feature level.
+    /// Handles a change of the members or of their votes.
     pub(super) fn follow_partner(&mut self, context: &Context) {
-        let partner = other_member(context).filter(|_| context.state.level >= PAIRS);
+        let partner = other_member(context);
         if partner != self.partner {
             self.partner = partner;
             self.back_off = VoteBackOff::default();

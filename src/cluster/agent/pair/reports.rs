@@ -113,7 +113,7 @@ impl Pairing {
                 self.accepts_leader(context) || !is_frame_of_leader(frame)
             }
             PeerMessage::SwitchModels(_) | PeerMessage::Stored(_) => self.accepts_leader(context),
-            PeerMessage::Offer { .. } | PeerMessage::TriedOffer { .. } => !self.is_split(),
+            PeerMessage::TriedOffer { .. } => !self.is_split(),
             _ => true,
         }
     }

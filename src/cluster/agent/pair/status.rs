@@ -4,7 +4,6 @@ use crate::agent::context::Context;
 use crate::agent::pair::Pairing;
 use crate::agent::pair::other_member;
 use crate::agent::peers::Peers;
-use crate::level::PAIRS;
 use crate::limits::PAIR_AGAIN_MS;
 use crate::replication::pair::{CardState, FenceHealth, YieldReason};
 use quorate_model::base::ids::Incarnation;
@@ -72,9 +71,6 @@ impl Pairing {
     fn check_failover(&self, context: &Context, peers: &Peers) -> Result<(), FailoverObstacle> {
         if context.state.members.len() > 2 {
             return Err(FailoverObstacle::TooManyMembers);
-        }
-        if context.state.level < PAIRS && !context.state.members.is_empty() {
-            return Err(FailoverObstacle::NotUpgraded);
         }
         if self.is_split() {
             return Err(FailoverObstacle::Split);

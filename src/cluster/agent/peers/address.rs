@@ -8,7 +8,6 @@ use crate::agent::effects::ToPeer;
 use crate::agent::event::{Answer, ReplyTo};
 use crate::agent::pair::Pairing;
 use crate::agent::peers::Peers;
-use crate::level::ADDRESSES;
 use crate::limits::{ADDRESS_MISSED_MS, GATE_CLOSED_MS};
 use crate::replication::message::PeerMessage;
 use crate::rules::Rule;
@@ -140,10 +139,8 @@ impl Peers {
             return;
         };
         self.heard_vacated(term);
-        if context.state.level >= ADDRESSES {
-            let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
-            context.effects.sends.extend(self.connected.iter().map(tell));
-        }
+        let tell = |to: &_| ToPeer { to: *to, message: PeerMessage::Vacated { term } };
+        context.effects.sends.extend(self.connected.iter().map(tell));
     }
 
     /// Notes whether the partner may have become the leader. Of two members, neither does so without

@@ -5,7 +5,6 @@ use crate::agent::Agent;
 use crate::agent::asked::Ack;
 use crate::agent::context::Context;
 use crate::agent::peers::{Contact, Peers, lease_is_over_at};
-use crate::level::ONE_DEVICE;
 use crate::replication::state::{Member, State};
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex};
@@ -163,16 +162,14 @@ impl Peers {
         &self.boots
     }
 
-    /// Returns the connected members whose present programs know offers, whatever the level of the cluster is.
-    pub(in crate::agent) fn with_offers(
+    /// Returns the connected members whose present boots are in the log.
+    pub(in crate::agent) fn started_members(
         &self,
         state: &State,
-    ) -> impl Iterator<Item = (Incarnation, crate::level::FeatureLevel)> {
-        let knows = |it: &&Member| {
-            it.newest_level >= ONE_DEVICE
-                && self.boots.get(&it.incarnation) == Some(&it.boot.counter)
-        };
-        state.members.iter().filter(knows).map(|it| (it.incarnation, it.newest_level))
+    ) -> impl Iterator<Item = Incarnation> {
+        let has_started =
+            |member: &&Member| self.boots.get(&member.incarnation) == Some(&member.boot.counter);
+        state.members.iter().filter(has_started).map(|member| member.incarnation)
     }
 
     /// Returns whether all connected members have told this leader that they have applied an entry.

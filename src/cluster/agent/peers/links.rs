@@ -7,7 +7,6 @@ use crate::agent::effects::ToPeer;
 use crate::agent::peers::settings::{ABSENT_CAPACITY, CAPACITY, STATE_CAPACITY};
 use crate::agent::peers::{MemberCondition, Peers};
 use crate::agent::statements::{ADDRESSES, facts_in, statements_of};
-use crate::level;
 use crate::limits::{
     BROKEN_LINK_MS, IDLE_LINKS_DELAY_MS, LINKS_REPORT_COUNTS_MS, LINKS_REPORT_MS,
     LOG_REPORT_AFTER_MS, UNSTEADY_LINK_MS,
@@ -104,7 +103,7 @@ impl KnownLinks {
         // A node that has not started does not know its role.
         let has_started =
             |it: &Incarnation| state.member(*it).is_some_and(|it| !it.has_not_started());
-        let may_rest = state.level >= level::SEEDS && is_learner(&own) && has_started(&own);
+        let may_rest = is_learner(&own) && has_started(&own);
         let of_voters = self.reports.iter().filter(|(from, report)| {
             may_rest && !is_learner(from) && report.reached.contains(&own)
         });
@@ -158,7 +157,7 @@ impl Peers {
     ) -> Option<Vec<Incarnation>> {
         let connections = self.connected.len();
         let is_due = self.links.is_due(context.now.monotonic, self.is_idle, connections);
-        if context.state.level < level::LINKS || !is_due {
+        if context.state.members.is_empty() || !is_due {
             return None;
         }
 
@@ -189,7 +188,7 @@ impl Peers {
         }
         let silent =
             members.iter().copied().filter(|it| self.links.reacher_of(*it).is_none()).collect();
-        if context.state.level >= level::SEEDS && !context.parameters.common.is_empty() {
+        if !context.parameters.common.is_empty() {
             let repeats = self.may_repeat(context, self.links.settings_repeated_at);
             if repeats && context.rules.hold(Rule::SettingsAgain) {
                 self.links.settings_repeated_at = context.now.monotonic;
@@ -206,8 +205,7 @@ impl Peers {
             );
         }
         let preference = context.parameters.preference;
-        let wants_to_lead =
-            preference > 0 && context.state.level >= level::ONE_DEVICE && !condition.is_overloaded;
+        let wants_to_lead = preference > 0 && !condition.is_overloaded;
         if let Some(to) = context.node.leader().filter(|it| wants_to_lead && *it != own) {
             context.effects.sends.push(ToPeer { to, message: PeerMessage::Prefers(preference) });
         }

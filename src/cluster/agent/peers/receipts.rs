@@ -7,7 +7,6 @@
 use crate::agent::context::{Context, Phase};
 use crate::agent::effects::{Lease, ToPeer};
 use crate::agent::peers::{MemberCondition, Peers};
-use crate::level::PAIRS;
 use crate::limits::{COMMIT_DEFERRED_MS, READER_STAYS_MS};
 use crate::raft::LogPosition;
 use crate::replication::apply::Position;
@@ -70,7 +69,7 @@ impl Peers {
         let has_no_clients = context.origin.users.is_empty()
             && context.origin.oldest_pending.is_none()
             && context.now.monotonic >= self.receipts.read_until;
-        let is_wanted = context.state.policy == Policy::Synchronous && context.state.level >= PAIRS;
+        let is_wanted = context.state.policy == Policy::Synchronous;
         let has_lease = context.phase == Phase::Ready
             && own.may_answer_reads
             && context.now.monotonic < self.lease_end;

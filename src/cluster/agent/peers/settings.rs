@@ -2,9 +2,7 @@
 
 use crate::agent::context::{Context, Phase};
 use crate::agent::effects::ToPeer;
-use crate::agent::statements::{
-    DATASTORES, FACT, NOTED, compared_datastores, facts_in, password_of_earlier_version,
-};
+use crate::agent::statements::{DATASTORES, FACT, NOTED, compared_datastores, facts_in};
 use crate::level::FeatureLevel;
 use crate::replication::message::{CommonSettings, PeerMessage};
 use quorate_model::base::ids::Incarnation;
@@ -57,11 +55,7 @@ impl SettingsExchange {
         let stays = |member: &Incarnation| {
             state.member(*member).is_some() || member.0 >= state.next_incarnation
         };
-        let mut facts = facts_in(settings);
-        facts.password_leaf = facts
-            .password_leaf
-            .or_else(|| password_of_earlier_version(settings, &context.parameters.common));
-
+        let facts = facts_in(settings);
         if self.facts.get(&of) != Some(&facts) || !self.facts.keys().all(stays) {
             let all = Arc::make_mut(&mut self.facts);
             all.insert(of, facts);
@@ -123,9 +117,9 @@ impl SettingsExchange {
         self.capacities.get(&member).copied()
     }
 
-    /// Returns its bytes for replicated state. A member of 0.1.7 has as many as for running.
+    /// Returns its bytes for replicated state.
     pub(in crate::agent) fn state_capacity_of(&self, member: Incarnation) -> Option<usize> {
-        self.state_capacities.get(&member).copied().or_else(|| self.capacity_of(member))
+        self.state_capacities.get(&member).copied()
     }
 
     pub(super) fn tell_again(&mut self, member: Incarnation) {

@@ -4,7 +4,6 @@
 use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
-use crate::level::DEVICE_HEALTH;
 use crate::replication::message::PeerMessage;
 use crate::rules::Rule;
 use quorate_model::base::ids::{Incarnation, LogIndex};
@@ -24,7 +23,7 @@ impl Peers {
 
     /// Sends `Stored` after a flush.
     pub(super) fn announce_stored(&mut self, context: &mut Context) {
-        let is_on = context.state.level >= DEVICE_HEALTH && context.rules.hold(Rule::StoredIsSent);
+        let is_on = context.rules.hold(Rule::StoredIsSent);
         let Some(durable) = context.node.unannounced().filter(|_| is_on) else { return };
         if context.leading_term().is_none() {
             return;

@@ -3,7 +3,6 @@
 use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
-use crate::level::DEVICE_HEALTH;
 use crate::limits::LINKS_REPORT_MS;
 use crate::replication::activity::{ActivityReport, Hooks};
 use crate::replication::message::PeerMessage;
@@ -131,8 +130,7 @@ impl Peers {
         let is_active = self.tenures.present.is_some();
         let repeats = now.ms_since(self.turns.told_at) >= LINKS_REPORT_MS
             && self.may_repeat(context, self.turns.told_at);
-        let able = self.with_offers(&context.state).filter(|(_, level)| *level >= DEVICE_HEALTH);
-        let receivers = BTreeSet::from_iter(able.map(|(member, _)| member));
+        let receivers = BTreeSet::from_iter(self.started_members(&context.state));
 
         let turns = &mut self.turns;
         let report = ActivityReport { serial: turns.own.serial, term, is_active, hooks };

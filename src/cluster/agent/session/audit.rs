@@ -118,7 +118,7 @@ impl SessionRole {
     ) -> Option<&'static str> {
         let asked = &self.pending.get(&txid)?.asked;
         let identity = asked.session().map(|_| &asked.identity)?;
-        let requester = around.rights.requester(&around.state, identity)?;
+        let requester = around.rights.requester(identity)?;
 
         let steps = Steps::only(around.parameters.steps_at_once);
         let Ok(rights) = requester.rights(&around.schema, &before.shared, &steps) else {

@@ -257,7 +257,7 @@ impl SessionRole {
             bytes_max: around.memory_for_running(),
         });
         let mut evaluation = around.evaluation_here(subject);
-        evaluation.requester = around.rights.requester(&around.state, &self.identity_of(session));
+        evaluation.requester = around.rights.requester(&self.identity_of(session));
         match evaluation.run(&Steps::only(around.parameters.steps_at_once)) {
             Ok(outcome) => self.take_candidate(around, Sender { reply, session }, outcome, is_kept),
             Err(Stopped) => {

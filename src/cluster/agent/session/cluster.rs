@@ -11,10 +11,7 @@ use crate::agent::origin::Order;
 use crate::agent::session::requests::not_ready;
 use crate::agent::session::{Leaving, SessionRole};
 use crate::agent::surroundings::Surroundings;
-use crate::level::{
-    CONVERGENCE, KNOWN_VALIDATORS, LOCAL_DATA, ONE_DEVICE, PAIRS, ROLES, SAFE_UPDATES, SEEDS,
-    WEB_LOGINS,
-};
+use crate::level::KNOWN_VALIDATORS;
 use crate::replication::entry::{Author, LayoutChange, Switch, Task};
 use crate::replication::message::{Applicant, Control, Invitee};
 use crate::replication::state::{ClusterIdentity, Token};
@@ -22,7 +19,6 @@ use crate::replication::validators::ValidatorChange;
 use crate::replication::web_logins::WebLoginChange;
 use quorate_model::base::ids::{Digest, Incarnation, Revision, SessionId, TxId};
 use quorate_model::base::limits::JOIN_TOKEN_DEFAULT_S;
-use quorate_model::base::models::OnLoss;
 use quorate_model::base::time::{Now, WallTime};
 use quorate_model::base::token::{JoinToken, secret_digest};
 use quorate_model::base::web_logins::CookieSecret;
@@ -102,7 +98,7 @@ impl SessionRole {
                 Control::Layout(LayoutChange::Forget(member.into()))
             }
             ClusterRequest::FinishUpgrade => Control::FinishUpgrade,
-            ClusterRequest::SwitchModels { on_loss } => switch_request(around, on_loss)?,
+            ClusterRequest::SwitchModels { on_loss } => Control::SwitchModels(on_loss),
             ClusterRequest::SetRole { member, stays_learner } => {
                 Control::Role { member: known_member(around, &member)?, stays_learner }
             }
@@ -197,16 +193,14 @@ impl SessionRole {
         reply: ReplyTo,
         change: WebLoginChange,
     ) {
-        let error = if !around.is_open || !around.takes_part() {
-            not_ready(around)
-        } else if around.state.level < WEB_LOGINS {
-            fault::not_upgraded("lasting sign-out")
-        } else {
-            let content = RequestContent::Control(Box::new(Control::Logins(change)));
-            let order = Order::of_agent(around.now, Task::SessionEnd, content);
-            return self.order(around, Order { reply: Some(reply), ..order });
-        };
-        around.answer(reply, Answer::Errors(vec![error]));
+        if !around.is_open || !around.takes_part() {
+            let error = not_ready(around);
+            return around.answer(reply, Answer::Errors(vec![error]));
+        }
+
+        let content = RequestContent::Control(Box::new(Control::Logins(change)));
+        let order = Order::of_agent(around.now, Task::SessionEnd, content);
+        self.order(around, Order { reply: Some(reply), ..order });
     }
 
     /// Checks that this session may use the operation now. The session has checked the access rules.
@@ -236,42 +230,7 @@ impl SessionRole {
         if !around.takes_part() && !asks {
             return Err(fault::not_ready());
         }
-        let (level, what) = match request {
-            ClusterRequest::SetLayout { .. } | ClusterRequest::Forget { .. } => {
-                (LOCAL_DATA, "node-local data")
-            }
-            ClusterRequest::FallBack { .. } => (LOCAL_DATA, "fall-back"),
-            ClusterRequest::SetRole { .. } | ClusterRequest::Flip { .. } => {
-                (ROLES, "choice of roles")
-            }
-            ClusterRequest::RememberSite { .. } => (CONVERGENCE, "voting site"),
-            ClusterRequest::SetReadOnly { .. } => (ROLES, "read-only"),
-            ClusterRequest::SetHostKeys { .. } => (ONE_DEVICE, "shared host keys"),
-            ClusterRequest::TestFence | ClusterRequest::AcceptLoneStart => (PAIRS, "pair"),
-            ClusterRequest::EndLogins { .. } => (WEB_LOGINS, "end-logins"),
-            ClusterRequest::ReplaceCookieKey => (WEB_LOGINS, "new key for cookies"),
-            ClusterRequest::Token { is_learner: true, .. } => (SEEDS, "token for learners"),
-            ClusterRequest::Init { .. }
-            | ClusterRequest::Token { .. }
-            | ClusterRequest::Remove { .. }
-            | ClusterRequest::TransferLeadership { .. }
-            | ClusterRequest::SetPolicy { .. }
-            | ClusterRequest::FinishUpgrade
-            | ClusterRequest::SwitchModels { .. }
-            | ClusterRequest::Outcome { .. }
-            | ClusterRequest::Rollback { .. }
-            | ClusterRequest::TakeOver { .. }
-            | ClusterRequest::Rejoin { .. }
-            | ClusterRequest::TakeSnapshot
-            | ClusterRequest::RetryApplication { .. }
-            | ClusterRequest::ForgetApplication { .. }
-            | ClusterRequest::ReleaseApplication { .. }
-            | ClusterRequest::FactoryReset => (around.state.level, ""),
-        };
-        if around.state.level < level {
-            return Err(fault::not_upgraded(what));
-        }
-        self.check_scope(around, from.session)
+        Ok(())
     }
 
     /// Handles the request of a node to join the cluster.
@@ -306,8 +265,6 @@ impl SessionRole {
         let refusal = if around.phase != Phase::Ready || around.node.leader().is_none() {
             note_empty_member(around, &invitee);
             "this member is not ready, or has no leader"
-        } else if around.state.level < SEEDS {
-            "the cluster admits nobody by its secret before `quorate cluster finish-upgrade`"
         } else if !invitee.is_seed
             && around.parameters.seeds.are_awaited(&around.state, &around.node.conf_state())
         {
@@ -408,22 +365,6 @@ fn transfer_request(around: &Surroundings, to: Option<String>) -> Result<Control
     match named.or_else(|| next_leader(around)) {
         Some(member) => Ok(Control::Transfer(member)),
         None => Err(fault::operation_failed("no other voter can become the leader")),
-    }
-}
-
-/// Returns the request for a switch to new models, if every member that may get it can read it.
-fn switch_request(around: &Surroundings, on_loss: OnLoss) -> Result<Control, RequestError> {
-    let mut connected = around
-        .state
-        .members
-        .iter()
-        .filter(|member| around.peers.reaches(around, member.incarnation));
-    match connected.find(|member| member.newest_level < SAFE_UPDATES) {
-        Some(member) => Err(fault::operation_failed(format!(
-            "{} runs an earlier version of the program: upgrade it first",
-            member.name
-        ))),
-        None => Ok(Control::SwitchModels(on_loss)),
     }
 }
 

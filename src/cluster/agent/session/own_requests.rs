@@ -8,7 +8,6 @@ use crate::agent::peers::Peers;
 use crate::agent::session::SessionRole;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::{asked, fault};
-use crate::level::{ONE_DEVICE, ROLES, SEEDS};
 use crate::logging;
 use crate::replication::entry::{Switch, Task};
 use crate::replication::message::Control;
@@ -74,10 +73,7 @@ impl SessionRole {
     /// Requests that a cluster which is about to be founded gets the host keys of this node.
     pub(in crate::agent) fn order_first_host_keys(&mut self, around: &mut Surroundings) {
         let keys = &around.parameters.host_keys;
-        if around.state.cluster_identity.is_none()
-            && around.state.level >= ONE_DEVICE
-            && !keys.private.is_empty()
-        {
+        if around.state.cluster_identity.is_none() && !keys.private.is_empty() {
             let content = RequestContent::Control(Box::new(Control::HostKeys(Arc::clone(keys))));
             self.order(around, Order::of_agent(around.now, Task::Membership, content));
         }
@@ -89,7 +85,6 @@ impl SessionRole {
         let is_report = |content: &RequestContent| matches!(content, RequestContent::Control(body) if matches!(**body, Control::Switch(Switch::Leads(_))));
         if around.state.role_of(around.parameters.incarnation).is_witness == leads
             && around.phase == Phase::Ready
-            && around.state.level >= ROLES
             && !self.has_pending(is_report)
         {
             let content = RequestContent::Control(Box::new(Control::Switch(Switch::Leads(leads))));
@@ -123,7 +118,7 @@ impl SessionRole {
             // the member wants to join.
             let ms = u64::from(JOIN_TOKEN_MAX_S).saturating_mul(1000);
             let expires = WallTime(around.now.wall.0.saturating_add(ms));
-            let is_learner = head.role_of(from).stays_learner && head.level >= SEEDS;
+            let is_learner = head.role_of(from).stays_learner;
             let body = Control::token(
                 Token { replaces: Some(from), ..Token::new(token, expires) },
                 is_learner,

@@ -8,20 +8,17 @@ use crate::agent::notice::Notice;
 use crate::agent::session::SessionRole;
 use crate::agent::session::shared_candidate::check_own_edits;
 use crate::agent::surroundings::Surroundings;
-use crate::level::{LOCAL_DATA, PARTIAL_LOCKS};
 use crate::replication::confirmed::{CommitParameters, commit_step};
 use crate::replication::message::Control;
 use crate::replication::state::LockTarget;
 use quorate_model::base::ids::SessionKey;
 use quorate_model::datastore::candidate::Candidate;
 use quorate_model::datastore::edit::Edit;
-use quorate_model::datastore::partial_locks::PartialStep;
 use quorate_model::datastore::stated::Stated;
 use quorate_model::datastore::store::Datastore;
 use quorate_model::management::error::RequestError;
 use quorate_model::management::request::{Commit, ConfigSource, Request, TestOption, ViewScope};
-use quorate_model::nacm::configuration::{changed_rules, names_nacm};
-use quorate_model::yang::tree::{KeyPath, Tree};
+use quorate_model::yang::tree::Tree;
 
 impl SessionRole {
     pub(in crate::agent) fn request(
@@ -62,18 +59,6 @@ impl SessionRole {
         from: Sender,
         mut request: Request,
     ) -> Result<(), Vec<RequestError>> {
-        // Members of the earlier version could not read such a request.
-        if !around.state.has_access_control()
-            && request.edit_mut().is_some_and(|edit| names_nacm(&around.schema, edit))
-        {
-            return Err(vec![fault::not_upgraded("access control")]);
-        }
-        self.check_scope(around, from.session).map_err(|error| vec![error])?;
-        let is_conditional =
-            self.open.get(&from.session.id).is_some_and(|it| !it.conditions.is_empty());
-        if around.state.level < PARTIAL_LOCKS && is_conditional {
-            return Err(vec![fault::not_upgraded("conditional edit")]);
-        }
         if request.touches_candidate() {
             let Some(rest) = self.route_candidate_request(around, from, request)? else {
                 return Ok(());
@@ -109,16 +94,14 @@ impl SessionRole {
             }
             Request::Commit(commit) => self.commit(around, from, commit),
             Request::Transact(transaction) => {
-                let [base, tree] = [transaction.candidate.base(), transaction.candidate.tree()];
-                if !around.state.has_access_control()
-                    && changed_rules(&around.schema, base, tree).is_some()
-                {
-                    return Err(vec![fault::not_upgraded("access control")]);
-                }
                 self.transact(around, from, *transaction);
                 Ok(())
             }
-            Request::Partial(step) => self.order_partial(around, from, step),
+            Request::Partial(step) => {
+                let content = RequestContent::Control(Box::new(Control::Partial(step)));
+                self.order(around, self.order_of(around, from, content));
+                Ok(())
+            }
             Request::Url(_) | Request::CopyConfig { source: ConfigSource::Url(_), .. } => {
                 Err(no_files())
             }
@@ -129,32 +112,6 @@ impl SessionRole {
             }
             Request::Validate { source } => self.validate_source(around, from, source),
         }
-    }
-
-    fn order_partial(
-        &mut self,
-        around: &mut Surroundings,
-        from: Sender,
-        step: PartialStep<KeyPath>,
-    ) -> Result<(), Vec<RequestError>> {
-        if around.state.level < PARTIAL_LOCKS {
-            return Err(vec![fault::not_upgraded("partial lock")]);
-        }
-        let content = RequestContent::Control(Box::new(Control::Partial(step)));
-        self.order(around, self.order_of(around, from, content));
-        Ok(())
-    }
-
-    /// Checks that the leader can be told which view a request is for.
-    pub(super) fn check_scope(
-        &self,
-        around: &Surroundings,
-        session: SessionKey,
-    ) -> Result<(), RequestError> {
-        if around.state.level < LOCAL_DATA && self.scope_of(session) != ViewScope::default() {
-            return Err(fault::not_upgraded("node-local data"));
-        }
-        Ok(())
     }
 
     fn edit_running(

@@ -24,9 +24,6 @@ use quorate_model::base::ids::{Term, TxId};
 use quorate_model::base::steps::{Steps, Stopped};
 use quorate_model::base::time::Timestamp;
 
-/// The releases that need the whole content of a validation.
-const WITHOUT_VALIDATE_CHANGE: [&str; 2] = ["0.1.0", "0.1.5"];
-
 impl SessionRole {
     /// Sends a request to the leader, if there is one (PROTOCOL O1).
     pub(super) fn give(&mut self, around: &mut Surroundings, txid: TxId) {
@@ -62,14 +59,12 @@ impl SessionRole {
 
         let asked = pending.asked.clone();
         let Some(to) = leader else { unreachable!("another node leads") };
-        let version = around.facts.versions.get(&to).map(String::as_str);
         let on_way = OnWay {
             to,
             to_term: term,
             age: age_for_leader(around, &asked),
             is_new,
             capacity: around.peers.settings.capacity_of(to),
-            validates_changes: version.is_some_and(|it| !WITHOUT_VALIDATE_CHANGE.contains(&it)),
         };
         let tree = &around.state.running.view(asked.member(&around.state));
         let here = LocalRunning { revision: around.state.revision, tree };

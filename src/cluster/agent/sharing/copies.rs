@@ -97,9 +97,7 @@ impl CopyStore {
         }
         let serial = self.last.advance(around.boot);
         self.store(around, name.clone(), serial, StateCopy::new(bytes, around.now, 0));
-        if around.may_send() {
-            announce(around, &name, serial);
-        }
+        announce(around, &name, serial);
         around.answer(reply, Answer::Shared(ShareAnswer::Pushed(serial)));
     }
 
@@ -110,7 +108,7 @@ impl CopyStore {
         bytes: usize,
     ) -> Result<(), RequestError> {
         if !around.is_alone {
-            around.check_level("replicated state")?;
+            around.check_data()?;
         }
         let before = self.shown.get(name).map(|it| it.bytes.len());
         let others = self.shown.iter().filter(|(other, _)| *other != name);
@@ -275,7 +273,7 @@ impl CopyStore {
     }
 
     fn tell(&mut self, around: &mut ShareContext<'_>) {
-        if self.serials.is_empty() || !around.may_send() {
+        if self.serials.is_empty() || !around.has_data() {
             return;
         }
         for to in self.audience.take_untold(around.connected) {
@@ -296,7 +294,6 @@ mod tests {
     use super::super::testing::Bench;
     use super::{COPIES_BYTES_MAX, COPIES_MAX, COPY_WANTED_MS, CopyName, CopyStore, Incarnation};
     use super::{ReplyTo, Serial, SharedMessage, StateCopy};
-    use crate::level::SEEDS;
 
     fn of_n2() -> CopyName {
         (Incarnation(2), "leases".into())
@@ -388,7 +385,7 @@ mod tests {
         assert_eq!(push(&mut bench, 1, 1), "ResourceDenied");
         assert!((0..COPIES_MAX).all(|application| push(&mut bench, application, 1) == "shared"));
         assert_eq!(push(&mut bench, COPIES_MAX, 1), "ResourceDenied");
-        bench.state.level = SEEDS;
+        bench.state.members.clear();
         assert_eq!(push(&mut bench, 0, 2), "not-ready");
         assert_eq!(store.shown().values().map(|it| it.bytes.len()).sum::<usize>(), COPIES_MAX);
     }

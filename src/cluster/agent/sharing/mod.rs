@@ -27,7 +27,6 @@ use crate::agent::sharing::copies::CopyStore;
 use crate::agent::sharing::relay::Relay;
 use crate::agent::sharing::reports::ReportExchange;
 use crate::agent::sharing::waits::WaitWatch;
-use crate::level::ONE_DEVICE;
 use crate::limits::SHARING_LOOK_MS;
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
@@ -123,9 +122,9 @@ struct ShareContext<'a> {
 }
 
 impl ShareContext<'_> {
-    /// Returns whether all members understand the messages.
-    fn may_send(&self) -> bool {
-        self.state.level >= ONE_DEVICE
+    /// Returns false while a node that has joined waits for its first snapshot.
+    fn has_data(&self) -> bool {
+        !self.state.members.is_empty()
     }
 
     /// Returns whether the applied log says that another member is gone. It may not know a new one yet.
@@ -147,19 +146,9 @@ impl ShareContext<'_> {
         self.answer(reply, Answer::Errors(vec![error]));
     }
 
-    /// Returns the error for a feature that cannot be used yet, if it cannot.
-    fn check_level(&self, feature: &str) -> Result<(), RequestError> {
-        let why = if self.state.members.is_empty() {
-            "this node has not got the data of its cluster yet".to_owned()
-        } else if self.may_send() {
-            return Ok(());
-        } else {
-            format!(
-                "{feature} needs feature level {ONE_DEVICE}: upgrade all members, and run \
-                 `quorate cluster finish-upgrade`"
-            )
-        };
-        Err(denied("quorate:not-ready", why))
+    fn check_data(&self) -> Result<(), RequestError> {
+        let why = "this node has not got the data of its cluster yet";
+        if self.has_data() { Ok(()) } else { Err(denied("quorate:not-ready", why.to_owned())) }
     }
 }
 
@@ -224,11 +213,7 @@ impl Sharing {
 
     fn heard(&mut self, around: &mut ShareContext<'_>, from: Incarnation, message: SharedMessage) {
         match message {
-            SharedMessage::Report(serial, it) => self.reports.heard(around, from, serial, it),
-            SharedMessage::DeviceReport(serial, it, applications) => {
-                let applications = applications.into_iter().map(Into::into).collect();
-                self.heard(around, from, SharedMessage::HealthReport(serial, it, applications));
-            }
+            SharedMessage::RetiredReport | SharedMessage::RetiredDeviceReport => {}
             SharedMessage::HealthReport(serial, it, applications) => {
                 self.reports.heard(around, from, serial, it);
                 self.reports.heard_applications(around, from, serial, applications);

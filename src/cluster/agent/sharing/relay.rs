@@ -55,7 +55,7 @@ impl Relay {
     }
 
     fn receiver(&self, around: &ShareContext<'_>, name: &str) -> Result<Incarnation, RequestError> {
-        around.check_level("the attribute member for state and operations")?;
+        around.check_data()?;
         let Some(member) = around.state.member_named(name) else {
             let names: Vec<&str> = around.state.members.iter().map(|it| &*it.name).collect();
             return Err(RequestError::no_member(name, &names));
@@ -165,7 +165,6 @@ mod tests {
     use super::super::testing::Bench;
     use super::{Asker, Incarnation, RELAY_MS, RELAYS_MAX, Relay, RelayedReply, RelayedRequest};
     use super::{ReplyTo, Serial, SharedMessage};
-    use crate::level::SEEDS;
 
     fn ask(relay: &mut Relay, bench: &mut Bench, name: &str, is_read: bool) {
         let request = RelayedRequest { is_read, ..RelayedRequest::default() };
@@ -183,7 +182,7 @@ mod tests {
         assert_eq!(bench.sent().len(), RELAYS_MAX);
         bench.connected.remove(&Incarnation(3));
         ["n2", "n3", "n4"].into_iter().for_each(|name| ask(&mut relay, &mut bench, name, false));
-        bench.state.level = SEEDS;
+        bench.state.members.clear();
         ask(&mut relay, &mut bench, "n2", false);
         assert_eq!(
             bench.answers(),

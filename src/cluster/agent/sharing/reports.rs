@@ -3,7 +3,6 @@
 use super::ShareContext;
 use super::audience::Audience;
 use super::devices::KnownDevices;
-use crate::level::{CONVERGENCE, DEVICE_HEALTH, FeatureLevel};
 use crate::replication::shared::{Serial, SharedMessage};
 use crate::replication::state::State;
 use crate::rules::Rule;
@@ -21,8 +20,6 @@ pub(super) struct ReportExchange {
     /// The serial of the own report. `None` until this node has stated its alarms.
     serial: Option<Serial>,
     audience: Audience,
-    /// The feature level at the last look.
-    told_at: FeatureLevel,
 }
 
 /// The reports at one moment. A copy is cheap.
@@ -76,8 +73,7 @@ impl ReportExchange {
         }
     }
 
-    /// Keeps the applications that came with the newest report. After a rise of the feature level, a
-    /// report that is known already comes again with them.
+    /// Keeps the applications that came with the newest report.
     pub(super) fn heard_applications(
         &mut self,
         around: &mut ShareContext<'_>,
@@ -109,10 +105,6 @@ impl ReportExchange {
         if around.repeats && around.rules.hold(Rule::ReportsAgain) {
             self.audience.repeat();
         }
-        // The reports of the new level say more, and must not wait for their repetition.
-        if std::mem::replace(&mut self.told_at, around.state.level) != around.state.level {
-            self.audience.forget_all();
-        }
         self.forget_absent(around);
         self.tell(around);
     }
@@ -127,18 +119,11 @@ impl ReportExchange {
     }
 
     fn tell(&mut self, around: &mut ShareContext<'_>) {
-        let Some(serial) = self.serial.filter(|_| around.may_send()) else { return };
+        let Some(serial) = self.serial.filter(|_| around.has_data()) else { return };
         for to in self.audience.take_untold(around.connected) {
             let report = MemberReport::clone(&self.known.own);
-            let applications = self.devices.own.iter().cloned();
-            let message = if around.state.level >= DEVICE_HEALTH {
-                SharedMessage::HealthReport(serial, report, applications.collect())
-            } else if around.state.level >= CONVERGENCE {
-                SharedMessage::DeviceReport(serial, report, applications.map(Into::into).collect())
-            } else {
-                SharedMessage::Report(serial, report)
-            };
-            around.send(to, message);
+            let applications = self.devices.own.to_vec();
+            around.send(to, SharedMessage::HealthReport(serial, report, applications));
         }
     }
 }
@@ -180,7 +165,6 @@ impl KnownReports {
 mod tests {
     use super::super::testing::Bench;
     use super::{CommitWait, Incarnation, MemberReport, ReportExchange, ReportedAlarm, Serial};
-    use crate::level::SEEDS;
     use quorate_model::base::report::AwaitedStep;
 
     fn report(id: &str) -> MemberReport {
@@ -207,14 +191,14 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_told_to_all_and_repeated_to_one_but_never_to_an_earlier_version() {
+    fn a_change_is_told_to_all_and_repeated_to_one_but_not_before_the_join_is_complete() {
         let (mut bench, mut exchange) = (Bench::new(), ReportExchange::default());
         exchange.look(&mut bench.around(), Vec::new());
         exchange.set_alarms(&mut bench.around(), report("a").alarms);
         assert_eq!(bench.sent().len(), 2);
         exchange.look(&mut bench.around(), Vec::new());
         assert_eq!(bench.sent().len(), 1);
-        bench.state.level = SEEDS;
+        bench.state.members.clear();
         exchange.set_alarms(&mut bench.around(), Vec::new());
         assert_eq!(bench.sent(), []);
     }

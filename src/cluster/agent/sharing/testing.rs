@@ -3,7 +3,6 @@
 use super::ShareContext;
 use crate::agent::effects::{Effects, ToPeer};
 use crate::agent::event::Answer;
-use crate::level::ONE_DEVICE;
 use crate::raft::ConfState;
 use crate::replication::message::PeerMessage;
 use crate::replication::shared::SharedMessage;
@@ -28,7 +27,7 @@ impl Bench {
         let mut state = State::new(Tree::empty(Seed(1)));
         let member = |id| Member::joining(Incarnation(id), &format!("n{id}"), "");
         state.members = (1..=3).map(member).collect();
-        (state.level, state.next_incarnation) = (ONE_DEVICE, 4);
+        state.next_incarnation = 4;
         let connected = [2, 3].map(Incarnation).into();
         Self {
             now: Timestamp(0),

@@ -5,7 +5,6 @@ use crate::agent::status::pending_commit;
 use crate::agent::surroundings::Surroundings;
 use crate::agent::switchover::plan::SwitchFacts;
 use crate::agent::{Agent, fault};
-use crate::level::PAIRS;
 use crate::limits::{LINKS_REPORT_MS, SWITCH_LAG_ENTRIES};
 use crate::replication::message::{PeerMessage, SwitchOrder};
 use crate::replication::state::State;
@@ -42,15 +41,7 @@ impl Agent {
             self.pass_on();
         }
 
-        // From this level on, the origin answers when it has stored the order.
-        if self.around.switchover.plan.is_decided()
-            && self.around.state.level < PAIRS
-            && let Some(txid) = self.around.switchover.command.take()
-        {
-            // The switch waits for this answer, as for any open request.
-            self.leader.unchanged(&mut self.around, txid);
-            self.pass_on();
-        } else if is_due {
+        if is_due {
             self.order_switch(schema_id);
         } else if self.around.switchover.plan.awaits_dry_runs() {
             order_dry_runs(&mut self.around);

@@ -1,7 +1,6 @@
 //! The models that the members have in their files (PROTOCOL K1).
 
 use crate::agent::effects::ToPeer;
-use crate::level::{FeatureLevel, SAFE_UPDATES};
 use crate::limits::LINKS_REPORT_MS;
 use crate::replication::message::PeerMessage;
 use quorate_model::base::ids::Incarnation;
@@ -45,25 +44,19 @@ impl OfferExchange {
         &mut self,
         now: Timestamp,
         (boot, offer): (u64, &ModelOffer),
-        receivers: impl Iterator<Item = (Incarnation, FeatureLevel)>,
+        receivers: impl Iterator<Item = Incarnation>,
     ) -> Vec<ToPeer> {
         if now >= self.repeat_at {
             (self.repeat_at, self.told) = (now.plus_ms(LINKS_REPORT_MS), BTreeSet::new());
         }
 
-        let mut messages = Vec::new();
-        for (to, level) in receivers.filter(|(to, _)| self.told.insert(*to)) {
-            let message = match offer.prospect.clone() {
-                Some(prospect) if level >= SAFE_UPDATES => {
-                    PeerMessage::TriedOffer { boot, offer: Box::new(offer.clone()), prospect }
-                }
-                // An earlier program takes every offer as consent to the switch.
-                Some(prospect) if !prospect.is_clear() => continue,
-                Some(_) | None => PeerMessage::Offer { boot, offer: offer.clone() },
-            };
-            messages.push(ToPeer { to, message });
-        }
-        messages
+        let message = || PeerMessage::TriedOffer {
+            boot,
+            offer: Box::new(offer.clone()),
+            prospect: offer.prospect.clone().unwrap_or_default(),
+        };
+        let due = receivers.filter(|to| self.told.insert(*to));
+        due.map(|to| ToPeer { to, message: message() }).collect()
     }
 }
 
@@ -77,9 +70,8 @@ mod tests {
         let offer =
             ModelOffer { schema_id: Digest([1; 32]), modules: "m".to_owned(), prospect: None };
         let (mut exchange, other) = (OfferExchange::default(), Incarnation(2));
-        let sent = [0, 249, 250].map(|ms| {
-            exchange.tell(Timestamp(ms), (1, &offer), [(other, SAFE_UPDATES)].into_iter()).len()
-        });
+        let sent = [0, 249, 250]
+            .map(|ms| exchange.tell(Timestamp(ms), (1, &offer), [other].into_iter()).len());
         assert_eq!(sent, [1, 0, 1]);
         assert!(exchange.hear(other, 4, offer.clone()) && !exchange.hear(other, 4, offer.clone()));
         exchange.keep_of(&[(other, 4)].into());

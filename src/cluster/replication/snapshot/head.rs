@@ -1,12 +1,15 @@
 //! The head of a snapshot, which has everything except the trees. Feature levels append parts to it.
 
 use super::{SnapshotError, error};
-use crate::level::{self, FeatureLevel, HOLDERS, LOCAL_DATA, ROLES};
+use crate::level::{FeatureLevel, ONE_CANDIDATE};
 use crate::replication::candidate_step::{CandidateStep, StepBase, StoredFooting};
 use crate::replication::editors::Editors;
 use crate::replication::lost_edits::LostEdits;
 use crate::replication::names::Named;
 use crate::replication::state::{ClusterIdentity, Committed, Lock, Member, SeatRole, State, Token};
+use crate::replication::stored_levels::{
+    CONVERGENCE, HOLDERS, LOCAL_DATA, ONE_DEVICE, PARTIAL_LOCKS, ROLES, SEEDS, WEB_LOGINS,
+};
 use quorate_model::base::host_keys::HostKeys;
 use quorate_model::base::ids::{Digest, Incarnation, LogIndex, Revision, SessionKey, TxId};
 use quorate_model::base::policy::Policy;
@@ -138,28 +141,27 @@ pub(super) fn with_later_parts(
         let roles = RolesHead { members, is_read_only: state.is_read_only };
         postcard::to_extend(&roles, &mut head).map_err(error)?;
     }
-    if state.level >= level::SEEDS {
+    if state.level >= SEEDS {
         let of_learners =
             state.tokens.iter().filter(|token| token.is_learner).map(|token| token.digest);
         postcard::to_extend(&Vec::from_iter(of_learners), &mut head).map_err(error)?;
     }
-    if state.level >= level::ONE_DEVICE {
+    if state.level >= ONE_DEVICE {
         postcard::to_extend(&DeviceHead::from_state(state, schema), &mut head).map_err(error)?;
     }
-    if state.level >= level::PARTIAL_LOCKS {
+    if state.level >= PARTIAL_LOCKS {
         let parts = (state.partial_locks.named(schema), state.ages.named(schema));
         postcard::to_extend(&parts, &mut head).map_err(error)?;
     }
-    if state.level >= level::WEB_LOGINS {
+    if state.level >= WEB_LOGINS {
         postcard::to_extend(&state.web_logins, &mut head).map_err(error)?;
     }
-    // Earlier programs ignore the end of the head, so this needs no feature level.
     postcard::to_extend(&state.event_time, &mut head).map_err(error)?;
-    if state.level >= level::CONVERGENCE {
+    if state.level >= CONVERGENCE {
         postcard::to_extend(&StoredFooting::from_state(state, schema), &mut head).map_err(error)?;
         postcard::to_extend(&state.voting_site, &mut head).map_err(error)?;
     }
-    if state.level >= level::ONE_CANDIDATE {
+    if state.level >= ONE_CANDIDATE {
         let editors = state.candidate.as_ref().map(|shared| shared.editors.clone());
         let part =
             CandidateHead { editors: editors.unwrap_or_default(), lost_edits: state.lost_edits };

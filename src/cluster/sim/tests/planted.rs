@@ -66,7 +66,7 @@ fn planted_bugs_of_the_engine_are_detected() {
         ("durable-before-sends", 2, &["S20"][..]),
         ("long-write-before-sends", 43, &["S20"][..]),
         ("flush-covers-earlier", 43, &["S20"][..]),
-        ("view-before-sends", 24, &["S8"][..]),
+        ("view-before-sends", 2, &["S8"][..]),
         ("failed-write-ends", 13, &["S6"][..]),
         ("lease-before-view", 0, &["S8"][..]),
     ] {
@@ -81,11 +81,11 @@ fn planted_bugs_of_apply_are_detected() {
     let stale = "decides-on-head+base-revision";
     for (first, rule, seed, by) in [
         ("proposals-stay", "own-term", 1, "S9"),
-        ("decides-on-head", "lock-fences", 11, "S10"),
-        ("decides-on-head", "base-revision", 2, "S14"),
-        (stale, "base-digest", 285, "S7"),
+        ("decides-on-head", "lock-fences", 7, "S10"),
+        ("decides-on-head", "base-revision", 7, "S14"),
+        (stale, "base-digest", 186, "S7"),
         (stale, "generation-named", 57, "S11"),
-        ("decides-on-head+base-revision+base-digest", "result-digest", 2, "S7"),
+        ("decides-on-head+base-revision+base-digest", "result-digest", 7, "S7"),
         ("requests-known", "first-outcome-stands", 12, "S13"),
     ] {
         holds_behind(first, rule, seed, by);
@@ -98,15 +98,15 @@ fn planted_bugs_of_leaders_are_detected() {
     for (rules, seed, by) in [
         ("merged-with-head", 19, &["S13"][..]),
         ("no-op-first", 0, &["S14"][..]),
-        ("head-ends", 2, &["S12", "V2"][..]),
+        ("head-ends", 1, &["S12", "V2"][..]),
         ("requests-known", 12, &["S12"][..]),
         ("members-before-ok", 12, &["S2", "S8"][..]),
         ("leader-shows-too", 43, &["S2", "S8"][..]),
-        ("old-leases-count", 81, &["S8"][..]),
-        ("age-of-generation", 119, &["S11"][..]),
+        ("old-leases-count", 43, &["S8"][..]),
+        ("age-of-generation", 64, &["S11"][..]),
         ("age-of-names", 39, &["S13"][..]),
         ("best-connected-leads", 9, &["V4"][..]),
-        ("age-before-requests", 832, &["S11"][..]),
+        ("age-before-requests", 370, &["S11"][..]),
     ] {
         notices(rules, 3, seed, by);
     }
@@ -117,11 +117,12 @@ fn planted_bugs_of_leaders_are_detected() {
 fn planted_bugs_of_members_are_detected() {
     for (rule, seed, by) in [
         ("sessions-stay-ended", 187, &["S12"][..]),
-        ("prepared-ends", 0, &["S5"][..]),
+        ("prepared-ends", 3, &["S5"][..]),
         ("registrations-compared", 0, &["S2"][..]),
         ("starts-alone", 3, &["V1"][..]),
-        ("commit-index-written", 14, &["U0"][..]),
-        ("level-of-all", 17, &["fatal"][..]),
+        ("commit-index-written", 3, &["U0"][..]),
+        ("level-of-all", 42, &["fatal"][..]),
+        ("stored-level-rises", 16, &["V2"][..]),
         ("seats-speak", 6, &["fatal"][..]),
     ] {
         notices(rule, 3, seed, by);
@@ -185,8 +186,8 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("witness-hands-over", 45, "V1"),
         ("read-only-holds", 137, "S27"),
         ("lost-are-named", 25, "S29"),
-        ("no-majority-heard", 51, "S29"),
-        ("whole-log-counts", 51, "S29"),
+        ("no-majority-heard", 64, "S29"),
+        ("whole-log-counts", 103, "S29"),
         ("revisions-jump", 181, "S29"),
         ("own-changes-stay", 51, "S49"),
     ] {
@@ -214,9 +215,9 @@ fn planted_bugs_of_seeds_are_detected() {
 #[ignore = "takes long: `tools/check --long` runs it"]
 fn planted_bugs_of_a_switch_to_new_models_are_detected() {
     for (rule, seed, by) in [
-        ("all-offer", 10, &["S33"][..]),
+        ("all-offer", 17, &["S33"][..]),
         ("loss-blocks-switch", 73, &["S33"]),
-        ("last-data-are-tried", 500, &["S33"]),
+        ("last-data-are-tried", 73, &["S33"]),
         ("switch-drains", 94, &["S2", "S8", "S12"]),
         ("switch-is-followed", 94, &["V2", "V14"]),
     ] {

@@ -5,7 +5,7 @@
 //! their fields and variants is the format.
 
 use anyhow::Context;
-use quorate_cluster::level::OLDEST;
+use quorate_cluster::level::FIRST_STORED;
 use quorate_cluster::raft::{EntryKind, LogEntry, MembershipChange};
 use quorate_cluster::replication::apply::{Applied, Knowledge, Position, apply};
 use quorate_cluster::replication::confirmed::{ConfirmedCommit, ConfirmedStep};
@@ -226,7 +226,7 @@ pub(super) fn apply_entry(
         return Ok(state);
     }
     let (term, body): (Term, OldBody) = postcard::from_bytes(take_piece(&mut bytes)?)?;
-    let current = Entry { level: OLDEST, term, body: body.into_current(entry.index, bytes) };
+    let current = Entry { level: FIRST_STORED, term, body: body.into_current(entry.index, bytes) };
     let position = Position { index: entry.index, term: entry.term };
     let knowledge = Knowledge { schema, result: None, settled: None, rules: Rules::default() };
     let (mut next, applied) = apply(&state, position, &current, knowledge);
@@ -266,7 +266,7 @@ impl OldBody {
                 address,
                 participants: Vec::new(),
                 key: Digest::default(),
-                newest_level: OLDEST,
+                newest_level: FIRST_STORED,
             },
             Self::NodeDown(incarnation, boot, at) => Body::NodeDown { incarnation, boot, at },
             Self::SessionIds(incarnation, boot, lowest) => {
@@ -334,7 +334,7 @@ impl From<OldMember> for Member {
     fn from(old: OldMember) -> Self {
         Self {
             boot: old.boot,
-            newest_level: OLDEST,
+            newest_level: FIRST_STORED,
             up: old.up,
             floor: old.floor,
             ended: old.ended.into_iter().collect(),

@@ -164,7 +164,7 @@ fn set_aside(state: &ClusterState) -> impl Iterator<Item = NodeAlarm> {
 }
 
 fn access_control(state: &ClusterState) -> Option<NodeAlarm> {
-    // A node without data does not know the feature level of its cluster.
+    // A node without data does not know the rules of its cluster.
     if state.feature_level == 0 {
         return None;
     }
@@ -182,20 +182,13 @@ fn access_control(state: &ClusterState) -> Option<NodeAlarm> {
             "No rule permits changes of /nacm, not even to administrators.",
             "Root can change it on the local socket.",
         ),
-        Enforcement::AwaitsUpgrade if state.leader.is_some() => (
-            Minor,
-            "access-awaits-upgrade",
-            "There is no access control until the upgrade is finished. From then on, only users \
-             with `admin = true` may change the configuration, until you add rules.",
-            "Run the new version on all members, then finish the upgrade.",
-        ),
         Enforcement::Disabled => (
             Minor,
             "access-disabled",
             "enable-nacm is false: every user may do everything.",
             "To enforce the access rules, set /nacm/enable-nacm to true.",
         ),
-        Enforcement::AwaitsUpgrade | Enforcement::Enforced => return None,
+        Enforcement::Enforced => return None,
     };
     Some(severity.alarm(id, CLUSTER, cause, remedy))
 }

@@ -154,9 +154,6 @@ fn no_failover(state: &ClusterState, pair: &PairState) -> Option<NodeAlarm> {
             return None;
         }
 
-        FailoverObstacle::NotUpgraded => {
-            (Major, "Run the new version on both cards, then finish the upgrade.")
-        }
         FailoverObstacle::TooManyMembers => {
             (Major, "Stop and remove all members but two, or start all without the setting pair.")
         }

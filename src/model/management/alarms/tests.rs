@@ -62,7 +62,6 @@ fn of_node() -> Vec<Situation> {
         ("a file", changed(|it| it.set_aside = vec!["set-aside-7.xml".to_owned(); 2])),
         ("lost rules", access(Enforcement::NeedsRepair)),
         ("rules that nobody may change", access(Enforcement::LockedOut)),
-        ("no rules yet", access(Enforcement::AwaitsUpgrade)),
         ("disabled rules", access(Enforcement::Disabled)),
         ("node-local data", changed(|it| (it.own_data, it.layout) = (own_data, layout))),
         ("node-local data during the start", starting),

@@ -16,7 +16,6 @@ use crate::agent::leader::votes::{Participation, Slot, VoteEnd, VoteStage, Votes
 use crate::agent::notice::Notice;
 use crate::agent::question::{ArrivedQuestion, QuestionId};
 use crate::agent::surroundings::Surroundings;
-use crate::level::SEPARATE_VOTES;
 use crate::limits::{PREPARE_TIMEOUT_MS, VOTE_MARGIN_MS, VOTE_SILENCE_MS, VOTES_OVERTAKEN_MAX};
 use crate::logging;
 use crate::replication::message::{
@@ -59,7 +58,7 @@ impl Votes {
     pub(super) fn open_slot(&mut self, around: &mut Surroundings, slot: Slot) -> Option<VoteEnd> {
         let number = self.last_number.saturating_add(1);
         self.last_number = number;
-        if around.state.level < SEPARATE_VOTES || slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
+        if slot.attempt.overtaken >= VOTES_OVERTAKEN_MAX {
             self.exclusive = Some(number);
         }
 
@@ -196,13 +195,13 @@ impl Votes {
         });
         let voters = slot.voters.iter().filter(|voter| voter.member == to);
         let wait_ms = slot.deadline().map_or(0, |until| until.ms_since(around.now.monotonic));
-        let scope = (around.state.level >= SEPARATE_VOTES).then(|| VoteScope {
+        let scope = VoteScope {
             txid: asked.txid(),
             voters: voters.map(|voter| voter.participant).collect(),
             below: slot.below,
             within_ms: wait_ms.saturating_sub(VOTE_MARGIN_MS),
             policy: around.state.policy,
-        });
+        };
         if is_own {
             let (result, arrived) = (
                 Some(evaluated.result.clone()),
@@ -212,12 +211,10 @@ impl Votes {
             return around.notices.push(Notice::Asked(question));
         }
 
-        let message = match scope {
-            Some(scope) if evaluated.result.layout().is_some() => {
-                PeerMessage::PrepareFor(evaluated.views.member.clone(), prepare, Box::new(scope))
-            }
-            Some(scope) => PeerMessage::ScopedPrepare(prepare, Box::new(scope)),
-            None => PeerMessage::Prepare(prepare),
+        let message = if evaluated.result.layout().is_some() {
+            PeerMessage::PrepareFor(evaluated.views.member.clone(), prepare, Box::new(scope))
+        } else {
+            PeerMessage::ScopedPrepare(prepare, Box::new(scope))
         };
         around.effects.sends.push(ToPeer { to, message });
     }

@@ -3,7 +3,6 @@
 use crate::agent::context::Context;
 use crate::agent::effects::ToPeer;
 use crate::agent::peers::Peers;
-use crate::level::PAIRS;
 use crate::limits::GATE_CLOSED_MS;
 use crate::replication::message::{KeepaliveOk, PeerMessage};
 use crate::rules::Rule;
@@ -93,7 +92,7 @@ impl Peers {
             context.parameters.is_attended || context.is_witness(context.parameters.incarnation);
         let is_gated =
             self.has_gate(context) && context.now.monotonic >= self.address.expiry.ungated_until;
-        if !matters || !is_gated || context.state.level < PAIRS {
+        if !matters || !is_gated {
             return PeerMessage::KeepaliveOk(ok);
         }
 
@@ -159,10 +158,6 @@ impl Peers {
 
     /// Asks the voters that have not answered in this term.
     pub(super) fn query_expiry(&mut self, context: &mut Context, term: Term) {
-        if context.state.level < PAIRS {
-            return;
-        }
-
         for to in context.node.conf_state().voters {
             let has_answered = self.address.expiry.answer_of(to, term).is_some();
             if !has_answered && self.connected.contains(&to) {

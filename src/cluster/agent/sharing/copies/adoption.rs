@@ -3,8 +3,7 @@
 use super::{CopyStore, announce};
 use crate::agent::event::ReplyTo;
 use crate::agent::fault;
-use crate::agent::sharing::{ShareAnswer, ShareContext, denied, outcome_unknown};
-use crate::level::SAFE_UPDATES;
+use crate::agent::sharing::{ShareAnswer, ShareContext, outcome_unknown};
 use crate::replication::shared::{CopyName, Serial};
 use quorate_model::management::copies::StateCopy;
 use quorate_model::management::error::{ErrorTag, ErrorType, RequestError};
@@ -15,21 +14,14 @@ impl CopyStore {
     /// Returns the state of an application of `member`.
     ///
     /// # Errors
-    /// The member runs or has no such state, or the feature level is too low.
+    /// The member runs or has no such state.
     pub(in crate::agent::sharing) fn orphan(
         &self,
         around: &ShareContext<'_>,
         member: &str,
         application: SmolStr,
     ) -> Result<ShareAnswer, RequestError> {
-        if around.state.level < SAFE_UPDATES {
-            let message = format!(
-                "adopting state needs feature level {SAFE_UPDATES}: upgrade all members, and run \
-                 `quorate cluster finish-upgrade`"
-            );
-            return Err(denied("quorate:not-ready", message));
-        }
-
+        around.check_data()?;
         let writer = around.state.member_named(member);
         let writer = writer.ok_or_else(|| fault::no_member(member, around.state))?.incarnation;
         if writer == around.own || around.connected.contains(&writer) {

@@ -3,7 +3,9 @@
 use super::*;
 use crate::agent::question::Question;
 use crate::limits::{PREPARE_LEASE_MS, PREPARE_TIMEOUT_MS};
+use crate::replication::message::VoteScope;
 use crate::replication::message::{PrepareAsk, Verdict};
+use quorate_model::base::ids::TxId;
 use quorate_model::management::request::ConfigSource;
 
 #[test]
@@ -83,11 +85,13 @@ fn a_member_repeats_its_vote_only_for_the_same_question() {
     else {
         panic!()
     };
+    let txid = TxId { incarnation: Incarnation(leader), boot: 1, seq: 99 };
+    let policy = Policy::Synchronous;
     let question = Question {
         term: cluster.nodes[&follower].agent.around.node.term(),
         slot: 99,
-        scope: None,
-        due: None,
+        scope: VoteScope { txid, voters: vec![0], below: None, within_ms: 5000, policy },
+        due: cluster.now().monotonic.plus_ms(5000),
         before: change.before,
         result: change.after.clone().into(),
         after: change.after,

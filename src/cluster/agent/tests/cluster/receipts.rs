@@ -6,8 +6,8 @@ use crate::limits::{RAFT_LARGE_BYTES, READER_STAYS_MS};
 use crate::replication::web_logins::WebLoginChange;
 
 /// Returns a cluster, a session on its leader, and a follower.
-fn start(newest_level: FeatureLevel) -> (Cluster, At, u64) {
-    let mut cluster = Cluster { newest_level, ..Cluster::empty() }.with_members(3, |_| Vec::new());
+fn start() -> (Cluster, At, u64) {
+    let mut cluster = Cluster::empty().with_members(3, |_| Vec::new());
     let at = cluster.open(cluster.leader());
     let follower = cluster.follower();
     cluster.defers_commits = true;
@@ -41,7 +41,7 @@ fn is_ahead_of(cluster: &mut Cluster, at: At, follower: u64, value: &str) -> boo
 
 #[test]
 fn only_a_member_without_sessions_gives_receipts() {
-    let (mut cluster, at, follower) = start(level::NEWEST);
+    let (mut cluster, at, follower) = start();
     assert!(is_ahead_of(&mut cluster, at, follower, "1"));
 
     let (_, session) = cluster.open(follower);
@@ -55,7 +55,7 @@ fn only_a_member_without_sessions_gives_receipts() {
 #[test]
 #[ignore = "slow"]
 fn a_read_without_a_session_stops_the_receipts_for_a_while() {
-    let (mut cluster, at, follower) = start(level::NEWEST);
+    let (mut cluster, at, follower) = start();
     let now = cluster.now();
     cluster.nodes.get_mut(&follower).unwrap().agent.take_in(now, Input::SessionlessRead);
 
@@ -68,7 +68,7 @@ fn a_read_without_a_session_stops_the_receipts_for_a_while() {
 
 #[test]
 fn long_entries_earlier_levels_and_the_strictest_policy_get_no_receipts() {
-    let (mut cluster, at, follower) = start(level::NEWEST);
+    let (mut cluster, at, follower) = start();
     assert!(!is_ahead_of(&mut cluster, at, follower, &"x".repeat(RAFT_LARGE_BYTES)));
 
     let policy = Policy::FullySynchronous;
@@ -76,14 +76,11 @@ fn long_entries_earlier_levels_and_the_strictest_policy_get_no_receipts() {
     cluster.wait(10);
     assert_eq!(cluster.answer(at.0, reply), Some(Answer::Ok));
     assert!(!is_ahead_of(&mut cluster, at, follower, "1"));
-
-    let (mut cluster, at, follower) = start(level::PARTIAL_LOCKS);
-    assert!(!is_ahead_of(&mut cluster, at, follower, "1"));
 }
 
 #[test]
 fn the_next_leader_commits_what_a_receipt_covers() {
-    let (mut cluster, at, follower) = start(level::NEWEST);
+    let (mut cluster, at, follower) = start();
     let edit = cluster.set(Datastore::Running, "a", Some("1"));
     cluster.ok(at, edit);
     cluster.kill(at.0);
@@ -97,7 +94,7 @@ fn the_next_leader_commits_what_a_receipt_covers() {
 
 #[test]
 fn a_leader_with_damaged_data_gets_no_receipts() {
-    let (mut cluster, at, _) = start(level::NEWEST);
+    let (mut cluster, at, _) = start();
     cluster.corrupt(at.0);
     let other = cluster.open(at.0);
 
@@ -111,7 +108,7 @@ fn a_leader_with_damaged_data_gets_no_receipts() {
 
 #[test]
 fn a_change_of_logins_gets_no_receipt() {
-    let (mut cluster, at, follower) = start(level::NEWEST);
+    let (mut cluster, at, follower) = start();
     let change = WebLoginChange::EndAllOf("ann".to_owned());
     let reply = cluster.send(at.0, SessionEvent::Logins(change));
     assert_eq!(cluster.answer(at.0, reply), None);
@@ -123,7 +120,7 @@ fn a_change_of_logins_gets_no_receipt() {
 
 #[test]
 fn each_step_of_a_confirmed_commit_is_applied_everywhere_before_its_ok() {
-    let (mut cluster, at, follower) = start(level::NEWEST);
+    let (mut cluster, at, follower) = start();
     cluster.ok(at, cluster.set(Datastore::Candidate, "a", Some("1")));
 
     for step in [confirmed(3, None, None), confirmed(9, None, None), commit(None)] {

@@ -3,7 +3,6 @@
 use super::*;
 use crate::agent::input::Input;
 use crate::limits::{FALL_BACK_GRACE_MS, NO_LEADER_WAIT_MS, TAKEOVER_WAIT_MS};
-use crate::replication::state::Member;
 
 impl Cluster {
     /// Gives these members the setting `leads = false`.
@@ -263,21 +262,6 @@ fn a_learner_warns_before_it_takes_over() {
     cluster.wait(TAKEOVER_WAIT_MS + 1000);
     let answer = format!("{:?}", cluster.at_console(learner, takeover(&[leader])));
     assert!(answer.contains("This node is a learner"), "{answer}");
-}
-
-#[test]
-fn a_takeover_warns_of_members_that_are_too_old_to_stop() {
-    let mut cluster = Cluster::new(2);
-    cluster.kill(2);
-    cluster.wait(TAKEOVER_WAIT_MS + 1000);
-    let warns = |cluster: &mut Cluster| {
-        format!("{:?}", cluster.at_console(1, takeover(&[2]))).contains("earlier version")
-    };
-    assert!(!warns(&mut cluster));
-    let state = &mut cluster.nodes.get_mut(&1).unwrap().agent.around.state;
-    let old = |member: &Member| Member { newest_level: level::OLDEST, ..member.clone() };
-    state.members = state.members.iter().map(old).collect();
-    assert!(warns(&mut cluster));
 }
 
 #[test]

@@ -182,19 +182,6 @@ fn a_change_that_is_overtaken_again_and_again_makes_the_others_wait() {
 }
 
 #[test]
-fn before_the_upgrade_one_vote_is_open_at_a_time() {
-    let cluster = Cluster { newest_level: level::ACCESS_RULES, ..Cluster::empty() };
-    let mut cluster = cluster.with_members(3, |_| Vec::new());
-    assert_eq!(cluster.write("twin", "0"), Some(Answer::Ok));
-    let voter = cluster.attach(cluster.follower(), "a");
-    let replies = [cluster.change("a", "x"), cluster.change("b", "1")];
-    assert_eq!(replies.map(|reply| cluster.reply(reply)), [None, None]);
-    cluster.accepts(voter, "prepare - > a=x");
-    assert_eq!(cluster.told(voter), "decided");
-    cluster.check_running("a=x b=1 twin=0");
-}
-
-#[test]
 fn an_answer_to_a_later_call_does_not_stop_the_deadline_of_an_earlier_one() {
     let (mut cluster, voters) = with_voters(1);
     let [reply, _] = ["1", "2"].map(|value| cluster.change("a", value));

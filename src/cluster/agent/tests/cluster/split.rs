@@ -88,7 +88,7 @@ fn an_acknowledged_change_counts_before_it_is_applied() {
 }
 
 #[test]
-fn a_member_stays_if_an_earlier_program_has_taken_over() {
+fn a_member_stays_if_the_survivor_has_no_record_of_its_takeover() {
     let (mut cluster, fork) = after_takeover();
     let leader = cluster.leader();
     let input = Input::TakenOver { by: fork.survivor, fork: None, side: None };

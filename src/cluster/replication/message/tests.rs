@@ -1,0 +1,53 @@
+//! Members of two releases work together, so the numbers of their messages must not change.
+
+use super::{Control, PeerMessage, RequestBody, Verdict};
+use crate::replication::candidate::SharedRequest;
+use crate::replication::entry::{Body, Seat};
+use crate::replication::shared::SharedMessage;
+use serde::de::DeserializeOwned;
+use serde::de::value::{Error, StrDeserializer};
+
+/// Checks the variants of an enum in their order. The error for an unknown variant lists them.
+#[track_caller]
+fn check<T: DeserializeOwned>(expected: &str) {
+    let error = T::deserialize(StrDeserializer::<Error>::new("?")).err().unwrap().to_string();
+    let variants = Vec::from_iter(error.split('`').skip(3).step_by(2));
+    assert_eq!(variants, Vec::from_iter(expected.split_whitespace()));
+}
+
+#[test]
+fn a_new_message_or_entry_comes_last_and_none_is_removed() {
+    check::<PeerMessage>(
+        "Consensus Hello Keepalive KeepaliveOk Applied Request Abort Unchanged AckDone AwaitAck
+         Removed RetiredPrepare Vote SlotAbort SessionQuery SessionIs Working Diverged Rebuild
+         Restored Quarantined Reaches ScopedPrepare RequestFor PrepareFor Vacated Settings
+         RetiredOffer SwitchModels Prefers Follow Shared RequestIf TriedOffer DryRun Pair
+         GatedKeepaliveOk ExpiryQuery ExpiryIs Received Activity Stored ExemptRequest Validator",
+    );
+    check::<RequestBody>(
+        "Edit Initial Replace Validate Candidate Cancel Restore Lock Unlock SessionEnd Control
+         Shared ValidateChange",
+    );
+    check::<Control>(
+        "NodeUp SessionIds Init Token Policy Join Remove Transfer FinishUpgrade Layout Switch
+         Role LearnerToken Invite HostKeys Partial SwitchModels Logins Site Validators",
+    );
+    check::<Verdict>("Yes Amend Stale No Refuses RefusesWithTag YesWith");
+    check::<SharedMessage>(
+        "RetiredReport Request Reply Holds Wants Copy RetiredDeviceReport HealthReport",
+    );
+    check::<SharedRequest>("Edit Discard Lock Unlock Validate Commit CopyToRunning");
+    check::<Body>(
+        "NodeUp NodeDown SessionIds Schema Decision Lock Unlock SessionEnd Init Token Policy
+         Level Seat Layout Switch LearnerToken Candidate HostKeys Partial Logins Site
+         CandidateUpdate Validators",
+    );
+    check::<Seat>("Joined Promoted Settled Removed Role Yielded Paired Fenced");
+}
+
+#[test]
+fn the_content_of_a_retired_message_is_ignored() {
+    let retired = PeerMessage::Shared(Box::new(SharedMessage::RetiredDeviceReport));
+    let with_content = [retired.encode().unwrap(), vec![1, 7, 0, 0, 0]].concat();
+    assert_eq!(PeerMessage::decode(&with_content, Vec::new()), Ok(retired));
+}

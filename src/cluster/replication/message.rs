@@ -54,19 +54,13 @@ pub enum PeerMessage {
     },
     /// The first message on a new connection: the boot of the sender, the end of its log, and the
     /// last position that the receiver has acknowledged to the sender (PROTOCOL M3).
-    Hello {
-        boot: Boot,
-        last: LogPosition,
-        you_acked: LogPosition,
-    },
+    Hello { boot: Boot, last: LogPosition, you_acked: LogPosition },
     /// To the leader, every `KEEPALIVE_MS` (PROTOCOL M2).
     Keepalive(Keepalive),
     /// The answer of the leader to a `Keepalive`.
     KeepaliveOk(KeepaliveOk),
     /// To the leader: readers on this member see everything up to `index`.
-    Applied {
-        index: LogIndex,
-    },
+    Applied { index: LogIndex },
     /// To the leader: a request that only the leader can evaluate.
     Request(Box<TxRequest>),
     /// To the origin: the request failed with these errors. This leader will not write it to the
@@ -79,72 +73,42 @@ pub enum PeerMessage {
     },
     /// To the origin: the request changes nothing. The origin replies when it has applied
     /// `read_index`.
-    Unchanged {
-        txid: TxId,
-        term: Term,
-        read_index: LogIndex,
-    },
+    Unchanged { txid: TxId, term: Term, read_index: LogIndex },
     /// To the origin: the wait for the acknowledgement is over. `missing` are the members that have
     /// not applied the change in time.
-    AckDone {
-        txid: TxId,
-        missing: Vec<Incarnation>,
-    },
+    AckDone { txid: TxId, missing: Vec<Incarnation> },
     /// To the leader: report when the members have applied the commit at `index`, at the latest
     /// after `within_ms`. If the leader changes, the new one gets this message too (PROTOCOL F21).
-    AwaitAck {
-        txid: TxId,
-        index: LogIndex,
-        within_ms: u64,
-    },
+    AwaitAck { txid: TxId, index: LogIndex, within_ms: u64 },
     /// To a node that was removed from the cluster: it gets no further messages.
     Removed,
+    /// `ScopedPrepare` has replaced it.
     RetiredPrepare,
     /// To the leader: the answer of the participants.
-    Vote {
-        term: Term,
-        slot: u64,
-        ask: PrepareAsk,
-        verdict: Verdict,
-    },
+    Vote { term: Term, slot: u64, ask: PrepareAsk, verdict: Verdict },
     /// To a member whose participants were asked to vote on a change: the vote has ended, and the
     /// change was not committed. The participants release what they have prepared.
-    SlotAbort {
-        term: Term,
-        slot: u64,
-    },
+    SlotAbort { term: Term, slot: u64 },
     /// To the member that serves the session: a question whether it is open.
-    SessionQuery {
-        session: SessionKey,
-    },
+    SessionQuery { session: SessionKey },
     /// The answer to `SessionQuery`.
-    SessionIs {
-        session: SessionKey,
-        open: bool,
-    },
+    SessionIs { session: SessionKey, open: bool },
     /// The agent of the sender is busy with a long computation. The transport sends this message in
     /// its place, for a limited time. This delays elections, but extends no read lease (PROTOCOL
     /// F12).
     Working,
     /// To all members: the sender has diverged. Its data have the digest `found`, but the log entry
     /// at `index` states another one (PROTOCOL A7).
-    Diverged {
-        index: LogIndex,
-        found: Digest,
-    },
+    Diverged { index: LogIndex, found: Digest },
     /// From the leader: a majority has the data that the entry states, so the receiver must request
     /// a snapshot.
-    Rebuild {
-        index: LogIndex,
-    },
+    Rebuild { index: LogIndex },
     /// To a member that has just sent its `Hello`: the log contains a later boot of the member, so
     /// its disk is an older copy.
     Restored,
     /// To the leader: a request to remove this member. It will join again as a new incarnation,
     /// with the token of this digest (PROTOCOL M3).
-    Quarantined {
-        token: Digest,
-    },
+    Quarantined { token: Digest },
     /// To all members: the members that the sender reaches, including itself (PROTOCOL L12).
     Reaches(BTreeSet<Incarnation>),
     /// To a member with participants: let them vote on a change (PROTOCOL L13).
@@ -155,11 +119,10 @@ pub enum PeerMessage {
     PrepareFor(SmolStr, Box<Prepare>, Box<VoteScope>),
     /// To all members: the virtual addresses of this term and all earlier ones are gone for good
     /// (PROTOCOL VA3).
-    Vacated {
-        term: Term,
-    },
+    Vacated { term: Term },
     /// To all members: the settings of the sender (PROTOCOL G5).
     Settings(CommonSettings),
+    /// `TriedOffer` has replaced it.
     RetiredOffer,
     /// From the leader to the members that have made an offer: start again with other models (PROTOCOL K3).
     SwitchModels(SwitchOrder),
@@ -172,31 +135,19 @@ pub enum PeerMessage {
     /// A `Request` or `RequestFor` with conditions.
     RequestIf((ClientEtags, Vec<(KeyPath, Digest)>), Option<SmolStr>, Box<TxRequest>),
     /// To all members: this boot of the sender has other models in its files than it serves (PROTOCOL K1, K5).
-    TriedOffer {
-        boot: u64,
-        offer: Box<ModelOffer>,
-        prospect: SwitchProspect,
-    },
+    TriedOffer { boot: u64, offer: Box<ModelOffer>, prospect: SwitchProspect },
     /// From the leader to the senders of `TriedOffer`.
     DryRun(DryRunOrder),
     /// To the other card of a pair.
     Pair(PairReport),
     /// A `KeepaliveOk` that supports only virtual addresses behind a gate (PROTOCOL VA9).
     /// `is_cleared` says that those of earlier terms are gone.
-    GatedKeepaliveOk {
-        ok: KeepaliveOk,
-        is_cleared: bool,
-    },
+    GatedKeepaliveOk { ok: KeepaliveOk, is_cleared: bool },
     /// From the leader of `term`: a question when the virtual addresses of earlier terms expire
     /// (PROTOCOL VA9).
-    ExpiryQuery {
-        term: Term,
-    },
+    ExpiryQuery { term: Term },
     /// The answer to `ExpiryQuery`.
-    ExpiryIs {
-        term: Term,
-        within_ms: u64,
-    },
+    ExpiryIs { term: Term, within_ms: u64 },
     /// To the leader of this term: the sender has received this entry, and answers no read before it
     /// has applied it (PROTOCOL ACK).
     Received(LogPosition),

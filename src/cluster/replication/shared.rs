@@ -10,6 +10,7 @@ use smol_str::SmolStr;
 /// A message about something that members share outside the log. A retired one keeps its place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SharedMessage {
+    /// `HealthReport` has replaced it.
     RetiredReport,
     /// To one member: carry out this request of a client. It is never sent again.
     Request(Serial, RelayedRequest),
@@ -27,6 +28,7 @@ pub enum SharedMessage {
         #[serde(with = "serde_bytes")]
         bytes: Vec<u8>,
     },
+    /// `HealthReport` has replaced it.
     RetiredDeviceReport,
     /// To all members: the problems and the applications of the sender. It replaces reports with a lower serial.
     HealthReport(Serial, MemberReport, Vec<ApplicationReport>),

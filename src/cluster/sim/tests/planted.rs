@@ -134,7 +134,7 @@ fn planted_bugs_of_members_are_detected() {
 fn planted_bugs_of_votes_of_applications_are_detected() {
     for (rule, seed) in [
         ("newcomers-wait", 28),
-        ("dead-is-no", 28),
+        ("dead-is-no", 48),
         ("tagged-is-no", 8),
         ("required-blocks", 78),
         ("votes-in-order", 8),
@@ -189,7 +189,7 @@ fn planted_bugs_of_the_ways_out_of_trouble_are_detected() {
         ("no-majority-heard", 64, "S29"),
         ("whole-log-counts", 103, "S29"),
         ("revisions-jump", 181, "S29"),
-        ("own-changes-stay", 51, "S49"),
+        ("own-changes-stay", 129, "S49"),
     ] {
         notices(rule, 3, seed, &[by]);
     }

@@ -238,7 +238,7 @@ impl Links {
         for ToPeer { to, message } in messages {
             match message.encode() {
                 Ok(mut bytes) if bytes.len() <= PEER_BULK_BYTES_MAX => {
-                    if message.is_report() {
+                    if time_stamp::is_carrier(message) {
                         time_stamp::append(&mut bytes);
                     }
                     let is_prompt =
@@ -431,7 +431,9 @@ impl Links {
                 Ok(next) => next,
                 Err(error) => return error,
             };
-            if let Some(sent) = input.sent_at.filter(|_| message.is_report() && !link.is_closed()) {
+            if let Some(sent) =
+                input.sent_at.filter(|_| time_stamp::is_carrier(&message) && !link.is_closed())
+            {
                 self.clocks.heard(from, sent);
             }
             if !self.events.message(lane, from, message, room).await {

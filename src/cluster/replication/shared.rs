@@ -75,7 +75,7 @@ pub enum RelayedReply {
 
 impl SharedMessage {
     pub(crate) fn is_report(&self) -> bool {
-        matches!(self, Self::HealthReport(..))
+        matches!(self, Self::HealthReport(..) | Self::Holds(_))
     }
 }
 

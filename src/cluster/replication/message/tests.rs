@@ -51,3 +51,10 @@ fn the_content_of_a_retired_message_is_ignored() {
     let with_content = [retired.encode().unwrap(), vec![1, 7, 0, 0, 0]].concat();
     assert_eq!(PeerMessage::decode(&with_content, Vec::new()), Ok(retired));
 }
+
+/// Otherwise, a cluster with replicated state would never count as idle.
+#[test]
+fn the_repeated_list_of_copies_counts_as_a_report() {
+    let holds = SharedMessage::Holds(Vec::new());
+    assert!(PeerMessage::Shared(Box::new(holds)).is_report());
+}

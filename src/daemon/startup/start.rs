@@ -350,7 +350,8 @@ fn proof(credentials: Option<Credentials>, settings: &Settings) -> anyhow::Resul
         tracing::warn!(
             "this node is a member of a cluster, but its configuration has no address to listen \
              for members: {LISTEN_LINE}. Without it, this node would found a cluster of its own if \
-             it lost its data"
+             it lost its data. For now, it listens on {}",
+            settings.cluster.listen_or_default()
         );
     }
     Ok(match credentials {
